@@ -28,6 +28,7 @@ use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
 
 use call::{Client, Tls};
+pub(crate) use table::harmless;
 pub(crate) use text::read_document;
 
 use schema::{Noun, Schema, Verb};

@@ -82,7 +82,11 @@ impl Running {
     reason = "the last word of a command goes to standard error"
 )]
 pub(crate) fn complain(error: &anyhow::Error) {
-    eprintln!("takt: {error:#}");
+    // What others have written may be in it.
+    eprintln!(
+        "takt: {}",
+        crate::ctl::harmless(&format!("{error:#}"), "\n")
+    );
 }
 
 fn log(settings: &Telemetry) -> Box<dyn Layer<Registry> + Send + Sync> {

@@ -84,6 +84,13 @@ impl Settings {
             );
         }
         callers.check(fields, &server, &receivers, &control);
+        let overrides = overrides::read(fields);
+        for cell in [&overrides.read_also, &overrides.mirror_cell] {
+            if !cell.is_empty() && cell != "here" && !routing.names().any(|known| known == *cell) {
+                let unknown = format!("name the cell `{cell}`, which is not in `routing.cells`");
+                fields.refuse("overrides", unknown);
+            }
+        }
         Self {
             gateway: takt_gateway::Settings {
                 auth: callers.auth,
@@ -105,7 +112,7 @@ impl Settings {
             query,
             ruler,
             control,
-            overrides: overrides::read(fields),
+            overrides,
             telemetry: Telemetry::read(fields),
         }
     }

@@ -51,6 +51,13 @@ async fn terms(
     let Some(mut terms) = before.terms else {
         return Ok(());
     };
+    // What was negotiated for one card means nothing on another, which may have another currency.
+    let wish: wire::SetTermsRequest = request.transcode_to()?;
+    let card = wish.terms.map(|terms| terms.card).unwrap_or_default();
+    if !card.is_empty() && card != terms.card {
+        terms.minimum = None;
+        terms.overrides.clear();
+    }
     // When service began concerns the first month alone, and an end that has passed is none of what is agreed from now on.
     terms.since = terms.since.filter(|_| before.from == from);
     let begin = from.parse::<Start>().map(|start| start.period().start().0);

@@ -13,7 +13,7 @@ use prost_reflect::{
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
-use super::table::{Columns, table};
+use super::table::{Columns, obeyed, table};
 use super::text;
 
 /// What names a thing, see resources.proto.
@@ -34,10 +34,23 @@ pub(super) enum Output {
 /// When the answer cannot be written in this form.
 pub(super) fn show(message: &DynamicMessage, output: Output) -> Result<String> {
     Ok(match output {
-        Output::Json => format!("{}\n", serde_json::to_string_pretty(&json(message)?)?),
+        Output::Json => escaped(&serde_json::to_string_pretty(&json(message)?)?),
         Output::Yaml => serde_saphyr::to_string(&json(message)?)?,
         Output::Table => people(message),
     })
+}
+
+/// JSON allows some characters that terminals obey.
+fn escaped(json: &str) -> String {
+    let mut text = String::with_capacity(json.len() + 1);
+    for c in json.chars() {
+        if obeyed(c) && c != '\n' {
+            let _infallible = write!(text, "\\u{:04x}", u32::from(c));
+        } else {
+            text.push(c);
+        }
+    }
+    text + "\n"
 }
 
 /// With the names of the contract, numbers as numbers, and nothing that is not set.

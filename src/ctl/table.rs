@@ -18,7 +18,7 @@ pub(super) struct Columns(Vec<usize>);
 impl Columns {
     pub(super) fn fit(&mut self, row: &[String]) {
         for (column, cell) in row.iter().enumerate() {
-            let width = harmless(cell).chars().count();
+            let width = harmless(cell, "").chars().count();
             match self.0.get_mut(column) {
                 Some(widest) => *widest = (*widest).max(width),
                 None => self.0.push(width),
@@ -29,16 +29,24 @@ impl Columns {
     pub(super) fn line(&self, row: &[String]) -> String {
         let cells = row.iter().zip(&self.0);
         let cells: Vec<String> = cells
-            .map(|(cell, width)| format!("{:width$}", harmless(cell)))
+            .map(|(cell, width)| format!("{:width$}", harmless(cell, "")))
             .collect();
         format!("{}\n", cells.join("  ").trim_end())
     }
 }
 
+/// What a terminal may obey: control characters, and those that turn the direction of text.
+pub(super) fn obeyed(c: char) -> bool {
+    let turns_text =
+        matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    c.is_control() || turns_text
+}
+
 /// Names and labels may hold what a terminal would obey, or what would make other rows of them.
-fn harmless(cell: &str) -> Cow<'_, str> {
-    let turns_text = |c| matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let is_harmful = |c: char| c.is_control() || turns_text(c);
+///
+/// What is in `but` stays.
+pub(crate) fn harmless<'a>(cell: &'a str, but: &str) -> Cow<'a, str> {
+    let is_harmful = |c: char| obeyed(c) && !but.contains(c);
     if !cell.contains(is_harmful) {
         return Cow::Borrowed(cell);
     }

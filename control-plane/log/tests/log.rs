@@ -285,10 +285,12 @@ async fn stop(log: Handle, tasks: Tasks) {
 }
 
 async fn forgotten(log: &Handle, revision: Revision) {
-    for _ in 0..500 {
+    for number in 1000..1500 {
         if let History::TooOld(_) = log.history(revision, 1).await.unwrap() {
             return;
         }
+        // A snapshot that was slow to come is followed by another only if there is something new.
+        log.propose(create(number)).await.unwrap();
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("history was never trimmed");

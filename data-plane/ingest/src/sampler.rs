@@ -23,7 +23,7 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_sampling::Window;
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::pick::{Choice, Picked, pick};
+use takt_trace::pick::{Choice, Picked, note_size, pick};
 use takt_trace::scan::room;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -361,9 +361,10 @@ impl Copier {
             });
             // The distributor has scanned every record that it acknowledged; one by other hands is the live store's to tell of.
             let Ok(Picked {
-                request,
+                mut request,
                 kept,
                 left_out,
+                left_out_bytes,
             }) = picked
             else {
                 copies.kept.push(append(record.body.clone()));
@@ -371,6 +372,7 @@ impl Copier {
             };
             self.metrics.sampled(&record.tenant, kept, left_out);
             if kept > 0 {
+                note_size(&mut request, record.body.len() - left_out_bytes);
                 copies.kept.push(append(request.into()));
             }
             let retention = self.view.limits(&record.tenant).dropped_retention;

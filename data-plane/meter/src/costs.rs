@@ -122,44 +122,25 @@ impl Tenant {
     }
 }
 
-/// Parts with short values, and of attributes that share a label only the first that is there.
-pub(crate) fn plain(labels: &[CostLabel], parts: BTreeMap<Values, u64>) -> BTreeMap<Values, u64> {
+/// Parts with short values.
+pub(crate) fn plain(parts: BTreeMap<Values, u64>) -> BTreeMap<Values, u64> {
     let mut sums = BTreeMap::new();
     for (mut values, bytes) in parts {
-        for at in 0..values.len() {
-            if values[at]
-                .as_ref()
-                .is_some_and(|value| value.len() > MOST_VALUE_BYTES)
-            {
-                values[at] = Some(OVERFLOW.to_owned());
-            }
-            let first = first_of(labels, at);
-            if first < at {
-                let value = values[at].take();
-                values[first] = values[first].take().or(value);
-            }
-        }
+        let long = values.iter_mut().flatten();
+        long.filter(|value| value.len() > MOST_VALUE_BYTES)
+            .for_each(|value| OVERFLOW.clone_into(value));
         *sums.entry(values).or_default() += bytes;
     }
     sums
 }
 
-/// The first attribute with the same label.
-fn first_of(labels: &[CostLabel], at: usize) -> usize {
-    let mut before = labels[..at].iter();
-    before
-        .position(|label| label.label == labels[at].label)
-        .unwrap_or(at)
-}
-
 /// As the ledger has them.
 pub(crate) fn told(labels: &[CostLabel], values: &Values) -> Labels {
-    let firsts = (0..labels.len()).filter(|at| first_of(labels, *at) == *at);
-    let told = firsts.map(|at| {
-        let value = values[at].as_deref().unwrap_or(MISSING);
-        (labels[at].label.clone(), value.to_owned())
-    });
-    told.collect()
+    let values = values
+        .iter()
+        .map(|value| value.as_deref().unwrap_or(MISSING));
+    let names = labels.iter().map(|label| label.label.clone());
+    names.zip(values.map(str::to_owned)).collect()
 }
 
 fn line<'a>(
@@ -174,10 +155,7 @@ fn line<'a>(
         text,
         "{NAME}_total{{tenant=\"{tenant}\",tracker=\"cost-attribution\""
     );
-    for (at, (label, value)) in labels.iter().zip(values).enumerate() {
-        if first_of(labels, at) < at {
-            continue;
-        }
+    for (label, value) in labels.iter().zip(values) {
         let value = value.replace('\\', "\\\\");
         let value = value.replace('"', "\\\"").replace('\n', "\\n");
         let _ = write!(text, ",{}=\"{value}\"", label.label);

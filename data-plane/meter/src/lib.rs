@@ -26,6 +26,7 @@ use takt_follower::View;
 use takt_journal::{LogId, Offset, Record};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::attribution::attribute;
+use takt_trace::pick::noted_size;
 use uuid::Uuid;
 
 pub use usage::Dimension;
@@ -153,10 +154,10 @@ impl Meter {
         }
         let tenant = &record.tenant;
         let is_arrival = self.0.counts.lock().log != log.0;
-        let kept = if is_arrival {
-            0
-        } else {
-            record.body.len() as u64
+        let kept = match (is_arrival, &record.origin) {
+            (true, _) => 0,
+            (false, None) => record.body.len() as u64,
+            (false, Some(_)) => noted_size(&record.body),
         };
         if record.origin.is_some() {
             self.took(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
@@ -167,7 +168,7 @@ impl Meter {
         let parts = match labels {
             [] => BTreeMap::new(),
             // What cannot be read has no parts: nobody acknowledges that.
-            labels => costs::plain(labels, attribute(&record.body, labels).unwrap_or_default()),
+            labels => costs::plain(attribute(&record.body, labels).unwrap_or_default()),
         };
         {
             let told: u64 = parts.values().sum();
@@ -329,26 +330,22 @@ mod tests {
     }
 
     #[test]
-    fn attributes_share_a_label_and_long_values_are_one() {
-        let labels = r#"{ "a": "team", "b": "team", "c": "" }"#;
-        let labels: takt_model::CostLabels = labels.parse().unwrap();
-        let value = |text: &str| Some(text.to_owned());
-        let long = value(&"x".repeat(1000));
+    fn long_values_are_one() {
+        let labels: takt_model::CostLabels = r#"{ "a": "team" }"#.parse().unwrap();
+        let part = |text: String, bytes| (vec![Some(text)], bytes);
+        let long = "x".repeat(1000);
         let parts = [
-            (vec![value("1"), value("2"), None], 1),
-            (vec![None, value("1"), None], 2),
-            (vec![None, None, long.clone()], 4),
-            (vec![None, None, long.map(|long| long + "y")], 8),
+            part(long.clone(), 4),
+            part(long + "y", 8),
+            part("1".to_owned(), 1),
         ];
-        let parts = costs::plain(labels.labels(), parts.into());
+        let parts = costs::plain(parts.into());
         let told = parts.iter().map(|(values, bytes)| {
             let told = costs::told(labels.labels(), values);
-            (told["team"].clone(), told["c"].clone(), *bytes)
+            (told["team"].clone(), *bytes)
         });
         let told: Vec<_> = told.collect();
-        let missing = "__missing__".to_owned();
-        let one = ("1".to_owned(), missing.clone(), 3);
-        assert_eq!(told, [(missing, "__overflow__".to_owned(), 12), one]);
+        assert_eq!(told, [("1".to_owned(), 1), ("__overflow__".to_owned(), 12)]);
     }
 
     #[test]

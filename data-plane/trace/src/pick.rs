@@ -26,6 +26,8 @@ pub struct Picked {
     pub request: Vec<u8>,
     pub kept: u64,
     pub left_out: u64,
+    /// What the left out spans took, with their part of no other message.
+    pub left_out_bytes: usize,
 }
 
 /// Copies what `choose` wants of an encoded `ExportTraceServiceRequest`. It is asked of each span, with the trace and the trace state.
@@ -46,6 +48,29 @@ pub fn pick(
         picked.request = out;
     }
     Ok(picked)
+}
+
+/// A field that no reader of a request knows, and each passes over.
+const CAME_AS: u32 = 15_000;
+
+/// Writes behind a request how many bytes it had before its spans were changed.
+pub fn note_size(request: &mut Vec<u8>, bytes: usize) {
+    put_bytes(request, CAME_AS, &(bytes as u64).to_le_bytes());
+}
+
+/// How many bytes a request had that was changed; its own length if nobody noted it.
+#[must_use]
+pub fn noted_size(request: &[u8]) -> u64 {
+    let mut note = Vec::new();
+    note_size(&mut note, 0);
+    let begin = note.len() - size_of::<u64>();
+    let Some((_, last)) = request.split_at_checked(request.len().wrapping_sub(note.len())) else {
+        return request.len() as u64;
+    };
+    match (last.starts_with(&note[..begin]), last[begin..].try_into()) {
+        (true, Ok(bytes)) => u64::from_le_bytes(bytes),
+        _ => request.len() as u64,
+    }
 }
 
 struct Picker<'a, C> {
@@ -111,6 +136,7 @@ impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
         let is_kept = choice != Choice::LeaveOut;
         self.picked.kept += u64::from(is_kept);
         self.picked.left_out += u64::from(!is_kept);
+        self.picked.left_out_bytes += if is_kept { 0 } else { whole.len() };
         Ok(is_kept)
     }
 }

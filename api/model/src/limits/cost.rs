@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use super::recorded::check::{mapping, sanitised};
 
+/// Each is looked for on every span.
+const MOST_LABELS: usize = 16;
+
 /// Attributes and the labels that stand for them, as Tempo's `cost_attribution.dimensions`: the key may begin with `resource.` or
 /// `span.`, and an empty label is made of it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,6 +60,12 @@ impl FromStr for CostLabels {
             }
         });
         let labels: Vec<CostLabel> = labels.collect();
+        if labels.len() > MOST_LABELS {
+            return Err(format!(
+                "there are {} labels, of {MOST_LABELS} at most",
+                labels.len()
+            ));
+        }
         let is_taken =
             |label: &str| ["tenant", "tracker"].contains(&label) || label.starts_with("__");
         if let Some(CostLabel { label, .. }) = labels.iter().find(|it| is_taken(&it.label)) {

@@ -305,10 +305,11 @@ pub(super) fn commit(
             through: promise.through,
         });
     }
-    if let Some(currency) = state.ledger.currency(book, promise.from)
-        && currency != promise.currency
-    {
-        return Err(Rejection::CommitmentCurrency(currency));
+    let within = book.terms.range(promise.from..=promise.through);
+    let paid_in = std::iter::once(promise.from).chain(within.map(|(from, _)| *from));
+    let mut paid_in = paid_in.filter_map(|from| state.ledger.currency(book, from));
+    if let Some(other) = paid_in.find(|currency| *currency != promise.currency) {
+        return Err(Rejection::CommitmentCurrency(other));
     }
     let mut events = Vec::new();
     if book.commitments.len() >= MAX_COMMITMENTS {
