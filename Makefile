@@ -20,7 +20,7 @@ DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 
-.PHONY: run test test-console budgets verify fix bench bench-blocks bench-control demo cluster crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
+.PHONY: run test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -68,6 +68,10 @@ bench: ## the table of the README, on this machine; PEER=http://host:3200 asks a
 bench-control: ## the control plane's figures: long histories, large logs, a cluster with real syncs
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
+
+bench-sampling: ## what deciding costs; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
+	cargo build --locked --release --workspace --example sampling
+	$(CARGO_TARGET_DIR)/release/examples/sampling $(NEZHA)
 
 bench-blocks: ## finding something among 100,000 blocks of 1,000 tenants, behind a store that takes 20 ms a request
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)

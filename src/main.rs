@@ -4,6 +4,7 @@
     reason = "a command line program answers on standard output"
 )]
 
+mod canary;
 mod config;
 mod ctl;
 mod place;
@@ -45,6 +46,8 @@ enum Command {
     Query(query::Args),
     /// Ask why a trace was kept or dropped, bring dropped ones back, try other policies.
     Sampling(sampling::Args),
+    /// Send known traces to a Takt or a Tempo, and check what comes back.
+    Canary(canary::Args),
     /// Administer a running server: tenants, access, sampling, money, the cluster.
     Ctl(ctl::Args),
 }
@@ -106,6 +109,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Send(args) => done(runtime()?.block_on(send::run(args))),
         Command::Query(args) => done(runtime()?.block_on(query::run(args))),
         Command::Sampling(args) => done(runtime()?.block_on(sampling::run(args))),
+        Command::Canary(args) => done(runtime()?.block_on(canary::run(args))),
         Command::Ctl(args) => done(runtime()?.block_on(ctl::run(args))),
     }
 }

@@ -31,6 +31,8 @@ enum Command {
         #[arg(required = true)]
         traces: Vec<String>,
     },
+    /// What policies of the type `anomaly` found, why, and until when more is kept for it.
+    Anomalies,
     /// Brings dropped traces back for good: by their ids, or those that match a query.
     Restore {
         #[arg(required_unless_present = "query")]
@@ -68,6 +70,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let client = Client::new(&args.server)?;
     let text = match args.command {
         Command::Import { file } => imported(&file)?,
+        Command::Anomalies => {
+            let path = ["api", "sampling", "anomalies"].map(str::to_owned);
+            anomalies(&without_control_characters(
+                client.get(&path, &[]).await?.body,
+            ))
+        }
         Command::Explain { traces } => {
             let mut all = String::new();
             for id in traces {
@@ -143,6 +151,30 @@ async fn found(client: &Client, query: &str, since: String, limit: u32) -> Resul
         .collect())
 }
 
+/// Seconds since the Unix epoch, for people.
+fn moment(seconds: &Value) -> Option<String> {
+    Some(DateTime::from_timestamp(seconds.as_i64()?, 0)?.to_rfc3339_opts(SecondsFormat::Secs, true))
+}
+
+fn anomalies(body: &Value) -> String {
+    let mut out = String::new();
+    for found in items(body, "anomalies") {
+        let [since, until] =
+            ["since", "until"].map(|field| moment(&found[field]).unwrap_or_default());
+        let [service, operation, why] =
+            ["service", "operation", "why"].map(|field| text(found, field));
+        let policy = text(&found["policy"], "name");
+        let _infallible = writeln!(
+            out,
+            "{since}  {service}: {operation}\n  {why}\n  `{policy}` keeps such traces until {until}"
+        );
+    }
+    if out.is_empty() {
+        out += "nothing unusual was found; it takes a policy of the type `anomaly` to look\n";
+    }
+    out
+}
+
 fn explained(body: &Value) -> String {
     let (id, outcome) = (text(body, "traceID"), text(body, "outcome"));
     let percent = |value: &Value| {
@@ -158,11 +190,8 @@ fn explained(body: &Value) -> String {
         ),
         outcome => format!("{id} was {outcome}"),
     };
-    if let Some(at) = body["decidedAt"]
-        .as_i64()
-        .and_then(|at| DateTime::from_timestamp(at, 0))
-    {
-        let _infallible = write!(out, " at {}", at.to_rfc3339_opts(SecondsFormat::Secs, true));
+    if let Some(at) = moment(&body["decidedAt"]) {
+        let _infallible = write!(out, " at {at}");
     }
     match (&body["policy"], percent(body)) {
         (Value::Null, None) => {}
@@ -178,11 +207,7 @@ fn explained(body: &Value) -> String {
         }
     }
     out += "\n";
-    if let Some(until) = body["keptUntil"]
-        .as_i64()
-        .and_then(|at| DateTime::from_timestamp(at, 0))
-    {
-        let until = until.to_rfc3339_opts(SecondsFormat::Secs, true);
+    if let Some(until) = moment(&body["keptUntil"]) {
         let _infallible = writeln!(
             out,
             "  until {until} it can be read, and brought back by `takt sampling restore {id}`"
@@ -191,6 +216,7 @@ fn explained(body: &Value) -> String {
     for policy in items(body, "policies") {
         let says = match (text(policy, "effect"), percent(policy)) {
             ("keep", Some(share)) => format!("keeps {share}"),
+            ("adapt", _) => "keeps such traces or not, by what else comes".to_owned(),
             ("drop", _) => "drops it".to_owned(),
             _ => "does not concern it".to_owned(),
         };

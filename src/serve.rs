@@ -203,6 +203,7 @@ impl Server<'_> {
                     .map(drop)
                     .map_err(|error| error.to_string())
             })
+            .checking_policies(takt_sampling::check)
             .with_presence(presence)
             .with_cells(settings.routing.names())
             .trusting(settings.control.trust.clone())
@@ -273,6 +274,7 @@ impl Server<'_> {
                 decisions: logs.take(Topic::DECISIONS).await?,
                 spans: taken.clone(),
                 dropped: dropped.clone(),
+                learned: settings.journal.dir.join("sampling.json"),
                 view: view.clone(),
                 clock: Arc::clone(&self.clock),
                 meter: Some(meter.clone()),

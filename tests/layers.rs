@@ -68,6 +68,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
         Floor::Edge,
         &[
             "takt-server",
+            "takt-canary",
             "takt-console",
             "takt-gateway",
             "takt-receive",

@@ -5,7 +5,8 @@ lint:
   use:
     - STANDARD
   ignore:
-    # Names, casing and layout are Tempo's; they are a contract and not ours to improve.
+    # Names, casing and layout are Tempo's and Jaeger's; they are a contract and not ours to improve.
+    - jaeger
     - tempopb
 breaking:
   use:

@@ -16,8 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 const LONGEST_IN_URL: usize = 20_000;
 
 pub(crate) struct Client {
-    http: reqwest::Client,
-    base: Url,
+    pub(crate) http: reqwest::Client,
+    pub(crate) base: Url,
 }
 
 pub(crate) struct Answer {

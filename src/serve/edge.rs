@@ -18,7 +18,7 @@ use takt_follower::Following;
 use takt_gateway::Gateway;
 use takt_ingest::Lane;
 use takt_kit::{Clock, Tasks};
-use takt_query::{BuildInfo, Frontend, Pages, QuerierService, Streaming};
+use takt_query::{BuildInfo, Frontend, Pages, QuerierService, RemoteSampling, Streaming};
 use takt_wire::methods::AdminMethod;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -203,6 +203,7 @@ pub(super) fn router(
     };
     let mut grpc = grpc
         .add_service(reflection)
+        .add_service(RemoteSampling::server(frontend.clone()))
         .add_service(Streaming::new(frontend.clone()).server());
     if frontend.settings().serve_jobs {
         grpc = grpc.add_service(QuerierService::new(frontend.clone()).server());

@@ -23,10 +23,8 @@ const CATALOGUE_SHARE: u64 = 16;
 /// Blocks that are being written may take one part in so many of `server.max_memory`.
 const WRITERS_SHARE: usize = 16;
 
-/// So may traces that wait for a sampler, and what is remembered of others.
+/// So may traces that wait for a sampler; what is remembered of others takes as much again.
 const SAMPLER_SHARE: usize = 64;
-/// What a trace takes that waits, beside two that are remembered.
-const SAMPLED_TRACE_BYTES: usize = 300;
 /// So much of the journal may wait for blocks of dropped traces; what comes then cannot be brought back.
 const DROPPED_JOURNAL_BYTES: u64 = 4 << 30;
 /// Those blocks come so many times later.
@@ -183,10 +181,9 @@ pub(super) fn dropped(settings: &Settings) -> (takt_live::Settings, builder::Set
 }
 
 pub(super) fn sampler(settings: &Settings) -> takt_sampling::Settings {
-    let memory = settings.server.max_memory.as_usize() / SAMPLER_SHARE;
     takt_sampling::Settings {
         wait: settings.ingest.decision_wait,
-        most_traces: (memory / SAMPLED_TRACE_BYTES).max(1),
+        most_bytes: settings.server.max_memory.as_usize() / SAMPLER_SHARE,
         remembered: DECISIONS_REMEMBERED,
     }
 }

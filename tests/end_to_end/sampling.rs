@@ -1,5 +1,8 @@
 //! Tenants whose traces are sampled.
 
+mod canary;
+mod head;
+
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
@@ -62,11 +65,17 @@ async fn send(server: &Server, corpus: &Corpus, salt: u64, sent: &mut BTreeMap<S
 }
 
 async fn keep_errors_and_half(server: &Server) {
+    let errors = ("errors", "{status_code: {status_codes: [ERROR]}}");
+    sample_by(
+        server,
+        &[errors, ("half", "{probabilistic: {share: 500000000}}")],
+    )
+    .await;
+}
+
+async fn sample_by(server: &Server, policies: &[(&str, &str)]) {
     ctl(server, &["tenant", "create", "single-tenant"]);
-    for (name, rule) in [
-        ("errors", "{status_code: {status_codes: [ERROR]}}"),
-        ("half", "{probabilistic: {share: 500000000}}"),
-    ] {
+    for (name, rule) in policies {
         let create = ["policy", "create", "single-tenant", "--name", name];
         ctl(server, &[&create[..], &["--rule", rule]].concat());
     }
@@ -174,6 +183,10 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     let count = [("q", "{ } | count_over_time()"), ("since", "87600h")];
     let count = server.client().get_with("/api/metrics/query", &count).await;
     let count = count.expect("an answer").json().expect("series");
+    assert!(
+        count["message"].to_string().contains("estimates"),
+        "{count}"
+    );
     let counted = count["series"][0]["value"].as_f64();
     // Some came with a weight of their own.
     let least = stand_for.sum::<usize>() as f64;
@@ -274,6 +287,54 @@ async fn dropped_traces_stay_for_a_while() {
         traces.expect("a number")
     });
     assert_eq!(rows, [kept; 2], "{told}");
+}
+
+/// One trace of each kind in a window is kept, and not one more because the server was restarted.
+#[tokio::test]
+async fn what_policies_have_learned_outlasts_a_restart() {
+    let dir = directory();
+    let mut server = start(&dir, QUICK).await;
+    let once = "{diversity: {fingerprint: ROOT, per_window: 1, window_ns: 2678400000000000}}";
+    sample_by(&server, &[("once", once)]).await;
+    for (salt, is_new) in [(1, true), (2, false)] {
+        let mut sent = BTreeMap::new();
+        send(&server, &shop(), salt, &mut sent).await;
+        let kept = eventually(SOON, || async {
+            let kept = metric(&server, "takt_sampler_spans_kept_total").await?;
+            let dropped = metric(&server, "takt_sampler_spans_dropped_total").await?;
+            ensure!(kept + dropped >= sent.values().map(|trace| trace.spans).sum());
+            Ok(kept)
+        });
+        assert_eq!(kept.await.expect("all is decided") > 0, is_new);
+        server.stop().await.expect("the server stops");
+        server.run().await.expect("the server starts again");
+    }
+}
+
+#[tokio::test]
+async fn a_query_that_samplers_cannot_ask_is_refused_when_it_is_written() {
+    let dir = directory();
+    let server = start(&dir, "").await;
+    ctl(&server, &["tenant", "create", "single-tenant"]);
+    let told = Command::new(env!("CARGO_BIN_EXE_takt"))
+        .args([
+            "ctl",
+            "policy",
+            "create",
+            "single-tenant",
+            "--name",
+            "below",
+        ])
+        .args(["--rule", "{traceql: {query: '{ } >> { }'}}"])
+        .env("TAKT_ENDPOINT", server.client().base())
+        .env("TAKT_TOKEN_FILE", server.data("control/admin.token"))
+        .output()
+        .expect("the binary runs");
+    let error = String::from_utf8_lossy(&told.stderr);
+    assert!(
+        error.contains("policy `below`: a policy asks each span"),
+        "{error}"
+    );
 }
 
 fn ctl_sampling(server: &Server, arguments: &[&str]) -> String {

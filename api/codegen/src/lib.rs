@@ -84,6 +84,8 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         json.extern_path(proto, rust);
     }
     json.build(&[".tempopb"])?;
+    // SDKs take a rate that is left out for an error, and not for 0.
+    json.emit_fields().build(&[".jaeger"])?;
 
     let mut generated = read(out.path())?;
     generated.retain(|_, text| !text.is_empty());

@@ -7,7 +7,7 @@ use anyhow::Result;
 use prost_types::{FileDescriptorProto, FileDescriptorSet, MethodDescriptorProto};
 
 const CONTROL: [&str; 2] = ["takt.admin.v1", "takt.control.v1"];
-const DATA: [&str; 2] = ["takt.query.v1", "tempopb"];
+const DATA: [&str; 3] = ["jaeger.api_v2", "takt.query.v1", "tempopb"];
 /// A request with one of these fields changes something.
 const CHANGE: [&str; 2] = ["change", "command_id"];
 

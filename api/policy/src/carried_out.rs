@@ -1,10 +1,10 @@
 //! Which sampling policies samplers carry out: who writes a policy is told by the control plane, and a sampler goes by the same.
 
-use takt_stored::adaptive_rule::Algorithm;
-use takt_stored::match_action::Action;
 use takt_stored::match_condition::Condition;
 use takt_stored::policy_rule::Rule;
-use takt_stored::{AdaptiveRule, MatchAction, MatchCompare, PolicyRule, PolicySpec, PolicyStage};
+use takt_stored::{AnomalyDetector, AnomalyRule, PolicyRule, PolicySpec, PolicyStage};
+
+use crate::head::HeadRule;
 
 /// The prefix of a field that asks the root span.
 pub const OF_ROOT: &str = "root.";
@@ -19,10 +19,8 @@ pub fn has_a_say(spec: &PolicySpec) -> bool {
 #[must_use]
 pub fn missing(spec: &PolicySpec) -> Option<&'static str> {
     if spec.stage() == PolicyStage::Head {
-        return Some("telling SDKs what to sample");
-    }
-    if spec.max_spans_per_second.is_some() || spec.max_bytes_per_second.is_some() {
-        return Some("a budget of a policy");
+        let more = "telling SDKs more than a share by exact `service.name` and `name`, or a rate by `service.name`,";
+        return HeadRule::of(spec).is_none().then_some(more);
     }
     spec.rule.as_ref().and_then(of_rule)
 }
@@ -38,55 +36,55 @@ fn of_rule(rule: &PolicyRule) -> Option<&'static str> {
         | Rule::BooleanAttribute(_)
         | Rule::TraceState(_)
         | Rule::TraceFlags(_)
-        | Rule::SpanCount(_) => None,
+        | Rule::SpanCount(_)
+        | Rule::RateLimiting(_)
+        | Rule::BytesLimiting(_)
+        | Rule::OttlCondition(_)
+        | Rule::Traceql(_)
+        | Rule::Diversity(_)
+        | Rule::Volumetric(_)
+        | Rule::Adaptive(_) => None,
         Rule::And(rule) => rule.policies.iter().find_map(of_rule),
         Rule::Drop(rule) => rule.policies.iter().find_map(of_rule),
         Rule::Not(rule) => rule.policy.as_deref().and_then(of_rule),
         Rule::FirstMatch(rule) => {
             let mut conditions = rule.cases.iter().flat_map(|case| &case.conditions);
-            let actions = rule.cases.iter().map(|case| case.action.as_ref());
-            let mut actions = actions.chain([rule.otherwise.as_ref()]).flatten();
-            let condition =
-                conditions.find_map(|condition| of_condition(condition.condition.as_ref()?));
-            condition.or_else(|| actions.find_map(of_action))
+            conditions.find_map(|condition| of_condition(condition.condition.as_ref()?))
         }
-        Rule::Adaptive(rule) => of_adaptive(rule),
-        Rule::RateLimiting(_) | Rule::BytesLimiting(_) | Rule::Composite(_) => Some("a budget"),
-        Rule::OttlCondition(_) => Some("a condition in OTTL"),
-        Rule::Traceql(_) => Some("a TraceQL query"),
-        Rule::Diversity(_) => Some("diversity"),
-        Rule::Volumetric(_) => Some("a share of the volume"),
-        Rule::Anomaly(_) => Some("a search for anomalies"),
+        Rule::Composite(rule) => rule
+            .parts
+            .iter()
+            .find_map(|part| of_rule(part.rule.as_ref()?)),
+        Rule::Anomaly(rule) => of_anomaly(rule),
         Rule::Extension(_) => Some("an evaluator outside of Takt"),
     }
 }
 
 fn of_condition(condition: &Condition) -> Option<&'static str> {
-    let of_root = |compare: &MatchCompare| {
-        let of_root = |field: &&String| field.starts_with(OF_ROOT);
-        compare.fields.iter().filter(of_root).count()
+    let Condition::Compare(compare) = condition else {
+        return None;
     };
-    match condition {
-        Condition::Compare(compare) => {
-            let is_mixed =
-                !matches!(of_root(compare), 0) && of_root(compare) < compare.fields.len();
-            is_mixed.then_some("a comparison of the root span or else another")
-        }
-        Condition::Ottl(_) => Some("a condition in OTTL"),
-        Condition::Traceql(_) => Some("a TraceQL query"),
-    }
+    let of_root = compare
+        .fields
+        .iter()
+        .filter(|field| field.starts_with(OF_ROOT));
+    let is_mixed = (1..compare.fields.len()).contains(&of_root.count());
+    is_mixed.then_some("a comparison of the root span or else another")
 }
 
-fn of_action(action: &MatchAction) -> Option<&'static str> {
-    match action.action.as_ref()? {
-        Action::Pass(_) | Action::Drop(_) | Action::Keep(_) | Action::KeepOneIn(_) => None,
-        Action::KeepAdaptively(rule) => of_adaptive(rule),
+fn of_anomaly(rule: &AnomalyRule) -> Option<&'static str> {
+    if !rule.group_by.is_empty() {
+        return Some("a search for anomalies by anything but service and operation");
     }
-}
-
-fn of_adaptive(rule: &AdaptiveRule) -> Option<&'static str> {
-    match rule.algorithm.as_ref()? {
-        Algorithm::Deterministic(_) => None,
-        _ => Some("a rate that follows the traffic"),
-    }
+    rule.detectors().find_map(|detector| match detector {
+        AnomalyDetector::Unspecified
+        | AnomalyDetector::LatencyOutlier
+        | AnomalyDetector::ErrorRate
+        | AnomalyDetector::NewPattern
+        | AnomalyDetector::MissingPattern => None,
+        AnomalyDetector::FanOut => Some("the detector `FAN_OUT`"),
+        AnomalyDetector::AttributeContrast => Some("the detector `ATTRIBUTE_CONTRAST`"),
+        AnomalyDetector::RuntimeState => Some("the detector `RUNTIME_STATE`"),
+        AnomalyDetector::Alert => Some("the detector `ALERT`"),
+    })
 }

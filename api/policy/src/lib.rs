@@ -5,13 +5,16 @@
 
 pub mod carried_out;
 pub mod credentials;
+pub mod head;
 pub mod network;
 pub mod sampling;
+pub mod schedule;
 pub mod scope;
 pub mod secret;
 pub mod selector;
 pub mod shards;
 pub mod sight;
+pub mod size;
 pub mod stamp;
 pub mod token;
 pub mod trace_state;

@@ -33,6 +33,12 @@ impl Share {
         self.0
     }
 
+    /// From 0 to 1.
+    #[must_use]
+    pub fn of_one(self) -> f64 {
+        f64::from(self.0) / f64::from(Self::WHOLE.0)
+    }
+
     /// The threshold that keeps this share of all traces.
     #[must_use]
     pub fn threshold(self) -> Threshold {
@@ -97,6 +103,25 @@ impl Threshold {
         self.0
     }
 
+    /// The part of all traces that it keeps, from 0 to 1.
+    #[must_use]
+    pub fn share(self) -> f64 {
+        (Self::NEVER.0 - self.0) as f64 / Self::NEVER.0 as f64
+    }
+
+    /// The threshold that keeps a part, from 0 to 1, of what this one keeps. That is cut to 12 significant bits, so that `th` stays short.
+    #[must_use]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a part of 56 bits"
+    )]
+    pub fn thinned(self, part: f64) -> Self {
+        let before = Self::NEVER.0 - self.0;
+        let kept = ((before as f64 * part) as u64).min(before);
+        Self(Self::NEVER.0 - (kept & !u64::MAX.unbounded_shr(kept.leading_zeros() + 12)))
+    }
+
     /// Is a trace with this randomness kept?
     #[must_use]
     pub fn keeps(self, randomness: u64) -> bool {
@@ -134,31 +159,38 @@ pub struct Verdict {
     pub vetoed: bool,
 }
 
-/// The verdict of a set. The order of the votes means nothing; shadow policies do not vote.
-pub fn union(votes: impl IntoIterator<Item = (PolicyId, Vote)>) -> Verdict {
-    let mut keep: Option<(Threshold, PolicyId)> = None;
-    let mut veto: Option<PolicyId> = None;
-    for (policy, vote) in votes {
-        match vote {
-            Vote::Pass => {}
-            Vote::Keep(threshold) => {
-                let next = (threshold, policy);
-                keep = Some(keep.map_or(next, |keep| keep.min(next)));
-            }
-            Vote::Drop => veto = Some(veto.map_or(policy, |veto| veto.min(policy))),
-        }
+impl Vote {
+    /// Whether it keeps a trace with this randomness.
+    #[must_use]
+    pub fn keeps(self, randomness: u64) -> bool {
+        matches!(self, Self::Keep(threshold) if threshold.keeps(randomness))
     }
-    if let Some(policy) = veto {
-        return Verdict {
-            threshold: Threshold::NEVER,
-            by: Some(policy),
-            vetoed: true,
-        };
-    }
-    Verdict {
-        threshold: keep.map_or(Threshold::NEVER, |(threshold, _)| threshold),
-        by: keep.map(|(_, policy)| policy),
+}
+
+impl Verdict {
+    /// Before any vote.
+    pub const NONE: Self = Self {
+        threshold: Threshold::NEVER,
+        by: None,
         vetoed: false,
+    };
+
+    /// With one vote more. Their order means nothing; shadow policies do not vote.
+    #[must_use]
+    pub fn with(self, policy: PolicyId, vote: Vote) -> Self {
+        let (threshold, vetoed) = match vote {
+            Vote::Pass => return self,
+            Vote::Keep(threshold) => (threshold, false),
+            Vote::Drop => (Threshold::NEVER, true),
+        };
+        let alone = Self {
+            threshold,
+            by: Some(policy),
+            vetoed,
+        };
+        std::cmp::min_by_key(self, alone, |it| {
+            (!it.vetoed, it.by.is_none(), it.threshold, it.by)
+        })
     }
 }
 
@@ -189,6 +221,14 @@ mod tests {
                 prop_assert!(votes.contains(&(by, decided)));
             }
         }
+    }
+
+    fn union(votes: Vec<(PolicyId, Vote)>) -> Verdict {
+        votes
+            .into_iter()
+            .fold(Verdict::NONE, |verdict, (policy, vote)| {
+                verdict.with(policy, vote)
+            })
     }
 
     fn votes() -> impl Strategy<Value = Vec<(PolicyId, Vote)>> {

@@ -9,6 +9,14 @@ pub mod tempopb {
     include!("gen/tempopb.serde.rs");
 }
 
+pub mod jaeger {
+    /// What SDKs ask to know what to sample.
+    pub mod api_v2 {
+        include!("gen/jaeger.api_v2.rs");
+        include!("gen/jaeger.api_v2.serde.rs");
+    }
+}
+
 /// Takt's own contracts.
 pub mod takt {
     pub mod admin {

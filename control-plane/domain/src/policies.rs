@@ -12,7 +12,6 @@ mod lint;
 mod read;
 mod replace;
 mod rule;
-mod size;
 
 use std::fmt;
 use std::ops::Bound;
@@ -37,14 +36,11 @@ pub use read::read;
 pub use replace::Wanted;
 pub use rule::{Rule, kind};
 pub use takt_policy::sampling::PolicyId;
+use takt_policy::size;
+pub use takt_policy::size::{MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
 /// Everything about a policy that can be written. It has been through [`read()`].
 pub use takt_stored::PolicySpec as Spec;
 
-pub const MAX_POLICIES: usize = 256;
-/// What the texts of a set may come to.
-pub const MAX_SET_BYTES: usize = 256 * 1024;
-/// Regular expressions in a set: the leader compiles those that change, and everybody waits for it.
-pub const MAX_PATTERNS: usize = 256;
 const WHOLE: u32 = Share::WHOLE.parts();
 /// How many tenants one sweep asks about; the next one asks about the rest.
 const DUE_MAX: usize = 1000;

@@ -41,6 +41,7 @@ pub(crate) struct Shared {
     pub(crate) trust: Arc<Trust>,
     pub(crate) left_out: LeftOut,
     pub(crate) queries: CheckQuery,
+    pub(crate) policies: CheckPolicy,
     /// The cells that can serve tenants; none where they are not told apart.
     pub(crate) cells: Arc<BTreeSet<String>>,
     /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
@@ -49,6 +50,8 @@ pub(crate) struct Shared {
 
 /// Says what is wrong with a query that should select traces. The control plane knows no TraceQL.
 pub type CheckQuery = fn(&str) -> Result<(), String>;
+/// The same for the queries and conditions in a sampling policy.
+pub type CheckPolicy = fn(&takt_domain::policies::Spec) -> Result<(), String>;
 
 /// The methods that are served, each at its path.
 #[derive(Debug)]

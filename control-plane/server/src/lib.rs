@@ -45,7 +45,7 @@ mod tenants;
 mod v3;
 mod voters;
 
-pub use call::CheckQuery;
+pub use call::{CheckPolicy, CheckQuery};
 pub use scheduler::Scheduler;
 pub use services::{CLUSTER_NAME, ControlServer, Services};
 pub use takt_wire::DESCRIPTORS;

@@ -11,7 +11,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use crate::call::Methods;
+use crate::call::{Call, Methods};
 use crate::page::Page;
 use crate::refusal::{found, invalid, rejected};
 use crate::request::tenant;
@@ -20,6 +20,7 @@ static TYPES: LazyLock<Vec<wire::PolicyType>> = LazyLock::new(types::types);
 
 pub(crate) fn methods(methods: &mut Methods) {
     sets(methods);
+    changes(methods);
     methods.on(|call, request: wire::ListPoliciesRequest| async move {
         let tenant = tenant(&request.tenant)?;
         let id = |token: &str| token.parse().map(PolicyId);
@@ -51,9 +52,18 @@ pub(crate) fn methods(methods: &mut Methods) {
         )?;
         Ok(wire::GetPolicyResponse { policy })
     });
+    methods.on(|_, _: wire::ListPolicyTypesRequest| async move {
+        let types = TYPES.clone();
+        Ok(wire::ListPolicyTypesResponse { types })
+    });
+}
+
+/// What changes one policy.
+fn changes(methods: &mut Methods) {
     methods.on(|call, request: wire::CreatePolicyRequest| async move {
         let tenant = tenant(&request.tenant)?;
         let spec = spec(request.spec)?;
+        readable(&call, vec![spec.clone()]).await?;
         let which = Which::Name(spec.name.clone());
         let command = Command::Create {
             tenant: tenant.clone(),
@@ -70,6 +80,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     methods.on(|call, request: wire::UpdatePolicyRequest| async move {
         let tenant = tenant(&request.tenant)?;
         let spec = spec(request.spec)?;
+        readable(&call, vec![spec.clone()]).await?;
         let which = Which::Name(spec.name.clone());
         let command = Command::Update {
             tenant: tenant.clone(),
@@ -95,10 +106,6 @@ pub(crate) fn methods(methods: &mut Methods) {
         let (outcome, set) = call.change_one(command, set).await?;
         Ok(wire::DeletePolicyResponse { outcome, set })
     });
-    methods.on(|_, _: wire::ListPolicyTypesRequest| async move {
-        let types = TYPES.clone();
-        Ok(wire::ListPolicyTypesResponse { types })
-    });
 }
 
 /// What is asked and changed of all policies of a tenant at once.
@@ -118,9 +125,11 @@ fn sets(methods: &mut Methods) {
                 spec: spec(wanted.spec)?,
             })
         });
+        let wanted: Vec<Wanted> = wanted.collect::<Result<_, Status>>()?;
+        readable(&call, wanted.iter().map(|one| one.spec.clone()).collect()).await?;
         let command = Command::Replace {
             tenant: tenant.clone(),
-            wanted: wanted.collect::<Result<_, Status>>()?,
+            wanted,
             if_match: call.if_match(),
         };
         let changed = call.change(command).await?;
@@ -140,6 +149,7 @@ fn sets(methods: &mut Methods) {
         let drafts = request.policies.into_iter().map(|draft| spec(Some(draft)));
         let drafts: Vec<Spec> = drafts.collect::<Result<_, Status>>()?;
         policies::bounded(&drafts).map_err(|rejection| rejected(&rejection.into()))?;
+        readable(&call, drafts.clone()).await?;
         let findings = if drafts.is_empty() {
             findings(&state, &tenant, call.now())
         } else {
@@ -166,6 +176,26 @@ fn odd<'a>(specs: impl Iterator<Item = &'a Spec>, now: UnixNano) -> Vec<wire::Po
 
 fn spec(spec: Option<Spec>) -> Result<Spec, Status> {
     policies::read(spec).map_err(|error| invalid("POLICY_MALFORMED", error.to_string()))
+}
+
+/// Samplers must be able to read them. What the domain refuses anyway is left to it, and not compiled.
+async fn readable(call: &Call, specs: Vec<Spec>) -> Result<(), Status> {
+    let check = call.shared.policies;
+    takt_kit::blocking(move || {
+        let is_bounded = policies::bounded(&specs).is_ok();
+        let mut sound = specs
+            .iter()
+            .filter(|spec| is_bounded && policies::check(spec).is_ok());
+        sound.try_for_each(|spec| {
+            check(spec).map_err(|why| {
+                invalid(
+                    "POLICY_EXPRESSION_INVALID",
+                    format!("policy `{}`: {why}", spec.name),
+                )
+            })
+        })
+    })
+    .await
 }
 
 pub(crate) fn known(state: &State, tenant: &TenantId) -> Result<(), Status> {

@@ -18,7 +18,7 @@ use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 
 use crate::auth::Guard;
-use crate::call::{CheckQuery, Methods, Shared};
+use crate::call::{CheckPolicy, CheckQuery, Methods, Shared};
 use crate::forward::Forward;
 use crate::left_out::LeftOut;
 use crate::licences::warning::Warning;
@@ -62,6 +62,7 @@ impl Services {
             trust: Arc::default(),
             left_out: LeftOut::default(),
             queries: |_| Ok(()),
+            policies: |_| Ok(()),
             cells: Arc::default(),
             multitenancy: false,
         };
@@ -100,6 +101,13 @@ impl Services {
     #[must_use]
     pub fn named(mut self, name: &str) -> Self {
         self.name = name.into();
+        self
+    }
+
+    /// Sampling policies are checked by this, too.
+    #[must_use]
+    pub fn checking_policies(mut self, policies: CheckPolicy) -> Self {
+        self.shared.policies = policies;
         self
     }
 

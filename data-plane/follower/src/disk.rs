@@ -42,7 +42,7 @@ pub enum DiskError {
 #[derive(Debug)]
 pub(crate) enum Found {
     Nothing,
-    View(Held, UnixNano),
+    View(Box<Held>, UnixNano),
     /// It was put aside under this name.
     Damaged {
         aside: PathBuf,
@@ -76,7 +76,7 @@ pub(crate) fn load(dir: &Path, empty: Held) -> Result<Found, DiskError> {
         Err(source) => return Err(DiskError::Io { path, source }),
     };
     match read(BufReader::new(file), empty) {
-        Ok((held, confirmed_at)) => Ok(Found::View(held, confirmed_at)),
+        Ok((held, confirmed_at)) => Ok(Found::View(Box::new(held), confirmed_at)),
         Err(why) => {
             let aside = dir.join(DAMAGED);
             match fs::rename(&path, &aside) {

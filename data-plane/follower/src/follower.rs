@@ -162,7 +162,7 @@ pub fn follow<S: Source>(
     let metrics = Metrics::register(registry, Arc::clone(&clock));
     let empty = Held::new(settings.base, settings.unknown);
     let (held, confirmed_at) = match disk::load(&settings.dir, empty.clone())? {
-        Found::View(held, confirmed_at) => (held, Some(confirmed_at)),
+        Found::View(held, confirmed_at) => (*held, Some(confirmed_at)),
         Found::Nothing => (empty, None),
         Found::Damaged { aside, why } => {
             metrics.damaged.inc();

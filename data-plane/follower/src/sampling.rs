@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use takt_model::TenantId;
+use takt_policy::head::Head;
 use takt_policy::sampling::PolicyId;
 use takt_sampling::Policies;
 use takt_wire::takt::admin::v1::{PolicySet, Resource, row::Row};
@@ -15,13 +16,22 @@ use crate::rows::Key;
 
 /// Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Sampling(Map<TenantId, Arc<Policies>>);
+pub struct Sampling {
+    tail: Map<TenantId, Arc<Policies>>,
+    head: Map<TenantId, Arc<Head>>,
+}
 
 impl Sampling {
     /// The policies by which a tenant's traces are sampled; none if all of them are kept.
     #[must_use]
     pub fn of(&self, tenant: &TenantId) -> Option<&Arc<Policies>> {
-        self.0.get(tenant)
+        self.tail.get(tenant)
+    }
+
+    /// What its SDKs are told; none if they are to sample everything.
+    #[must_use]
+    pub fn head(&self, tenant: &TenantId) -> Option<&Arc<Head>> {
+        self.head.get(tenant)
     }
 
     /// Takes a row in; none takes it away.
@@ -30,13 +40,19 @@ impl Sampling {
             return Ok(());
         }
         let tenant = TenantId::new(&key.tenant)?;
-        let policies = match row.map(shown).transpose()?.flatten() {
-            Some(Row::PolicySet(set)) => read(&tenant, &set),
-            _ => None,
-        };
-        match policies {
-            Some(policies) => drop(self.0.insert(tenant, Arc::new(policies))),
-            None => drop(self.0.remove(&tenant)),
+        self.tail.remove(&tenant);
+        self.head.remove(&tenant);
+        if let Some(Row::PolicySet(set)) = row.map(shown).transpose()?.flatten() {
+            if let Some(head) = Head::new(
+                set.policies
+                    .iter()
+                    .filter_map(|policy| policy.spec.as_ref()),
+            ) {
+                self.head.insert(tenant.clone(), Arc::new(head));
+            }
+            if let Some(policies) = read(&tenant, &set) {
+                self.tail.insert(tenant, Arc::new(policies));
+            }
         }
         Ok(())
     }

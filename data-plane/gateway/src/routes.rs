@@ -15,6 +15,7 @@ pub enum Rule {
 }
 
 const READS: Rule = Rule::Needs(Scope::TracesRead);
+const WRITES: Rule = Rule::Needs(Scope::TracesWrite);
 const MEASURES: Rule = Rule::Needs(Scope::MetricsRead);
 const OPERATES: Rule = Rule::Needs(Scope::ControlRead);
 
@@ -39,7 +40,13 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/metrics/query_range", MEASURES),
     ("/api/sampling/explain/*", READS),
     ("/api/sampling/simulate", READS),
-    ("/api/sampling/restore/*", Rule::Needs(Scope::TracesWrite)),
+    ("/api/sampling/anomalies", READS),
+    ("/api/sampling/restore/*", WRITES),
+    // SDKs ask what to sample with the token that they send with.
+    ("/sampling", WRITES),
+    ("/api/sampling", WRITES),
+    ("/GetSamplingRules", WRITES),
+    ("/SamplingTargets", WRITES),
     ("/api/mcp", READS),
     ("/prometheus/api/v1/rules", Rule::Needs(Scope::RulesRead)),
     ("/prometheus/api/v1/alerts", Rule::Needs(Scope::RulesRead)),
@@ -81,6 +88,7 @@ fn of_method(path: &str) -> Option<Rule> {
         | DataMethod::StreamingQuerierSearchTagValuesV2 => READS,
         DataMethod::StreamingQuerierMetricsQueryRange
         | DataMethod::StreamingQuerierMetricsQueryInstant => MEASURES,
+        DataMethod::SamplingManagerGetSamplingStrategy => WRITES,
         DataMethod::BackendSchedulerSubmitRedaction => Rule::Guarded,
         DataMethod::QuerierRun => Rule::Needs(Scope::ControlNode),
     })

@@ -6,9 +6,11 @@
 //! Decisions are written down before anything is copied because of them, and each copy says which arrival it is of. So a
 //! restart goes on behind the last copy and decides nothing twice (ADR 49). What is decided, and when, is [`takt_sampling`]'s.
 
+mod learned;
 mod metrics;
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +22,8 @@ use takt_journal::{
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::{TenantId, TraceId, UnixNano};
-use takt_sampling::Window;
+use takt_policy::sampling::PolicyId;
+use takt_sampling::{Anomaly, Arrival, Traffic, Window};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::pick::{Choice, Picked, note_size, pick};
@@ -36,6 +39,8 @@ const BATCH_BYTES: usize = 8 << 20;
 const TICK: Duration = Duration::from_millis(200);
 /// How often the logs are told what they may forget.
 const FORGET_EVERY: Duration = Duration::from_secs(2);
+/// How often what policies have learned is saved, beside when the process stops.
+const SAVE_EVERY: Duration = Duration::from_secs(300);
 const RETRY_FIRST: Duration = Duration::from_millis(20);
 const RETRY_MOST: Duration = Duration::from_secs(5);
 /// So many dropped records are appended at once, and tried again so often while the journal is busy.
@@ -51,6 +56,8 @@ pub struct Parts {
     pub spans: Taken,
     /// The same for what is dropped, which stays for a while.
     pub dropped: Taken,
+    /// The file with what policies have learned.
+    pub learned: PathBuf,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
     /// Counts what tenants send, if somebody wants to know.
@@ -105,6 +112,17 @@ impl Arrivals {
         self.window.lock().is_waiting(tenant, trace)
     }
 
+    /// What a tenant's policies found to be unusual, the newest first.
+    #[must_use]
+    pub fn anomalies(&self, tenant: &TenantId) -> Vec<(PolicyId, Anomaly)> {
+        let mut window = self.window.lock();
+        window
+            .learned()
+            .get(tenant)
+            .map(Traffic::anomalies)
+            .unwrap_or_default()
+    }
+
     /// Writes what waits for the log and refuses everything after.
     pub async fn close(&self) {
         self.log.close().await;
@@ -121,7 +139,10 @@ impl Sampler {
             meter.follow(arrivals.log.id(), *arrivals.log.watch().borrow());
         }
         let sampler = Self {
-            window: Arc::new(Mutex::new(Window::new(settings))),
+            window: Arc::new(Mutex::new(Window::new(
+                settings,
+                learned::load(&parts.learned),
+            ))),
             read: from,
             copied: watch::Sender::new(from),
             unsettled: VecDeque::new(),
@@ -146,6 +167,7 @@ impl Sampler {
         let mut end = self.parts.arrivals.log.watch();
         let mut stopped = std::pin::pin!(tasks.stopped());
         let mut forget_at = Instant::now() + FORGET_EVERY;
+        let mut save_at = Instant::now() + SAVE_EVERY;
         while !tasks.is_stopped() {
             if *end.borrow_and_update() > self.read {
                 self.read_on().await?;
@@ -167,8 +189,24 @@ impl Sampler {
                 self.forget().await;
                 forget_at = Instant::now() + FORGET_EVERY;
             }
+            if save_at <= Instant::now() {
+                self.save().await;
+                save_at = Instant::now() + SAVE_EVERY;
+            }
         }
+        self.save().await;
         Ok(())
+    }
+
+    async fn save(&self) {
+        let (path, window, view) = (
+            self.parts.learned.clone(),
+            Arc::clone(&self.window),
+            self.parts.view.load(),
+        );
+        if let Err(error) = takt_kit::blocking(move || learned::save(&path, &window, &view)).await {
+            tracing::warn!(%error, "what sampling policies have learned is not saved; after a restart they would learn it again");
+        }
     }
 
     /// Remembers what earlier runs decided.
@@ -417,6 +455,7 @@ impl Arriving {
             };
             let policies = view.sampling.of(tenant);
             let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
+            let mut arrivals = Vec::with_capacity(records.len());
             for record in records {
                 let before = rows(&columns);
                 // Of a malformed record the spans before the bad place are there all the same.
@@ -428,15 +467,19 @@ impl Arriving {
                 );
                 let spans = before..rows(&columns);
                 let count = u64::from(spans.end - spans.start);
-                let at = (record.offset.0, record.received);
-                self.window
-                    .lock()
-                    .arrive(at, tenant, policies, &columns, spans);
+                arrivals.push(Arrival {
+                    offset: record.offset.0,
+                    received: record.received,
+                    rows: spans,
+                });
                 self.metrics.arrived(tenant, count);
                 if let Some((log, meter)) = &self.meter {
                     meter.record(*log, record, count, &view);
                 }
             }
+            self.window
+                .lock()
+                .arrive(tenant, policies, &columns, &arrivals);
         }
     }
 }

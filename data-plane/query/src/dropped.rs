@@ -1,15 +1,13 @@
 //! Traces that sampling dropped: for a while they can be read like others, explained, and brought back.
 
-use std::sync::Arc;
-
 use serde::Serialize;
 use takt_block::Spec;
 use takt_ingest::sampler::Arrivals;
 use takt_live::Live;
 use takt_model::{TenantId, TraceId};
-use takt_policy::sampling::{Threshold, Vote};
+use takt_policy::sampling::Vote;
 use takt_policy::trace_state::Told;
-use takt_sampling::{Judged, Policies};
+use takt_sampling::{Anomaly, Policies};
 use takt_store::Catalogue;
 use takt_trace::dict::Dict;
 use takt_trace::{SpanColumns, reorder};
@@ -92,11 +90,20 @@ struct Outline {
 struct Opinion {
     #[serde(flatten)]
     policy: Named,
+    /// `keep`, `drop`, `pass`, or `adapt`: it keeps as many as the other traffic allows.
     effect: &'static str,
     /// So many traces like this one it keeps.
     #[serde(skip_serializing_if = "Option::is_none")]
     share: Option<f64>,
     is_shadow: bool,
+}
+
+/// Something unusual, and the policy that keeps more because of it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Found {
+    policy: Named,
+    #[serde(flatten)]
+    anomaly: Anomaly,
 }
 
 /// What was brought back.
@@ -139,7 +146,10 @@ impl Frontend {
         let mut found = self.spans_of(tenant, id).await?;
         if found.is_some() {
             explained.outcome = Outcome::Kept;
-        } else if self.is_waiting(tenant, id) {
+        } else if self
+            .arrivals()
+            .is_some_and(|waiting| waiting.has(tenant, id))
+        {
             explained.outcome = Outcome::Waiting;
         } else if let Some(dropped) = self.dropped() {
             found = dropped.spans_of(tenant, id).await?;
@@ -156,7 +166,7 @@ impl Frontend {
                 id: id.0,
                 name: policies.and_then(|all| all.name(id)).map(str::to_owned),
             });
-            explained.share = Some(share(told.threshold));
+            explained.share = Some(told.threshold.share());
             explained.restored = told.is_restored;
             let retention = view.limits(tenant).dropped_retention;
             let is_dropped = explained.outcome == Outcome::Dropped;
@@ -164,8 +174,7 @@ impl Frontend {
         }
         explained.trace = Some(outline(&columns));
         if let Some(policies) = policies {
-            let judged = policies.judge(&columns, 0, self.now());
-            explained.policies = opinions(policies, &judged);
+            explained.policies = opinions(policies, &policies.opinions(&columns, 0, self.now()));
         }
         Ok(explained)
     }
@@ -202,6 +211,26 @@ impl Frontend {
         self.store().put_block(&encoded).await?;
         self.catalogue().add(encoded.meta);
         Ok(restored)
+    }
+
+    /// What the policies that a tenant has found to be unusual, the newest first.
+    ///
+    /// # Errors
+    /// When the caller sees a part of the spans only.
+    pub(crate) fn anomalies(&self, tenants: &[TenantId]) -> Result<Vec<Found>, Failure> {
+        let (tenant, view) = (self.one(tenants)?, self.view());
+        let found = self
+            .arrivals()
+            .into_iter()
+            .flat_map(|arrivals| arrivals.anomalies(tenant));
+        let found = found.filter_map(|(id, anomaly)| {
+            let name = Some(view.sampling.of(tenant)?.name(id)?.to_owned());
+            Some(Found {
+                policy: Named { id: id.0, name },
+                anomaly,
+            })
+        });
+        Ok(found.collect())
     }
 
     /// All of this is about whole traces, and about those of one tenant.
@@ -266,12 +295,6 @@ fn mark_restored(columns: &mut SpanColumns) {
     columns.trace_states = states;
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a share needs no 56 bits")]
-pub(crate) fn share(threshold: Threshold) -> f64 {
-    let whole = Threshold::NEVER.get();
-    (whole - threshold.get()) as f64 / whole as f64
-}
-
 fn outline(columns: &SpanColumns) -> Outline {
     let summary = columns.summary(0);
     let services = summary.services.iter();
@@ -288,10 +311,11 @@ fn outline(columns: &SpanColumns) -> Outline {
     }
 }
 
-fn opinions(policies: &Arc<Policies>, judged: &Judged) -> Vec<Opinion> {
-    let opinions = judged.opinions.iter().map(|opinion| {
+fn opinions(policies: &Policies, opinions: &[takt_sampling::Opinion]) -> Vec<Opinion> {
+    let opinions = opinions.iter().map(|opinion| {
         let (effect, kept) = match opinion.vote {
-            Vote::Keep(threshold) => ("keep", Some(share(threshold))),
+            Vote::Keep(_) if opinion.is_adaptive => ("adapt", None),
+            Vote::Keep(threshold) => ("keep", Some(threshold.share())),
             Vote::Drop => ("drop", None),
             Vote::Pass => ("pass", None),
         };

@@ -232,10 +232,9 @@ impl Frontend {
         self.is_of_dropped
     }
 
-    /// Whether a trace waits for its decision.
-    pub(crate) fn is_waiting(&self, tenant: &TenantId, trace: TraceId) -> bool {
-        let dropped = self.inner.parts.dropped.as_ref();
-        dropped.is_some_and(|dropped| dropped.arrivals.has(tenant, trace))
+    /// What waits for the sampler, where there is one.
+    pub(crate) fn arrivals(&self) -> Option<&takt_ingest::sampler::Arrivals> {
+        Some(&self.inner.parts.dropped.as_ref()?.arrivals)
     }
 
     pub(crate) fn clock(&self) -> &Arc<dyn Clock> {

@@ -17,8 +17,8 @@ use tower_http::compression::CompressionLayer;
 
 use crate::answer;
 use crate::frontend::Frontend;
-use crate::mcp;
 use crate::metrics::RequestLabels;
+use crate::{head, mcp};
 
 pub use status::{BuildInfo, Pages};
 
@@ -47,7 +47,9 @@ pub fn router(state: ApiState) -> Router {
         .http_api_prefix
         .trim_end_matches('/')
         .to_owned();
-    let api = api().route("/api/mcp", any(mcp::serve));
+    let api = api()
+        .route("/api/mcp", any(mcp::serve))
+        .merge(head::router());
     let routes = if prefix.is_empty() {
         Router::new().merge(api)
     } else {

@@ -17,6 +17,7 @@ mod cells;
 mod dropped;
 mod failure;
 mod frontend;
+mod head;
 pub mod http;
 mod json;
 mod mcp;
@@ -44,6 +45,7 @@ pub use answer::{Answer, FoundTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, WARNING_H
 pub use dropped::Dropped;
 pub use failure::Failure;
 pub use frontend::{Frontend, Parts};
+pub use head::RemoteSampling;
 pub use http::{ApiState, BuildInfo, Pages, router};
 pub use metrics::Metrics;
 pub use params::{Invalid, Params};

@@ -28,6 +28,8 @@ use crate::work::{Lease, QueryContext};
 
 /// The hint that spans are weighed.
 const EXTRAPOLATE: &str = "extrapolate";
+const WEIGHED: &str =
+    "traces are sampled, so these are estimates: each span counts for as many as it stands for";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
 
@@ -108,7 +110,9 @@ impl Frontend {
         let mut missing = Vec::new();
         let places = self.places_of_series(tenants, &mut missing)?;
         let parts = parts(&query, &request);
-        self.weigh(tenants, &mut query);
+        if self.weigh(tenants, &mut query) {
+            warnings.push(WEIGHED.to_owned());
+        }
         let window = request.aligned();
         let interval = Interval {
             start: window.start.0,
@@ -148,17 +152,19 @@ impl Frontend {
         })
     }
 
-    /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise.
-    fn weigh(&self, tenants: &[TenantId], query: &mut Query) {
+    /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise. True if they do unasked.
+    fn weigh(&self, tenants: &[TenantId], query: &mut Query) -> bool {
         let view = self.view();
         let mut tenants = tenants.iter();
         let is_sampled = tenants.any(|tenant| view.sampling.of(tenant).is_some());
-        if is_sampled && query.hints.iter().all(|hint| hint.name != EXTRAPOLATE) {
+        let is_weighed = is_sampled && query.hints.iter().all(|hint| hint.name != EXTRAPOLATE);
+        if is_weighed {
             query.hints.push(Hint {
                 name: EXTRAPOLATE.to_owned(),
                 value: Static::Bool(true),
             });
         }
+        is_weighed
     }
 
     /// Who is asked. Where two cells have the same spans, it is those that have the newest alone.

@@ -1,14 +1,18 @@
 //! What other policies would have kept: they are asked about the traces of some hours, kept and dropped.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use axum::body::Bytes;
 use prost::Message as _;
 use serde::Serialize;
-use takt_model::{TenantId, TimeRange, UnixNano};
-use takt_policy::sampling::{PolicyId, Vote};
+use takt_block::Meta;
+use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_policy::sampling::PolicyId;
+use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
 use takt_policy::trace_state::Told;
-use takt_sampling::{Judged, Policies};
+use takt_sampling::{Backtest, Policies};
 use takt_trace::SpanColumns;
 use takt_wire::takt::admin::v1::PolicySet;
 
@@ -17,8 +21,9 @@ use crate::frontend::{Frontend, in_segment};
 use crate::params::Invalid;
 use crate::work::QueryContext;
 
-/// Of more spans than this, a part of the blocks is looked at.
-const MOST_SPANS: u64 = 5_000_000;
+/// Of more spans or traces than this, those of the newest blocks are looked at.
+const MOST_SPANS: u64 = 2_000_000;
+const MOST_TRACES: u64 = 100_000;
 /// So many kinds of traces are told of.
 const MOST_KINDS: usize = 100;
 /// The columns of a block may take so many times its bytes.
@@ -86,7 +91,7 @@ struct OfPolicy {
 #[derive(Debug, Serialize)]
 pub(crate) struct Simulated {
     seen: Amount,
-    /// By the policies that were tried, and by those in force.
+    /// By the policies that were tried, and by those in force. Both begin with nothing learned.
     kept: Amount,
     now: Amount,
     errors: Part,
@@ -108,12 +113,23 @@ struct Counts {
     policies: BTreeMap<PolicyId, (u64, u64)>,
 }
 
-/// The policies that are tried and those in force. Without any, everything is kept.
-#[derive(Debug, Clone)]
+/// The traces that were gathered for the policies that are tried and for those in force. Without any, everything is kept.
+#[derive(Debug)]
 struct Trial {
-    tried: Option<Arc<Policies>>,
-    now: Option<Arc<Policies>>,
+    tried: Option<Backtest>,
+    now: Option<Backtest>,
     window: TimeRange,
+    traces: HashMap<TraceId, Trace>,
+    names_bytes: usize,
+}
+
+/// A trace, put together from wherever its spans lie.
+#[derive(Debug, Default)]
+struct Trace {
+    amount: Amount,
+    has_error: bool,
+    /// Service and name of its root.
+    kind: (String, String),
 }
 
 impl Frontend {
@@ -125,80 +141,124 @@ impl Frontend {
         &self,
         tenants: &[TenantId],
         window: TimeRange,
-        set: &[u8],
+        set: Bytes,
     ) -> Result<Simulated, Failure> {
         let tenant = self.one(tenants)?;
-        let set = PolicySet::decode(set).map_err(|error| {
-            Invalid::rule(format!("the body is no `takt.admin.v1.PolicySet`: {error}"))
-        })?;
-        // Those that are not there yet have no number, so their place is one.
-        let specs = set
-            .policies
-            .iter()
-            .filter_map(|policy| policy.spec.as_ref());
-        let specs: Vec<_> = (1..).map(PolicyId).zip(specs).collect();
-        let tried = Policies::new(specs.iter().map(|(id, spec)| (*id, *spec)));
-        let tried = tried.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
-        let trial = Trial {
-            tried: tried.map(Arc::new),
-            now: self.view().sampling.of(tenant).cloned(),
+        let (tried, names) = takt_kit::blocking(move || read(&set)).await?;
+        let mut trial = Trial {
+            tried: tried.map(Arc::new).map(Backtest::new),
+            now: self.view().sampling.of(tenant).cloned().map(Backtest::new),
             window,
+            traces: HashMap::new(),
+            names_bytes: 0,
         };
-        let places = [Some(self.clone()), self.dropped()];
         let mut pictures = Vec::new();
-        for place in places.into_iter().flatten() {
+        for place in [Some(self.clone()), self.dropped()].into_iter().flatten() {
             let (sources, running) = place.sources(tenants, window, None).await?;
             pictures.push((place, sources, running));
         }
         let blocks = pictures.iter().flat_map(|(_, sources, _)| &sources.blocks);
-        let stored: u64 = blocks.map(|meta| meta.takt.spans).sum();
-        let every = usize::try_from(stored.div_ceil(MOST_SPANS))
-            .unwrap_or(usize::MAX)
-            .max(1);
-        let (mut counts, mut live) = (Counts::default(), Counts::default());
-        let mut looked_at = 0;
+        let from = fitting(blocks.map(|meta| &**meta).collect());
+        trial.window.start = window.start.max(from);
+        let context = pictures[0].2.context();
+        let (mut held, mut passed_over) = (context.lease(), 0);
         for (place, sources, running) in &pictures {
-            let context = running.context();
             for segment in &sources.segments {
-                let trial = trial.clone();
-                let judge = move |columns: &SpanColumns, context: &QueryContext| {
-                    trial.judge(columns, context)
-                };
-                live.join(in_segment(place, segment, context, judge).await?);
+                let gather = move |columns: &SpanColumns, _: &QueryContext| Ok(trial.with(columns));
+                trial = in_segment(place, segment, context, gather).await?;
+                held.hold(trial.memory())?;
             }
-            for meta in sources.blocks.iter().step_by(every) {
-                let mut held = context.lease();
+            for meta in &sources.blocks {
+                passed_over += spans_within(meta, window.start, from);
+                if meta.end < from {
+                    continue;
+                }
                 let size = usize::try_from(meta.size).unwrap_or(usize::MAX);
-                held.hold(size.saturating_mul(EXPANSION))?;
+                held.hold(
+                    size.saturating_mul(EXPANSION)
+                        .saturating_add(trial.memory()),
+                )?;
                 let columns = place.store().spans(meta).await?;
-                let trial = trial.clone();
-                let judge = move |context: &QueryContext| trial.judge(&columns, context);
-                counts.join(self.workers().run(context, judge).await?);
-                looked_at += meta.takt.spans;
+                trial = self
+                    .workers()
+                    .run(context, move |_| Ok(trial.with(&columns)))
+                    .await?;
             }
             running.missing()?;
         }
-        #[expect(clippy::cast_precision_loss, reason = "a share needs no 53 bits")]
-        let share = match stored {
-            0 => 1.0,
-            _ => looked_at as f64 / stored as f64,
-        };
+        let mut counts = self
+            .workers()
+            .run(context, |context| trial.count(context))
+            .await?;
+        let looked_at = counts.seen.spans.max(1);
+        let share = looked_at as f64 / (looked_at + passed_over) as f64;
         counts.scale(1.0 / share);
-        counts.join(live);
-        let names = specs.iter().map(|(id, spec)| (*id, spec.name.clone()));
-        Ok(counts.told(names, share))
+        Ok(counts.told((1..).map(PolicyId).zip(names), share))
     }
 }
 
+/// The policies of an encoded set, and their names. Those that are not there yet have no number, so their place is one.
+fn read(set: &[u8]) -> Result<(Option<Policies>, Vec<String>), Invalid> {
+    let too_large = || {
+        Invalid::rule(format!(
+            "a set has at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
+        ))
+    };
+    // Beside what is written of a policy, it has a few numbers.
+    if set.len() > 2 * MAX_SET_BYTES {
+        return Err(too_large());
+    }
+    let set = PolicySet::decode(set).map_err(|error| {
+        Invalid::rule(format!("the body is no `takt.admin.v1.PolicySet`: {error}"))
+    })?;
+    let specs = || {
+        set.policies
+            .iter()
+            .filter_map(|policy| policy.spec.as_ref())
+    };
+    let (patterns, bytes): (usize, usize) = (
+        specs().map(size::patterns).sum(),
+        specs().map(size::weight).sum(),
+    );
+    if specs().count() > MAX_POLICIES || patterns > MAX_PATTERNS || bytes > MAX_SET_BYTES {
+        return Err(too_large());
+    }
+    let policies = Policies::new((1..).map(PolicyId).zip(specs()));
+    let policies = policies.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
+    Ok((policies, specs().map(|spec| spec.name.clone()).collect()))
+}
+
+/// From when on there are few enough spans. Budgets need all traces of a time, so it is no use to look at a block here and there.
+fn fitting(mut blocks: Vec<&Meta>) -> UnixNano {
+    blocks.sort_by_key(|meta| Reverse(meta.end));
+    let (mut spans, mut traces, mut from) = (0, 0, UnixNano::MIN);
+    for meta in blocks {
+        if spans >= MOST_SPANS || traces >= MOST_TRACES {
+            return from;
+        }
+        spans += meta.takt.spans;
+        traces += meta.traces;
+        from = meta.start;
+    }
+    UnixNano::MIN
+}
+
+/// About so many of a block's spans began between two times.
+fn spans_within(meta: &Meta, start: UnixNano, end: UnixNano) -> u64 {
+    let behind = UnixNano(meta.end.0.saturating_add(1));
+    let within = behind.min(end).since(meta.start.max(start));
+    scaled(
+        meta.takt.spans,
+        within.div_duration_f64(behind.since(meta.start)),
+    )
+}
+
 impl Trial {
-    fn judge(&self, columns: &SpanColumns, context: &QueryContext) -> Result<Counts, Failure> {
-        let mut counts = Counts::default();
-        for (trace, start) in (0..).zip(&columns.traces.start) {
-            if !context.still() {
-                return Err(Failure::Cancelled);
-            }
+    fn with(mut self, columns: &SpanColumns) -> Self {
+        let mut within = Vec::new();
+        for (ordinal, start) in (0..).zip(&columns.traces.start) {
             let state = columns
-                .rows_of(trace)
+                .rows_of(ordinal)
                 .next()
                 .and_then(|row| columns.trace_state.get(row));
             let told = state.and_then(|code| Told::of(columns.trace_states.text(code)));
@@ -207,87 +267,80 @@ impl Trial {
             if is_copy || *start < self.window.start.0 || *start > self.window.end.0 {
                 continue;
             }
-            // As it was judged: schedules go by when it came.
-            let came = told.map_or(UnixNano(*start), |told| UnixNano::from_secs(told.at));
-            let judged = |policies: &Option<Arc<Policies>>| {
-                policies
-                    .as_ref()
-                    .map(|policies| policies.judge(columns, trace, came))
-            };
-            let is_kept = |judged: &Option<Judged>| {
-                judged.as_ref().is_none_or(|judged| judged.decision.is_kept)
-            };
-            let (tried, now) = (judged(&self.tried), judged(&self.now));
-            counts.add(
-                columns,
-                trace,
-                (is_kept(&tried), is_kept(&now)),
-                tried.as_ref(),
-            );
+            // As it was judged: schedules and budgets go by when it came.
+            within.push((
+                ordinal,
+                told.map_or(UnixNano(*start), |told| UnixNano::from_secs(told.at)),
+            ));
+            let summary = columns.summary(ordinal);
+            let trace = self.traces.entry(summary.id).or_default();
+            trace.amount.traces = 1;
+            trace.amount.spans += u64::from(columns.traces.spans[ordinal as usize]);
+            trace.amount.bytes += columns.traces.bytes[ordinal as usize];
+            trace.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
+            if summary.root_start.is_some() {
+                self.names_bytes += summary.root_service.len() + summary.root_name.len();
+                trace.kind = (summary.root_service, summary.root_name);
+            }
+        }
+        for backtest in self.tried.iter_mut().chain(&mut self.now) {
+            backtest.add(columns, &within);
+        }
+        self
+    }
+
+    fn memory(&self) -> usize {
+        let backtests = self.tried.iter().chain(&self.now).map(Backtest::memory);
+        backtests.sum::<usize>()
+            + self.traces.capacity() * size_of::<(TraceId, Trace)>()
+            + self.names_bytes
+    }
+
+    fn count(self, context: &QueryContext) -> Result<Counts, Failure> {
+        // The traces that are kept, each with the policies that keep it.
+        let kept = |backtest: Backtest| -> HashMap<TraceId, Vec<PolicyId>> {
+            let outcomes = backtest.run().take_while(|_| context.still());
+            let kept = outcomes.filter(|outcome| outcome.decision.is_kept);
+            kept.map(|outcome| (outcome.trace, outcome.kept_by))
+                .collect()
+        };
+        let (tried, now) = (self.tried.map(kept), self.now.map(kept));
+        if !context.still() {
+            return Err(Failure::Cancelled);
+        }
+        let mut counts = Counts::default();
+        for (id, trace) in self.traces {
+            if now.as_ref().is_none_or(|kept| kept.contains_key(&id)) {
+                counts.now.add(trace.amount);
+            }
+            let kept_by = tried
+                .as_ref()
+                .map_or(Some(&[][..]), |kept| kept.get(&id).map(Vec::as_slice));
+            counts.add(trace, kept_by);
         }
         Ok(counts)
     }
 }
 
 impl Counts {
-    fn add(
-        &mut self,
-        columns: &SpanColumns,
-        trace: u32,
-        (is_kept, is_kept_now): (bool, bool),
-        judged: Option<&Judged>,
-    ) {
-        let summary = columns.summary(trace);
-        let one = Amount {
-            traces: 1,
-            spans: columns.traces.spans[trace as usize].into(),
-            bytes: columns.traces.bytes[trace as usize],
-        };
-        let kept = u64::from(is_kept);
-        self.seen.add(one);
-        if is_kept {
-            self.kept.add(one);
+    fn add(&mut self, trace: Trace, kept_by: Option<&[PolicyId]>) {
+        self.seen.add(trace.amount);
+        let kind = self.kinds.entry(trace.kind).or_default();
+        for part in trace
+            .has_error
+            .then_some(&mut self.errors)
+            .into_iter()
+            .chain([kind])
+        {
+            part.traces += 1;
+            part.kept += u64::from(kept_by.is_some());
         }
-        if is_kept_now {
-            self.now.add(one);
-        }
-        if summary.services.iter().any(|(_, _, errors)| *errors > 0) {
-            self.errors.traces += 1;
-            self.errors.kept += kept;
-        }
-        let kind = (summary.root_service, summary.root_name);
-        let kind = self.kinds.entry(kind).or_default();
-        kind.traces += 1;
-        kind.kept += kept;
-        let Some(judged) = judged.filter(|_| is_kept) else {
-            return;
-        };
-        let keeps = judged.opinions.iter().filter(|opinion| match opinion.vote {
-            Vote::Keep(threshold) => !opinion.is_shadow && threshold.keeps(judged.randomness),
-            Vote::Drop | Vote::Pass => false,
-        });
-        let keeps: Vec<PolicyId> = keeps.map(|opinion| opinion.policy).collect();
-        for policy in &keeps {
+        let Some(kept_by) = kept_by else { return };
+        self.kept.add(trace.amount);
+        for policy in kept_by {
             let (all, alone) = self.policies.entry(*policy).or_default();
             *all += 1;
-            *alone += u64::from(keeps.len() == 1);
-        }
-    }
-
-    fn join(&mut self, other: Self) {
-        self.seen.add(other.seen);
-        self.kept.add(other.kept);
-        self.now.add(other.now);
-        self.errors.traces += other.errors.traces;
-        self.errors.kept += other.errors.kept;
-        for (kind, part) in other.kinds {
-            let known = self.kinds.entry(kind).or_default();
-            known.traces += part.traces;
-            known.kept += part.kept;
-        }
-        for (policy, (all, alone)) in other.policies {
-            let known = self.policies.entry(policy).or_default();
-            *known = (known.0 + all, known.1 + alone);
+            *alone += u64::from(kept_by.len() == 1);
         }
     }
 

@@ -4,16 +4,27 @@
 //!   and one that drops beats them all ([`takt_policy::sampling`]).
 //! - [`Window`] follows a log of arriving spans. Of a trace it holds a few numbers, not its spans, until the trace is due by
 //!   the time of the log, and remembers the [`Decision`] for spans that come later.
+//! - The traces that began in one second are decided together, so that budgets, rates, diversity and anomalies can go by the
+//!   others. What those have learned is the tenant's [`Traffic`].
+//! - A [`Backtest`] does the same with traces that are stored.
 //!
 //! What runs it is `takt_ingest::sampler`. Start reading at [`Window`].
 
+mod backtest;
 mod decision;
+mod features;
+mod hash;
 mod matching;
+mod ottl;
 mod policies;
 mod rule;
 mod span;
+mod traffic;
 mod window;
 
+pub use backtest::{Backtest, Outcome};
 pub use decision::{Decision, Effect, Weight, decode, encode};
-pub use policies::{Hindered, Judged, Opinion, Policies};
-pub use window::{Decided, Made, Settings, Tally, Window};
+pub use policies::{Hindered, Opinion, Policies, check};
+pub use traffic::Traffic;
+pub use traffic::anomaly::{Anomaly, Symptom};
+pub use window::{Arrival, Decided, Learned, Made, Settings, Tally, Window};

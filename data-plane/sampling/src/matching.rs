@@ -126,7 +126,7 @@ impl Operand {
 }
 
 /// A value as text; lists and bytes have none.
-fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
+pub(crate) fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
     Some(match value {
         ValueRef::String(text) => Cow::Borrowed(text),
         ValueRef::Int(number) => Cow::Owned(number.to_string()),

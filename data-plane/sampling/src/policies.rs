@@ -1,19 +1,18 @@
 //! The policies of a tenant, ready to be asked.
 
-use takt_model::{TraceId, UnixNano};
+use std::collections::BTreeSet;
+
+use takt_model::UnixNano;
 use takt_policy::carried_out;
-use takt_policy::sampling::{PolicyId, Vote, union};
-use takt_policy::trace_state;
-use takt_stored::{PolicySpec, WeekWindow};
+use takt_policy::sampling::{PolicyId, Threshold, Verdict, Vote};
+use takt_policy::schedule::Schedule;
+use takt_stored::{PolicySpec, PolicyStage};
 use takt_trace::SpanColumns;
 
-use crate::decision::{Decision, Effect, Weight, of_id};
-use crate::rule::{Reader, Rule};
-use crate::span::{SpanTest, state};
-
-const MINUTES_OF_A_WEEK: u64 = 7 * 24 * 60;
-/// Monday 1970-01-05, 00:00 UTC, in minutes since the Unix epoch.
-const FIRST_MONDAY: u64 = 4 * 24 * 60;
+use crate::decision::{Decision, Weight};
+use crate::features::{Features, Probes};
+use crate::rule::{Ballot, Reader, Rule};
+use crate::traffic::{Slot, Traffic};
 
 /// A policy that is not carried out, so that the whole set is not: nothing is dropped because of a set that is known in part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -27,17 +26,9 @@ pub struct Hindered {
 #[derive(Debug)]
 pub struct Policies {
     policies: Vec<Policy>,
-    spans: Vec<SpanTest>,
-}
-
-/// What becomes of a trace, and why.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Judged {
-    pub decision: Decision,
-    /// Of the policies in force.
-    pub opinions: Vec<Opinion>,
-    /// Thresholds up to this keep the trace.
-    pub randomness: u64,
+    pub(crate) probes: Probes,
+    slots: BTreeSet<Slot>,
+    pub(crate) watches_operations: bool,
 }
 
 /// What one policy makes of a trace.
@@ -46,6 +37,8 @@ pub struct Opinion {
     pub policy: PolicyId,
     pub is_shadow: bool,
     pub vote: Vote,
+    /// Whether it goes by other traces, too.
+    pub is_adaptive: bool,
 }
 
 #[derive(Debug)]
@@ -54,30 +47,28 @@ struct Policy {
     name: String,
     /// Only counted.
     is_shadow: bool,
-    starts_at: Option<u64>,
-    expires_at: Option<u64>,
-    windows: Vec<WeekWindow>,
+    schedule: Schedule,
     rule: Rule,
 }
 
-/// What is known of a trace whose spans are still coming.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Seen {
-    start: u64,
-    end: u64,
-    spans: u64,
-    randomness: u64,
-    /// Bit by bit, which tests a span has satisfied.
-    satisfied: Box<[u64]>,
+/// The ballots about one trace, counted.
+#[derive(Debug, Clone, Copy)]
+struct Count {
+    verdict: Verdict,
+    /// The lowest threshold that no hash with a salt has a say in, and the lowest that one has.
+    plain: Threshold,
+    salted: Threshold,
 }
 
-/// A trace that is asked about.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Trace<'a> {
-    pub(crate) id: TraceId,
-    pub(crate) seen: &'a Seen,
-    /// What hashes with a salt say, for whoever wants to know what hangs on them.
-    pub(crate) salted: Option<bool>,
+/// Whether samplers can read the queries and conditions of a policy, which the control plane cannot tell.
+///
+/// # Errors
+/// What is wrong with the first that they cannot.
+pub fn check(spec: &PolicySpec) -> Result<(), String> {
+    match carried_out::missing(spec) {
+        Some(_) => Ok(()),
+        None => Reader::default().policy(PolicyId(0), spec).map(drop),
+    }
 }
 
 impl Policies {
@@ -90,29 +81,46 @@ impl Policies {
     ) -> Result<Option<Self>, Hindered> {
         let mut reader = Reader::default();
         let mut policies = Vec::new();
-        for (id, spec) in set {
-            let rule = match (carried_out::missing(spec), carried_out::has_a_say(spec)) {
-                (Some(missing), true) => Err(format!("{missing} is not built yet")),
-                (Some(_), false) => continue,
-                (None, _) => reader.rule(spec.rule.as_ref()),
+        for (id, spec) in set
+            .into_iter()
+            .filter(|(_, spec)| spec.stage() != PolicyStage::Head)
+        {
+            let rule = match carried_out::missing(spec) {
+                Some(missing) => Err(format!("{missing} is not built yet")),
+                None => reader.policy(id, spec),
             };
-            let policy = &spec.name;
-            policies.push(Policy {
-                id,
-                name: spec.name.clone(),
-                is_shadow: spec.shadow,
-                starts_at: spec.starts_at,
-                expires_at: spec.expires_at,
-                windows: spec.windows.clone(),
-                rule: rule.map_err(|why| Hindered {
-                    policy: policy.clone(),
-                    why,
-                })?,
-            });
+            let name = spec.name.clone();
+            match rule {
+                Ok(rule) => policies.push(Policy {
+                    id,
+                    name,
+                    is_shadow: spec.shadow,
+                    schedule: Schedule::of(spec),
+                    rule,
+                }),
+                Err(_) if spec.shadow => {}
+                Err(why) => return Err(Hindered { policy: name, why }),
+            }
         }
-        let spans = reader.spans;
+        let Reader {
+            probes,
+            slots,
+            watches_operations,
+            ..
+        } = reader;
         let has_a_say = policies.iter().any(|policy| !policy.is_shadow);
-        Ok(has_a_say.then_some(Self { policies, spans }))
+        Ok(has_a_say.then_some(Self {
+            policies,
+            probes,
+            slots,
+            watches_operations,
+        }))
+    }
+
+    /// Whether what becomes of a trace may depend on others.
+    #[must_use]
+    pub fn follow_traffic(&self) -> bool {
+        !self.slots.is_empty()
     }
 
     /// What a policy is called.
@@ -124,144 +132,106 @@ impl Policies {
             .map(|policy| policy.name.as_str())
     }
 
-    /// What the first span of a trace tells.
-    pub(crate) fn first(&self, columns: &SpanColumns, row: u32) -> Seen {
-        let trace = columns.trace[row as usize] as usize;
-        let mut seen = Seen {
-            start: u64::MAX,
-            end: 0,
-            spans: 0,
-            randomness: of_id(columns.traces.id[trace]),
-            satisfied: vec![0; self.spans.len().div_ceil(64)].into(),
-        };
-        self.see(&mut seen, columns, row);
-        seen
+    /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep.
+    #[must_use]
+    pub fn opinions(&self, columns: &SpanColumns, ordinal: u32, at: UnixNano) -> Vec<Opinion> {
+        let mut trace = self.probes.begin(columns.traces.id[ordinal as usize]);
+        let probed = self.probes.over(columns);
+        columns
+            .rows_of(ordinal)
+            .for_each(|row| probed.add(&mut trace, row));
+        let opinions = self
+            .in_force(at)
+            .map(|policy| policy.opinion(policy.rule.ballot(&trace)));
+        opinions.collect()
     }
 
-    /// Takes in another span of it.
-    pub(crate) fn see(&self, seen: &mut Seen, columns: &SpanColumns, row: u32) {
-        let at = row as usize;
-        seen.start = seen.start.min(columns.start[at]);
-        seen.end = seen.end.max(columns.start[at] + columns.duration[at]);
-        seen.spans += 1;
-        if let Some(brought) = trace_state::randomness(state(columns, row)) {
-            seen.randomness = brought;
-        }
-        for (number, test) in self.spans.iter().enumerate() {
-            if !seen.has(number) && test.holds(columns, row) {
-                seen.satisfied[number / 64] |= 1 << (number % 64);
+    /// Decides about the traces that began in a second. `hear` is told what each policy makes of each, by its place.
+    pub(crate) fn decide(
+        &self,
+        traces: &[Features],
+        second: u64,
+        traffic: &mut Traffic,
+        mut hear: impl FnMut(usize, Opinion),
+    ) -> Vec<Decision> {
+        let in_force = || self.in_force(UnixNano::from_secs(second));
+        let vetoes: Vec<_> = in_force()
+            .filter(|policy| !policy.is_shadow && policy.rule.may_drop())
+            .collect();
+        let is_vetoed = |trace| {
+            vetoes
+                .iter()
+                .any(|policy| policy.rule.ballot(trace).vote == Vote::Drop)
+        };
+        let is_vetoed: Vec<bool> = traces.iter().map(is_vetoed).collect();
+        traffic.turn_to(second, &self.slots);
+        let mut counts = vec![None; traces.len()];
+        for policy in in_force() {
+            let ballots = policy.rule.ballots(traces, &is_vetoed, traffic);
+            for (at, (ballot, count)) in ballots.into_iter().zip(&mut counts).enumerate() {
+                hear(at, policy.opinion(ballot));
+                if !policy.is_shadow {
+                    count.get_or_insert(Count::NONE).add(policy.id, ballot);
+                }
             }
         }
+        let counts = counts.into_iter().zip(traces);
+        counts
+            .map(|(count, trace)| count.map_or(Decision::UNTOUCHED, |count| count.decision(trace)))
+            .collect()
     }
 
-    /// What those would do that are only counted.
-    pub(crate) fn shadows(
-        &self,
-        id: TraceId,
-        seen: &Seen,
-        came: UnixNano,
-    ) -> impl Iterator<Item = (PolicyId, Effect)> {
-        let shadows = self.policies.iter().filter(|policy| policy.is_shadow);
-        let in_force = shadows.filter(move |policy| policy.is_in_force(came));
-        in_force.filter_map(move |policy| {
-            let salted = None;
-            let effect = match policy.rule.vote(&Trace { id, seen, salted }) {
-                Vote::Keep(threshold) if threshold.keeps(seen.randomness) => Effect::WouldKeep,
-                Vote::Drop => Effect::WouldDrop,
-                Vote::Keep(_) | Vote::Pass => return None,
-            };
-            Some((policy.id, effect))
-        })
-    }
-
-    /// What becomes of a trace that is there as a whole, and what each policy in force makes of it.
-    #[must_use]
-    pub fn judge(&self, columns: &SpanColumns, trace: u32, came: UnixNano) -> Judged {
-        let mut rows = columns.rows_of(trace);
-        let id = columns.traces.id[trace as usize];
-        let Some(first) = rows.next() else {
-            return Judged {
-                decision: Decision::UNTOUCHED,
-                opinions: Vec::new(),
-                randomness: of_id(id),
-            };
-        };
-        let mut seen = self.first(columns, first);
-        rows.for_each(|row| self.see(&mut seen, columns, row));
-        let in_force = self
-            .policies
+    fn in_force(&self, at: UnixNano) -> impl Iterator<Item = &Policy> {
+        self.policies
             .iter()
-            .filter(|policy| policy.is_in_force(came));
-        let opinions = in_force.map(|policy| Opinion {
-            policy: policy.id,
-            is_shadow: policy.is_shadow,
-            vote: policy.rule.vote(&Trace {
-                id,
-                seen: &seen,
-                salted: None,
-            }),
-        });
-        Judged {
-            opinions: opinions.collect(),
-            decision: self.decide(id, &seen, came),
-            randomness: seen.randomness,
+            .filter(move |policy| policy.schedule.holds(at))
+    }
+}
+
+impl Policy {
+    fn opinion(&self, ballot: Ballot) -> Opinion {
+        Opinion {
+            policy: self.id,
+            is_shadow: self.is_shadow,
+            vote: ballot.vote,
+            is_adaptive: ballot.is_adaptive,
+        }
+    }
+}
+
+impl Count {
+    const NONE: Self = Self {
+        verdict: Verdict::NONE,
+        plain: Threshold::NEVER,
+        salted: Threshold::NEVER,
+    };
+
+    fn add(&mut self, policy: PolicyId, ballot: Ballot) {
+        self.verdict = self.verdict.with(policy, ballot.vote);
+        match (ballot.if_salted, ballot.vote) {
+            (Some(threshold), _) => self.salted = self.salted.min(threshold),
+            (None, Vote::Keep(threshold)) => self.plain = self.plain.min(threshold),
+            (None, Vote::Pass | Vote::Drop) => {}
         }
     }
 
-    /// Decides about a trace by those policies that were in force when it came.
-    pub(crate) fn decide(&self, id: TraceId, seen: &Seen, came: UnixNano) -> Decision {
-        let in_force = || {
-            let policies = self.policies.iter().filter(|policy| !policy.is_shadow);
-            policies.filter(|policy| policy.is_in_force(came))
-        };
-        if in_force().next().is_none() {
-            return Decision::UNTOUCHED;
-        }
-        let verdict = |salted| {
-            let trace = Trace { id, seen, salted };
-            union(in_force().map(|policy| (policy.id, policy.rule.vote(&trace))))
-        };
-        let decided = verdict(None);
-        let is_salted = in_force().any(|policy| policy.rule.is_salted());
-        let hangs_on_salt = || verdict(Some(true)).threshold != verdict(Some(false)).threshold;
+    fn decision(self, trace: &Features) -> Decision {
+        let Verdict {
+            threshold,
+            by,
+            vetoed,
+        } = self.verdict;
+        let hangs_on_salt = !vetoed && self.salted < self.plain;
         Decision {
-            is_kept: decided.threshold.keeps(seen.randomness),
-            threshold: decided.threshold,
-            by: decided.by,
-            weight: if is_salted && hangs_on_salt() {
+            is_kept: threshold.keeps(trace.randomness),
+            threshold,
+            by,
+            weight: if hangs_on_salt {
                 Weight::Unknown
             } else {
                 Weight::Known
             },
         }
-    }
-}
-
-impl Policy {
-    fn is_in_force(&self, at: UnixNano) -> bool {
-        let minutes = at.as_secs() / 60 + MINUTES_OF_A_WEEK - FIRST_MONDAY;
-        let minute = minutes % MINUTES_OF_A_WEEK;
-        let within = |window: &WeekWindow| {
-            (u64::from(window.from_minute)..u64::from(window.to_minute)).contains(&minute)
-        };
-        self.starts_at.is_none_or(|starts| starts <= at.0)
-            && self.expires_at.is_none_or(|expires| at.0 < expires)
-            && (self.windows.is_empty() || self.windows.iter().any(within))
-    }
-}
-
-impl Seen {
-    pub(crate) fn has(&self, test: usize) -> bool {
-        self.satisfied[test / 64] >> (test % 64) & 1 == 1
-    }
-
-    /// Nanoseconds from the first start to the last end, gaps included.
-    pub(crate) fn lasted(&self) -> u64 {
-        self.end.saturating_sub(self.start)
-    }
-
-    pub(crate) fn spans(&self) -> u64 {
-        self.spans
     }
 }
 

@@ -1,11 +1,15 @@
 //! What can be said of one span alone. Of a trace it is kept whether any of its spans satisfies it.
 
 use regex::Regex;
+use takt_engine::Scope;
+use takt_model::TimeRange;
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
 use takt_trace::{SpanColumns, ValueRef};
+use takt_traceql::Filter;
 
 use crate::matching::{Compare, as_float, number};
+use crate::ottl;
 
 /// The W3C flag `sampled`, in the flags of a span.
 const SAMPLED: u32 = 1;
@@ -26,11 +30,15 @@ pub(crate) enum SpanTest {
     Sampled,
     /// Has no parent.
     Root,
-    /// All of them at once.
-    Case(Vec<Compare>),
-    /// The same of a span without a parent.
-    CaseOfRoot(Vec<Compare>),
+    Compare(Compare),
+    Ottl(ottl::Condition),
+    Filter(Filter),
+    /// All of them of the same span.
+    All(Vec<SpanTest>),
 }
+
+/// Says of the rows of some columns whether they satisfy a test.
+pub(crate) type Prepared<'a> = Box<dyn Fn(u32) -> bool + 'a>;
 
 #[derive(Debug)]
 pub(crate) enum Is {
@@ -51,33 +59,51 @@ pub(crate) fn status(status: SpanStatus) -> Option<u8> {
 }
 
 impl SpanTest {
-    pub(crate) fn holds(&self, columns: &SpanColumns, row: u32) -> bool {
-        let at = row as usize;
-        let case = |compares: &[Compare]| {
-            let holds = |compare: &Compare| {
-                let mut fields = compare.fields.iter();
-                compare.holds(fields.find_map(|field| attribute(columns, row, field)))
-            };
-            compares.iter().all(holds)
-        };
+    pub(crate) fn over<'a>(&'a self, columns: &'a SpanColumns) -> Prepared<'a> {
         match self {
-            Self::Status(wanted) => wanted.contains(&columns.status[at]),
+            Self::Status(wanted) => Box::new(|row| wanted.contains(&columns.status[row as usize])),
             Self::Attribute { key, is } => {
-                let of_resource = columns.resources.attrs.get(columns.resource[at], key);
-                let found = [columns.attrs.get(row, key), of_resource];
-                found.into_iter().flatten().any(|found| is.holds(found))
+                let (of_spans, of_resources) = (
+                    columns.attrs.column(key),
+                    columns.resources.attrs.column(key),
+                );
+                Box::new(move |row| {
+                    let places = [
+                        (of_spans, row),
+                        (of_resources, columns.resource[row as usize]),
+                    ];
+                    let mut found = places
+                        .into_iter()
+                        .filter_map(|(column, at)| column?.get(at));
+                    found.any(|found| is.holds(found))
+                })
             }
-            Self::TraceState { key, values } => {
+            Self::TraceState { key, values } => Box::new(|row| {
                 let found = trace_state::member(state(columns, row), key);
                 found.is_some_and(|found| values.iter().any(|value| value == found))
+            }),
+            Self::Sampled => Box::new(|row| {
+                columns
+                    .flags
+                    .get(row)
+                    .is_some_and(|flags| flags & SAMPLED != 0)
+            }),
+            Self::Root => Box::new(|row| columns.parent_id[row as usize].is_zero()),
+            Self::Compare(compare) => Box::new(|row| {
+                let mut fields = compare.fields.iter();
+                compare.holds(fields.find_map(|field| attribute(columns, row, field)))
+            }),
+            Self::Ottl(condition) => Box::new(|row| condition.holds(columns, row)),
+            Self::Filter(filter) => {
+                let found =
+                    takt_engine::find(columns, filter, &Scope::new(TimeRange::ALL, &|| true));
+                let found = found.expect("a scope without bounds stops nothing");
+                Box::new(move |row| found.has(row))
             }
-            Self::Sampled => columns
-                .flags
-                .get(row)
-                .is_some_and(|flags| flags & SAMPLED != 0),
-            Self::Root => columns.parent_id[at].is_zero(),
-            Self::Case(compares) => case(compares),
-            Self::CaseOfRoot(compares) => columns.parent_id[at].is_zero() && case(compares),
+            Self::All(tests) => {
+                let tests: Vec<_> = tests.iter().map(|test| test.over(columns)).collect();
+                Box::new(move |row| tests.iter().all(|holds| holds(row)))
+            }
         }
     }
 }
@@ -104,11 +130,13 @@ impl Is {
     }
 }
 
-/// Of the span, or else of its resource.
-fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
+/// Of the span, or else of its resource. Where there is no attribute `name`, that is the span's name, as in Refinery.
+pub(crate) fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
     let resource = columns.resource[row as usize];
     let own = columns.attrs.get(row, key);
+    let name = || ValueRef::String(columns.names.text(columns.name[row as usize]));
     own.or_else(|| columns.resources.attrs.get(resource, key))
+        .or_else(|| (key == "name").then(name))
 }
 
 pub(crate) fn state(columns: &SpanColumns, row: u32) -> &str {

@@ -5,10 +5,12 @@
 //!  log: ───────────────┬───── records that wait ─────┬──────────────────────►
 //!                  `settled`                     `arrive`
 //! ```
-//! A trace is due when its first record has waited for a set time, and so is every record: then all traces in it are
-//! decided, and it can be copied or passed over as a whole.
+//! The records of one second are due together, a set time after its end, and so are the traces that began in them: then all traces in
+//! these records are decided, and each can be copied or passed over as a whole.
 
-use std::collections::{BTreeMap, VecDeque};
+mod memory;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,176 +18,256 @@ use std::time::Duration;
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use takt_model::{TenantId, TraceId, UnixNano};
-use takt_policy::sampling::PolicyId;
+use takt_policy::sampling::{PolicyId, Vote};
 use takt_trace::SpanColumns;
 
-use crate::policies::Seen;
-use crate::{Decision, Effect, Policies};
+use crate::features::{Features, Probed};
+use crate::{Decision, Effect, Policies, Traffic};
+use memory::Memory;
+pub use memory::{Decided, Made};
 
 /// Between two records no more time passes than this: the time in which nobody listened is no time that a trace has
 /// waited. Whoever listens and hears nothing says so more often, by [`Window::pass`].
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
+/// What a trace takes that waits, in tables that may be half empty, and what a decision does.
+const TRACE_BYTES: usize = 2 * (size_of::<Features>() + size_of::<(TraceId, Place)>());
+const DECISION_BYTES: usize = 2 * size_of::<(TraceId, Decision)>();
 
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// How long a trace waits for its spans.
+    /// How long a trace waits for its spans, at least; up to a second more.
     pub wait: Duration,
-    /// So many traces may wait; those that came first are decided earlier if there are more. As many decisions are remembered, twice.
-    pub most_traces: usize,
-    /// How long a decision is remembered for spans that come late, at least.
+    /// What traces may take that wait; beyond it, those of the tenant who takes most are decided early. Decisions take as much again.
+    pub most_bytes: usize,
+    /// How long a decision is remembered for spans that come late, at least, while there is room.
     pub remembered: Duration,
 }
 
-/// What is waited for, and what was decided. Offsets are those of the records, and ascend.
+/// A record of the log.
+#[derive(Debug, Clone)]
+pub struct Arrival {
+    /// They ascend.
+    pub offset: u64,
+    pub received: UnixNano,
+    /// Its spans.
+    pub rows: Range<u32>,
+}
+
+/// What is waited for, and what was decided.
 #[derive(Debug)]
 pub struct Window {
     settings: Settings,
     /// The time of the log, and how much of it has passed.
-    last: Option<UnixNano>,
+    now: UnixNano,
     passed: Duration,
-    records: VecDeque<Record>,
-    pending: Traces<Pending>,
-    waiting: usize,
+    seconds: VecDeque<Second>,
+    tenants: BTreeMap<TenantId, Waiting>,
+    /// Of all tenants.
+    bytes: usize,
+    /// One past the last record that is due, and one past the last that came.
     settled: Option<u64>,
-    recent: Memory,
-    earlier: Memory,
-    made: Made,
+    read: Option<u64>,
+    memory: Memory,
+    learned: Learned,
     tally: Tally,
 }
 
-type Traces<T> = BTreeMap<TenantId, HashMap<TraceId, T, RandomState>>;
-/// Decisions by tenant.
-pub type Made = BTreeMap<TenantId, Vec<(TraceId, Decision)>>;
 /// How many traces a policy kept, or dropped.
 pub type Tally = BTreeMap<(TenantId, PolicyId, Effect), u64>;
+/// Of the tenants whose policies follow their traffic.
+pub type Learned = BTreeMap<TenantId, Traffic>;
 
+/// The records that came in one second.
 #[derive(Debug)]
-struct Record {
-    offset: u64,
+struct Second {
+    number: u64,
     due: Duration,
-    came: UnixNano,
-    tenant: TenantId,
-    /// Traces that nobody had heard of.
-    begun: Vec<TraceId>,
+    /// One past the last.
+    end: u64,
+    tenants: BTreeSet<TenantId>,
 }
 
-/// A trace that waits, and the policies that were there when it came; none if they had gone since it was sent.
-#[derive(Debug)]
-struct Pending(Option<(Arc<Policies>, Seen)>);
-
-/// The decisions about the traces of a tenant.
-#[derive(Debug, Clone, Copy)]
-pub struct Decided<'a>([Option<&'a HashMap<TraceId, Decision, RandomState>>; 2]);
-
+/// The traces of one tenant that wait.
 #[derive(Debug, Default)]
-struct Memory {
-    traces: Traces<Decision>,
-    count: usize,
-    /// When it began, and where in the log of decisions.
-    since: UnixNano,
-    from: u64,
+struct Waiting {
+    batches: VecDeque<Batch>,
+    /// How many there were before the first of them.
+    gone: usize,
+    places: HashMap<TraceId, Place, RandomState>,
+    bytes: usize,
+}
+
+/// The number of a batch, and of a trace in it.
+type Place = (usize, usize);
+
+/// Traces that began in one second, and the policies that were there then.
+#[derive(Debug)]
+struct Batch {
+    second: u64,
+    due: Duration,
+    policies: Arc<Policies>,
+    traces: Vec<Features>,
 }
 
 impl Window {
+    /// Goes on from what an earlier run has [learned](Self::learned).
     #[must_use]
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: Settings, learned: Learned) -> Self {
         Self {
             settings,
-            last: None,
+            now: UnixNano::MIN,
             passed: Duration::ZERO,
-            records: VecDeque::new(),
-            pending: Traces::new(),
-            waiting: 0,
+            seconds: VecDeque::new(),
+            tenants: BTreeMap::new(),
+            bytes: 0,
             settled: None,
-            recent: Memory::default(),
-            earlier: Memory::default(),
-            made: Made::new(),
+            read: None,
+            memory: Memory::default(),
+            learned,
             tally: Tally::new(),
         }
     }
 
-    /// Takes in a record that was received at `came`: the rows `rows` of `columns`. What is due by then is decided without it.
+    /// Takes in records of a tenant, whose spans are in `columns`. What is due when one came is decided without it. There are no
+    /// policies if they have gone since the spans were sent.
     pub fn arrive(
         &mut self,
-        (offset, came): (u64, UnixNano),
         tenant: &TenantId,
         policies: Option<&Arc<Policies>>,
         columns: &SpanColumns,
-        rows: Range<u32>,
+        records: &[Arrival],
     ) {
-        self.pass(came);
-        let pending = self.pending.entry(tenant.clone()).or_default();
-        let recent = self.recent.traces.entry(tenant.clone()).or_default();
-        let earlier = self.earlier.traces.get(tenant);
-        let mut begun = Vec::new();
-        for row in rows {
-            let trace = columns.traces.id[columns.trace[row as usize] as usize];
-            if let Some(Pending(known)) = pending.get_mut(&trace) {
-                if let Some((policies, seen)) = known {
-                    policies.see(seen, columns, row);
-                }
-            } else if recent.contains_key(&trace) {
-                // It comes late, and follows.
-            } else if let Some(decision) = earlier.and_then(|earlier| earlier.get(&trace)) {
-                // Said anew, or it could be forgotten before this span is copied.
-                recent.insert(trace, *decision);
-                self.recent.count += 1;
-                let made = self.made.entry(tenant.clone()).or_default();
-                made.push((trace, *decision));
-            } else {
-                let first =
-                    |policies: &Arc<Policies>| (Arc::clone(policies), policies.first(columns, row));
-                pending.insert(trace, Pending(policies.map(first)));
-                begun.push(trace);
+        // Traces that wait are probed for the policies that they began under.
+        let batches = self
+            .tenants
+            .get(tenant)
+            .into_iter()
+            .flat_map(|waiting| &waiting.batches);
+        let sets = batches.map(|batch| &batch.policies).chain(policies);
+        let mut sets: Vec<Arc<Policies>> = sets.cloned().collect();
+        sets.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        let probed: Vec<_> = sets
+            .iter()
+            .map(|set| (set, set.probes.over(columns)))
+            .collect();
+        for record in records {
+            self.pass(record.received);
+            let second = self.enter(tenant, record.offset);
+            let waiting = self.tenants.entry(tenant.clone()).or_default();
+            let before = waiting.bytes;
+            for row in record.rows.clone() {
+                let trace = columns.traces.id[columns.trace[row as usize] as usize];
+                let place = match (waiting.places.get(&trace), policies) {
+                    (Some(place), _) => *place,
+                    _ if self.memory.renew(tenant, trace) => continue,
+                    (None, Some(policies)) => waiting.begin(trace, second, policies),
+                    (None, None) => {
+                        self.memory.make(tenant, vec![(trace, Decision::UNTOUCHED)]);
+                        continue;
+                    }
+                };
+                waiting.add(place, &probed, row);
             }
+            self.bytes += waiting.bytes - before;
+            if let Some((_, probed)) = probed.last().filter(|(set, _)| set.watches_operations) {
+                let known = &mut self.learned.entry(tenant.clone()).or_default().operations;
+                record.rows.clone().for_each(|row| known.note(probed, row));
+            }
+            self.make_room();
         }
-        self.waiting += begun.len();
-        self.records.push_back(Record {
-            offset,
-            due: self.passed + self.settings.wait,
-            came,
-            tenant: tenant.clone(),
-            begun,
+    }
+
+    /// Counts a record to this second; returns its number, and when it is due.
+    fn enter(&mut self, tenant: &TenantId, offset: u64) -> (u64, Duration) {
+        let number = self.now.as_secs();
+        let open = self.seconds.pop_back_if(|second| second.number == number);
+        let due =
+            self.passed + UnixNano::from_secs(number + 1).since(self.now) + self.settings.wait;
+        let mut second = open.unwrap_or_else(|| Second {
+            number,
+            due: self
+                .seconds
+                .back()
+                .map_or(due, |before| due.max(before.due)),
+            end: offset,
+            tenants: BTreeSet::new(),
         });
-        self.decide();
+        second.end = offset + 1;
+        second.tenants.insert(tenant.clone());
+        let due = second.due;
+        self.read = Some(second.end);
+        self.seconds.push_back(second);
+        (number, due)
     }
 
     /// It is so late now, by the clock that records are received by.
     pub fn pass(&mut self, now: UnixNano) {
-        let last = self.last.unwrap_or(now);
-        self.passed += now.since(last).min(LONGEST_SILENCE);
-        self.last = Some(last.max(now));
-        self.decide();
+        self.passed += now.since(self.now).min(LONGEST_SILENCE);
+        // Records overtake each other by a little. More is a clock that was turned back, and nobody waits for that to catch up.
+        if self.now.since(now) > self.settings.wait + LONGEST_SILENCE || now > self.now {
+            self.now = now;
+        }
+        let passed = self.passed;
+        while let Some(second) = self.seconds.pop_front_if(|second| second.due <= passed) {
+            for tenant in &second.tenants {
+                while self.decide(tenant, second.due) {}
+            }
+            self.settled = Some(second.end);
+        }
     }
 
-    fn decide(&mut self) {
-        while let Some(record) = self.records.front()
-            && (record.due <= self.passed || self.waiting > self.settings.most_traces)
-            && let Some(record) = self.records.pop_front()
-        {
-            self.settled = Some(record.offset + 1);
-            self.waiting -= record.begun.len();
-            let Some(pending) = self.pending.get_mut(&record.tenant) else {
-                continue;
-            };
-            for trace in record.begun {
-                let mut decision = Decision::UNTOUCHED;
-                if let Some(Pending(Some((policies, seen)))) = pending.remove(&trace) {
-                    decision = policies.decide(trace, &seen, record.came);
-                    let shadows = policies.shadows(trace, &seen, record.came);
-                    for (policy, effect) in decision.effect().into_iter().chain(shadows) {
-                        let counted = (record.tenant.clone(), policy, effect);
-                        *self.tally.entry(counted).or_default() += 1;
-                    }
-                }
-                self.recent.put(&record.tenant, trace, decision);
-                let made = self.made.entry(record.tenant.clone()).or_default();
-                made.push((trace, decision));
-            }
-            if pending.is_empty() {
-                self.pending.remove(&record.tenant);
-            }
+    fn make_room(&mut self) {
+        while self.bytes > self.settings.most_bytes
+            && let Some((largest, _)) = self.tenants.iter().max_by_key(|(_, waiting)| waiting.bytes)
+            && self.decide(&largest.clone(), Duration::MAX)
+        {}
+    }
+
+    /// Decides a tenant's oldest batch; false if none is due by then.
+    fn decide(&mut self, tenant: &TenantId, by: Duration) -> bool {
+        let Some(waiting) = self.tenants.get_mut(tenant) else {
+            return false;
+        };
+        let before = waiting.bytes;
+        let batch = waiting.take(by);
+        self.bytes -= before - waiting.bytes;
+        if waiting.batches.is_empty() {
+            self.tenants.remove(tenant);
         }
+        let Some(Batch {
+            second,
+            policies,
+            traces,
+            ..
+        }) = batch
+        else {
+            return false;
+        };
+        let mut traffic = self.learned.remove(tenant).unwrap_or_default();
+        let mut count = |(policy, effect)| {
+            *self
+                .tally
+                .entry((tenant.clone(), policy, effect))
+                .or_default() += 1
+        };
+        let decisions = policies.decide(&traces, second, &mut traffic, |at, opinion| match opinion
+            .vote
+        {
+            _ if !opinion.is_shadow => {}
+            Vote::Drop => count((opinion.policy, Effect::WouldDrop)),
+            vote if vote.keeps(traces[at].randomness) => count((opinion.policy, Effect::WouldKeep)),
+            Vote::Keep(_) | Vote::Pass => {}
+        });
+        decisions
+            .iter()
+            .filter_map(Decision::effect)
+            .for_each(count);
+        if policies.follow_traffic() {
+            self.learned.insert(tenant.clone(), traffic);
+        }
+        let ids = traces.iter().map(|trace| trace.id);
+        self.memory.make(tenant, ids.zip(decisions).collect());
+        true
     }
 
     /// One past the last record of which every trace is decided; none before the first.
@@ -196,7 +278,7 @@ impl Window {
 
     /// What was decided since this was asked last. Write it down before anything is copied because of it.
     pub fn take_made(&mut self) -> Made {
-        std::mem::take(&mut self.made)
+        std::mem::take(&mut self.memory.made)
     }
 
     /// What policies did since this was asked last.
@@ -204,17 +286,22 @@ impl Window {
         std::mem::take(&mut self.tally)
     }
 
+    /// What policies have learned, to be looked at, saved, or forgotten with its tenant.
+    pub fn learned(&mut self) -> &mut Learned {
+        &mut self.learned
+    }
+
     /// What was decided about a tenant's traces, as long as that is remembered.
     #[must_use]
     pub fn decided(&self, tenant: &TenantId) -> Decided<'_> {
-        Decided([&self.recent, &self.earlier].map(|memory| memory.traces.get(tenant)))
+        self.memory.decided(tenant)
     }
 
     /// Whether a trace waits for its spans.
     #[must_use]
     pub fn is_waiting(&self, tenant: &TenantId, trace: TraceId) -> bool {
-        let pending = self.pending.get(tenant);
-        pending.is_some_and(|pending| pending.contains_key(&trace))
+        let waiting = self.tenants.get(tenant);
+        waiting.is_some_and(|waiting| waiting.places.contains_key(&trace))
     }
 
     /// Remembers what an earlier run decided.
@@ -223,54 +310,93 @@ impl Window {
         tenant: &TenantId,
         decisions: impl IntoIterator<Item = (TraceId, Decision)>,
     ) {
-        for (trace, decision) in decisions {
-            self.recent.put(tenant, trace, decision);
-        }
+        self.memory.recall(tenant, decisions);
     }
 
-    /// Forgets the older half of the decisions when the newer one is full or old. `next` is where the next decision will be in
-    /// their log; before what is returned, that log is of no use any more. Only when all that is settled was copied.
+    /// Forgets the older half of the decisions when the newer one is full or old, and no record waits that goes by them. `next` is where the
+    /// next decision will be in their log; before what is returned, that log is of no use any more. Only when all that is settled was copied.
     pub fn forget(&mut self, now: UnixNano, next: u64) -> Option<u64> {
-        let is_due = now.since(self.recent.since) >= self.settings.remembered;
-        if !is_due && self.recent.count < self.settings.most_traces {
+        let recent = &self.memory.recent;
+        let most = self.settings.most_bytes / 2 / DECISION_BYTES;
+        let is_old = now.apart(recent.since) >= self.settings.remembered;
+        // While decisions are recalled, nobody knows which of them are still needed.
+        let is_full = recent.count >= most && self.read.is_some();
+        if !(is_old || is_full) || self.settled < recent.read {
             return None;
         }
-        let newer = Memory {
-            since: now,
-            from: next,
-            ..Memory::default()
-        };
-        self.earlier = std::mem::replace(&mut self.recent, newer);
-        Some(self.earlier.from)
+        // One tenant's flood does not make the others forget.
+        let spared = if is_old { 0 } else { most / 2 };
+        self.memory.rotate((now, next, self.read), spared);
+        Some(self.memory.earlier.from)
     }
 
     /// Traces that are not decided yet.
     #[must_use]
     pub fn waiting(&self) -> usize {
-        self.waiting
+        self.tenants
+            .values()
+            .map(|waiting| waiting.places.len())
+            .sum()
+    }
+
+    /// What they take.
+    #[must_use]
+    pub fn waiting_bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Decisions that are remembered.
     #[must_use]
     pub fn remembered(&self) -> usize {
-        self.recent.count + self.earlier.count
+        self.memory.recent.count + self.memory.earlier.count
     }
 }
 
-impl Decided<'_> {
-    #[must_use]
-    pub fn of(&self, trace: TraceId) -> Option<Decision> {
-        self.0
+impl Waiting {
+    fn begin(
+        &mut self,
+        trace: TraceId,
+        (second, due): (u64, Duration),
+        policies: &Arc<Policies>,
+    ) -> Place {
+        let open = self
+            .batches
+            .pop_back_if(|batch| batch.due == due && Arc::ptr_eq(&batch.policies, policies));
+        let mut batch = open.unwrap_or_else(|| Batch {
+            second,
+            due,
+            policies: Arc::clone(policies),
+            traces: Vec::new(),
+        });
+        let place = (self.gone + self.batches.len(), batch.traces.len());
+        let features = policies.probes.begin(trace);
+        self.bytes += TRACE_BYTES + features.heap();
+        batch.traces.push(features);
+        self.batches.push_back(batch);
+        self.places.insert(trace, place);
+        place
+    }
+
+    fn add(&mut self, (batch, at): Place, probed: &[(&Arc<Policies>, Probed<'_>)], row: u32) {
+        let batch = &mut self.batches[batch - self.gone];
+        let probed = probed
             .iter()
-            .flatten()
-            .find_map(|decided| decided.get(&trace).copied())
+            .find(|(set, _)| Arc::ptr_eq(set, &batch.policies));
+        let (_, probed) = probed.expect("spans are probed for the policies of every batch");
+        let trace = &mut batch.traces[at];
+        let before = trace.heap();
+        probed.add(trace, row);
+        self.bytes += trace.heap() - before;
     }
-}
 
-impl Memory {
-    fn put(&mut self, tenant: &TenantId, trace: TraceId, decision: Decision) {
-        let traces = self.traces.entry(tenant.clone()).or_default();
-        self.count += usize::from(traces.insert(trace, decision).is_none());
+    fn take(&mut self, by: Duration) -> Option<Batch> {
+        let batch = self.batches.pop_front_if(|batch| batch.due <= by)?;
+        self.gone += 1;
+        for trace in &batch.traces {
+            self.places.remove(&trace.id);
+            self.bytes -= TRACE_BYTES + trace.heap();
+        }
+        Some(batch)
     }
 }
 

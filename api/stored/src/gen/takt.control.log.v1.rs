@@ -3001,7 +3001,7 @@ pub struct SpanCountRule {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RateLimitingRule {
     /// Of the whole fleet. Of the traces that are due together those with the highest randomness are kept, so
-    /// that what is kept has an honest weight.
+    /// that what is kept has an honest weight. At the head: traces a second of each SDK.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
     /// What may be saved up; twice the rate if nothing is said.
@@ -3014,27 +3014,27 @@ pub struct BytesLimitingRule {
     /// Of the whole fleet, as encoded in protobuf.
     #[prost(uint64, tag = "1")]
     pub bytes_per_second: u64,
-    /// What may be saved up; twice the rate if nothing is said. A trace larger than this never fits.
+    /// What may be saved up; twice the rate if nothing is said.
     #[prost(uint64, optional, tag = "2")]
     pub burst_capacity: ::core::option::Option<u64>,
 }
 /// Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OttlConditionRule {
-    /// What an error while evaluating comes to; ignored if nothing is said.
+    /// What an error while evaluating comes to. What Takt takes of the language has none.
     #[prost(enumeration = "OttlErrorMode", tag = "1")]
     pub error_mode: i32,
-    /// Conditions on spans, any of which is enough. Only balance and size are checked here.
+    /// Conditions on spans, any of which is enough.
     #[prost(string, repeated, tag = "2")]
     pub span: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Conditions on span events, any of which is enough. Only balance and size are checked here.
+    /// Conditions on span events, any of which is enough.
     #[prost(string, repeated, tag = "3")]
     pub span_event: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Keeps traces that a TraceQL query finds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceqlRule {
-    /// A query for traces. Only balance and size are checked here; validate it before with the compiler.
+    /// Filters on single spans, with `&&`, `||` and `!` between them.
     #[prost(string, tag = "1")]
     pub query: ::prost::alloc::string::String,
 }
@@ -3122,10 +3122,10 @@ pub mod match_condition {
         /// A comparison of an attribute with values.
         #[prost(message, tag = "1")]
         Compare(super::MatchCompare),
-        /// A condition in OTTL; only balance and size are checked here.
+        /// A condition in OTTL.
         #[prost(string, tag = "2")]
         Ottl(::prost::alloc::string::String),
-        /// A TraceQL query; only balance and size are checked here.
+        /// A TraceQL query.
         #[prost(string, tag = "3")]
         Traceql(::prost::alloc::string::String),
     }

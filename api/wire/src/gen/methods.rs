@@ -2,6 +2,7 @@
 /// Every method of the data plane's services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DataMethod {
+    SamplingManagerGetSamplingStrategy,
     QuerierRun,
     BackendSchedulerSubmitRedaction,
     StreamingQuerierMetricsQueryInstant,
@@ -15,6 +16,7 @@ pub enum DataMethod {
 
 impl DataMethod {
     pub const ALL: &'static [Self] = &[
+        Self::SamplingManagerGetSamplingStrategy,
         Self::QuerierRun,
         Self::BackendSchedulerSubmitRedaction,
         Self::StreamingQuerierMetricsQueryInstant,
@@ -29,6 +31,7 @@ impl DataMethod {
     /// As in the path of an HTTP/2 request.
     pub const fn path(self) -> &'static str {
         match self {
+            Self::SamplingManagerGetSamplingStrategy => "/jaeger.api_v2.SamplingManager/GetSamplingStrategy",
             Self::QuerierRun => "/takt.query.v1.QuerierService/Run",
             Self::BackendSchedulerSubmitRedaction => "/tempopb.BackendScheduler/SubmitRedaction",
             Self::StreamingQuerierMetricsQueryInstant => "/tempopb.StreamingQuerier/MetricsQueryInstant",
@@ -44,6 +47,7 @@ impl DataMethod {
     /// The method of a path.
     pub fn of_path(path: &str) -> Option<Self> {
         Some(match path {
+            "/jaeger.api_v2.SamplingManager/GetSamplingStrategy" => Self::SamplingManagerGetSamplingStrategy,
             "/takt.query.v1.QuerierService/Run" => Self::QuerierRun,
             "/tempopb.BackendScheduler/SubmitRedaction" => Self::BackendSchedulerSubmitRedaction,
             "/tempopb.StreamingQuerier/MetricsQueryInstant" => Self::StreamingQuerierMetricsQueryInstant,

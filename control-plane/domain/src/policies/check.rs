@@ -1,9 +1,8 @@
 //! Whether a policy makes sense by itself.
 //!
 //! Regular expressions are compiled. OTTL and TraceQL are only looked at for size, balance and open
-//! quotes: their compilers belong to the data plane, which this crate does not know. Who writes a policy
-//! (`takt ctl`, the console) asks the compiler before; a sampler that cannot compile one counts it and lets the
-//! others decide.
+//! quotes: their compilers belong to the data plane, which this crate does not know. The admin API
+//! is given them by the binary, and asks them before.
 
 mod adaptive;
 mod cases;

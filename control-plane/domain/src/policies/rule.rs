@@ -1,29 +1,7 @@
 //! What a policy does. What every type and field means stands in `api/proto/takt/control/log/v1/policies.proto`.
 
-use takt_stored::{AndRule, DropRule, PolicyRule};
-
+pub(super) use takt_policy::size::{inner, said};
 pub use takt_stored::policy_rule::Rule;
-
-/// What the messages say. One that says nothing was refused when the policy was read.
-pub(super) fn said<'a>(
-    rules: impl IntoIterator<Item = &'a PolicyRule>,
-) -> impl Iterator<Item = &'a Rule> {
-    rules.into_iter().filter_map(|rule| rule.rule.as_ref())
-}
-
-/// The rules directly within another.
-pub(super) fn inner(rule: &Rule) -> Vec<&Rule> {
-    match rule {
-        Rule::And(AndRule { policies }) | Rule::Drop(DropRule { policies }) => {
-            said(policies).collect()
-        }
-        Rule::Not(rule) => said(rule.policy.as_deref()).collect(),
-        Rule::Composite(rule) => {
-            said(rule.parts.iter().filter_map(|part| part.rule.as_ref())).collect()
-        }
-        _ => Vec::new(),
-    }
-}
 
 /// The name of its type, as in the catalogue.
 #[must_use]

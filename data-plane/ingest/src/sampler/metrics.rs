@@ -34,6 +34,7 @@ pub struct Metrics {
     by_policy: Family<OfPolicy, Counter>,
     gone: Counter,
     traces_waiting: Gauge,
+    waiting_bytes: Gauge,
     remembered: Gauge,
     tenants: TenantNames<Arc<Counters>>,
 }
@@ -86,6 +87,11 @@ impl Metrics {
             "takt_sampler_traces_waiting",
             "Traces that are not decided yet",
             metrics.traces_waiting.clone(),
+        );
+        registry.register(
+            "takt_sampler_waiting_bytes",
+            "Memory of traces that are not decided yet; at its bound, those of the tenant who has most are decided early",
+            metrics.waiting_bytes.clone(),
         );
         registry.register(
             "takt_sampler_decisions_remembered",
@@ -143,6 +149,7 @@ impl Metrics {
         }
         let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.traces_waiting.set(number(window.waiting()));
+        self.waiting_bytes.set(number(window.waiting_bytes()));
         self.remembered.set(number(window.remembered()));
     }
 }

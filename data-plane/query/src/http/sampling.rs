@@ -18,9 +18,19 @@ use crate::request::time;
 
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
+        .route("/api/sampling/anomalies", get(anomalies))
         .route("/api/sampling/explain/{id}", get(explain))
         .route("/api/sampling/restore/{id}", post(restore))
         .route("/api/sampling/simulate", post(simulate))
+}
+
+async fn anomalies(query: Query) -> Response {
+    query
+        .answer(Op::Metadata, async |asked: QueryRequest| {
+            let anomalies = asked.state.frontend.anomalies(&asked.tenants)?;
+            document(&asked, &serde_json::json!({ "anomalies": anomalies })).await
+        })
+        .await
 }
 
 async fn explain(Path(id): Path<String>, query: Query) -> Response {
@@ -55,7 +65,7 @@ async fn simulate(
         .answer(Op::Search, async |asked: QueryRequest| {
             let frontend = &asked.state.frontend;
             let window = time::lookup(&asked.params, frontend.now())?.range();
-            let simulated = frontend.simulate(&asked.tenants, window, &body).await?;
+            let simulated = frontend.simulate(&asked.tenants, window, body).await?;
             document(&asked, &simulated).await
         })
         .await

@@ -7,15 +7,17 @@ use takt_policy::sampling::{Share, Threshold};
 use takt_stored::policy_rule::Rule as Stored;
 use takt_stored::{
     AdaptiveRule, AlwaysSampleRule, AndRule, BooleanAttributeRule, DeterministicRate, DropRule,
-    FirstMatchRule, LatencyRule, MatchAction, MatchCase, MatchCompare, MatchCondition, MatchDrop,
-    MatchKeep, MatchOperator, MatchPass, MatchScope, NotRule, NumericAttributeRule, PolicyRule,
-    ProbabilisticRule, RateLimitingRule, SpanCountRule, SpanStatus, StatusCodeRule,
-    StringAttributeRule, TraceFlagsRule, TraceStateRule, adaptive_rule, match_action,
+    ExtensionRule, FirstMatchRule, LatencyRule, MatchAction, MatchCase, MatchCompare,
+    MatchCondition, MatchDrop, MatchKeep, MatchOperator, MatchPass, MatchScope, NotRule,
+    NumericAttributeRule, PolicyRule, ProbabilisticRule, SpanCountRule, SpanStatus, StatusCodeRule,
+    StringAttributeRule, TraceFlagsRule, TraceStateRule, WeekWindow, adaptive_rule, match_action,
     match_condition,
 };
 use takt_trace::decode::{DecodeLimits, Decoder};
 
 use super::*;
+
+mod languages;
 
 const MILLI: u64 = 1_000_000;
 
@@ -123,12 +125,28 @@ fn shop() -> Vec<Span> {
     vec![root, child]
 }
 
+/// Of the spans of one trace.
+pub(crate) fn features(policies: &Policies, spans: Vec<Span>, traffic: &mut Traffic) -> Features {
+    let columns = columns(spans);
+    let (probed, mut trace) = (
+        policies.probes.over(&columns),
+        policies.probes.begin(columns.traces.id[0]),
+    );
+    for row in columns.rows_of(0) {
+        probed.add(&mut trace, row);
+        traffic.operations.note(&probed, row);
+    }
+    trace
+}
+
+fn decide_at(set: &[PolicySpec], spans: Vec<Span>, at: UnixNano) -> Decision {
+    let (policies, mut traffic) = (policies(set), Traffic::default());
+    let trace = features(&policies, spans, &mut traffic);
+    policies.decide(&[trace], at.as_secs(), &mut traffic, |_, _| {})[0]
+}
+
 fn decide(set: &[PolicySpec], spans: Vec<Span>) -> Decision {
-    let (policies, columns) = (policies(set), columns(spans));
-    let mut seen = policies.first(&columns, 0);
-    (1..columns.len())
-        .for_each(|row| policies.see(&mut seen, &columns, u32::try_from(row).unwrap()));
-    policies.decide(columns.traces.id[0], &seen, UnixNano(0))
+    decide_at(set, spans, UnixNano(0))
 }
 
 fn text(key: &str, value: &str, is_pattern: bool) -> Stored {
@@ -368,17 +386,17 @@ fn the_first_case_that_matches_decides() {
 
 #[test]
 fn a_set_with_a_policy_that_is_not_carried_out_is_not_carried_out() {
-    let budget = || policy(Stored::RateLimiting(RateLimitingRule::default()));
+    let outside = || policy(Stored::Extension(ExtensionRule::default()));
     let of =
         |set: &[PolicySpec]| Policies::new((1..).map(PolicyId).zip(set)).map(|set| set.is_some());
-    let hindered = of(&[policy(errors()), budget()]).unwrap_err();
+    let hindered = of(&[policy(errors()), outside()]).unwrap_err();
     assert_eq!(
         hindered.to_string(),
-        "policy `p` is not carried out: a budget is not built yet"
+        "policy `p` is not carried out: an evaluator outside of Takt is not built yet"
     );
     let shadow = PolicySpec {
         shadow: true,
-        ..budget()
+        ..outside()
     };
     assert_eq!(of(&[policy(errors()), shadow.clone()]), Ok(true));
     assert_eq!(of(&[shadow]), Ok(false), "every trace is kept");
@@ -404,8 +422,7 @@ fn a_policy_counts_when_it_is_in_force() {
         windows: vec![week(3 * 1440 + 60, 3 * 1440 + 240)],
         ..policy(share(0))
     };
-    let (policies, columns) = (policies(&[spec]), columns(vec![span(1)]));
-    let seen = policies.first(&columns, 0);
+    let set = [spec];
     for (at, weight) in [
         (hour, Weight::Untouched),
         (2 * hour, Weight::Known),
@@ -414,7 +431,7 @@ fn a_policy_counts_when_it_is_in_force() {
         (7 * 24 * hour + 2 * hour, Weight::Known),
         (200 * hour, Weight::Untouched),
     ] {
-        let decision = policies.decide(columns.traces.id[0], &seen, UnixNano(at));
+        let decision = decide_at(&set, vec![span(1)], UnixNano(at));
         assert_eq!(
             (decision.weight, decision.is_kept),
             (weight, weight == Weight::Untouched),

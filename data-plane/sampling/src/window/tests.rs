@@ -9,7 +9,7 @@ const WAIT: u64 = 10;
 fn settings(most_traces: usize) -> Settings {
     Settings {
         wait: Duration::from_secs(WAIT),
-        most_traces,
+        most_bytes: most_traces * (TRACE_BYTES + 8),
         remembered: Duration::from_secs(3600),
     }
 }
@@ -54,7 +54,7 @@ impl Run {
         Self {
             stream: stream.collect(),
             policies: Arc::new(policies(&[policy(errors()), policy(share(30))])),
-            window: Window::new(settings(most_traces)),
+            window: Window::new(settings(most_traces), Learned::new()),
             read: 0,
             written: Vec::new(),
             copied: Vec::new(),
@@ -69,10 +69,9 @@ impl Run {
                 .for_each(|second| self.window.pass(last.plus(Duration::from_secs(second))));
             return;
         };
-        let rows = 0..u32::try_from(columns.len()).unwrap();
-        let at = (self.read as u64, *came);
+        let record = whole(self.read as u64, *came, columns);
         self.window
-            .arrive(at, &TenantId::single(), Some(&self.policies), columns, rows);
+            .arrive(&TenantId::single(), Some(&self.policies), columns, &record);
         self.read += 1;
     }
 
@@ -98,7 +97,7 @@ impl Run {
 
     /// All that is left is what was written and copied.
     fn restart(&mut self) {
-        self.window = Window::new(self.window.settings);
+        self.window = Window::new(self.window.settings, Learned::new());
         self.window
             .recall(&TenantId::single(), self.written.clone());
         self.read = self.copied.len();
@@ -112,6 +111,15 @@ impl Run {
         }
         self
     }
+}
+
+fn whole(offset: u64, received: UnixNano, columns: &SpanColumns) -> [Arrival; 1] {
+    let rows = 0..u32::try_from(columns.len()).unwrap();
+    [Arrival {
+        offset,
+        received,
+        rows,
+    }]
 }
 
 proptest! {
@@ -133,16 +141,16 @@ proptest! {
         prop_assert_eq!(run.finish().copied, expected.copied);
     }
 
-    /// A trace is judged by what came within the wait of its first span, and what comes later follows.
+    /// A trace is judged by what came within the wait after the second of its first span, and what comes later follows.
     #[test]
     fn a_trace_is_kept_for_what_came_in_time(stream in stream()) {
         let run = Run::new(&stream, 1000).finish();
         let mut expected: Vec<Vec<TraceId>> = vec![Vec::new(); run.stream.len()];
         let ids = run.stream.iter().flat_map(|(_, columns)| columns.traces.id.clone());
-        for id in ids.collect::<std::collections::BTreeSet<_>>() {
+        for id in ids.collect::<BTreeSet<_>>() {
             let has = |columns: &SpanColumns| columns.traces.find(id);
             let (first, _) = run.stream.iter().find(|(_, columns)| has(columns).is_some()).unwrap();
-            let in_time = run.stream.iter().take_while(|(came, _)| came.since(*first) < Duration::from_secs(WAIT));
+            let in_time = run.stream.iter().take_while(|(came, _)| came.as_secs() <= first.as_secs() + WAIT);
             let failed = in_time.into_iter().any(|(_, columns)| {
                 let rows = has(columns).map(|trace| columns.rows_of(trace).any(|row| columns.status[row as usize] == 2));
                 rows.unwrap_or(false)
@@ -190,27 +198,38 @@ fn a_silence_is_no_time_to_wait_and_who_listens_says_so() {
 }
 
 #[test]
-fn decisions_are_forgotten_half_by_half() {
-    let mut window = Window::new(settings(2));
-    let at = |second: u64| UnixNano::from_secs(10_000 + second);
-    let decision = |trace| (TraceId([trace; 16]), Decision::UNTOUCHED);
-    let tenant = TenantId::single();
-    assert_eq!(window.forget(at(0), 0), Some(0));
-    window.recall(&tenant, [decision(1)]);
-    assert_eq!(window.forget(at(1), 1), None);
-    window.recall(&tenant, [decision(2)]);
-    assert_eq!(window.forget(at(2), 2), Some(0), "full");
-    assert!(window.decided(&tenant).of(TraceId([1; 16])).is_some());
-    window.recall(&tenant, [decision(3)]);
-    assert_eq!(window.forget(at(3602), 3), Some(2), "old");
-    assert_eq!(
-        (
-            window.decided(&tenant).of(TraceId([1; 16])),
-            window.remembered()
-        ),
-        (None, 1)
+fn a_flood_is_decided_early_and_forgotten_and_nobody_else_is() {
+    let (mut window, set) = (
+        Window::new(settings(20), Learned::new()),
+        Arc::new(policies(&[policy(share(30))])),
     );
-    assert!(window.decided(&tenant).of(TraceId([3; 16])).is_some());
+    let [quiet, loud] = ["quiet", "loud"].map(|name| TenantId::new(name).unwrap());
+    let (first, at) = (TraceId([1; 16]), |second: u64| {
+        UnixNano::from_secs(10_000 + second)
+    });
+    let one = columns(vec![span(1)]);
+    window.arrive(&quiet, Some(&set), &one, &whole(0, at(0), &one));
+    for second in 1..60_u8 {
+        let mut spans: Vec<_> = (1..100).map(span).collect();
+        spans.iter_mut().for_each(|span| span.trace_id[0] = second);
+        let (many, second) = (columns(spans), u64::from(second));
+        window.arrive(&loud, Some(&set), &many, &whole(second, at(second), &many));
+        window.forget(at(second), second);
+        assert_eq!(window.is_waiting(&quiet, first), second <= WAIT);
+        assert!(window.waiting() <= 20 && window.remembered() < 2500);
+        let is_copied = window.settled() > Some(1);
+        assert!(is_copied || window.decided(&loud).of(first).is_some());
+    }
+    assert!(window.decided(&loud).of(first).is_none());
+    assert!(window.decided(&quiet).of(first).is_some());
+}
+
+#[test]
+fn a_clock_that_is_turned_back_holds_up_nothing() {
+    let mut run = Run::new(&[(0, vec![(1, false)])], 10);
+    run.read();
+    (0..=WAIT + 1).for_each(|second| run.window.pass(UnixNano::from_secs(second)));
+    assert_eq!(run.window.settled(), Some(1));
 }
 
 #[test]
@@ -220,7 +239,7 @@ fn what_comes_late_keeps_the_decision() {
     let (start, trace) = (*start, columns.traces.id[0]);
     let hours = |hours: u64| start.plus(Duration::from_secs(3600 * hours));
     run.read();
-    (1..=WAIT).for_each(|second| run.window.pass(start.plus(Duration::from_secs(second))));
+    (1..=WAIT + 1).for_each(|second| run.window.pass(start.plus(Duration::from_secs(second))));
     run.write();
     assert_eq!(run.written.len(), 1);
     assert!(run.window.forget(hours(1), 1).is_some());
@@ -232,6 +251,12 @@ fn what_comes_late_keeps_the_decision() {
     );
     assert!(run.window.forget(hours(2), 2).is_some());
     assert!(run.window.decided(&TenantId::single()).of(trace).is_some());
+    assert!(
+        run.window.forget(hours(3), 2).is_none(),
+        "the late span is not copied yet"
+    );
+    (WAIT..3 * WAIT)
+        .for_each(|second| run.window.pass(start.plus(Duration::from_secs(second + 2))));
     assert!(run.window.forget(hours(3), 2).is_some());
     assert!(run.window.decided(&TenantId::single()).of(trace).is_none());
 }

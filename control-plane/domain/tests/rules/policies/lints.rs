@@ -238,21 +238,23 @@ fn broad_and_mistaken_policies_are_pointed_out() {
 
 #[test]
 fn what_nobody_carries_out_is_said_with_what_follows_from_it() {
-    let of_budget = Spec {
-        max_spans_per_second: Some(5),
-        ..slow("p")
-    };
+    let outside = rule(
+        "p",
+        Rule::Extension(takt_stored::ExtensionRule {
+            name: "mine".into(),
+            ..Default::default()
+        }),
+    );
     let at_the_head = Spec {
         stage: PolicyStage::Head.into(),
-        ..share("p", 5)
+        ..numbers("p", Some(5), None)
     };
     let shadow = Spec {
         shadow: true,
-        ..limited("p", 5)
+        ..outside.clone()
     };
     for (spec, follows) in [
-        (limited("p", 5), "every trace of the tenant is kept"),
-        (of_budget, "every trace of the tenant is kept"),
+        (outside, "every trace of the tenant is kept"),
         (at_the_head, "it has no effect"),
         (shadow, "it is not counted"),
     ] {

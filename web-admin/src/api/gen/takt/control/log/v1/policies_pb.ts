@@ -936,7 +936,7 @@ export const SpanCountRuleSchema: GenMessage<SpanCountRule> = /*@__PURE__*/
 export type RateLimitingRule = Message<"takt.control.log.v1.RateLimitingRule"> & {
   /**
    * Of the whole fleet. Of the traces that are due together those with the highest randomness are kept, so
-   * that what is kept has an honest weight.
+   * that what is kept has an honest weight. At the head: traces a second of each SDK.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -971,7 +971,7 @@ export type BytesLimitingRule = Message<"takt.control.log.v1.BytesLimitingRule">
   bytesPerSecond: bigint;
 
   /**
-   * What may be saved up; twice the rate if nothing is said. A trace larger than this never fits.
+   * What may be saved up; twice the rate if nothing is said.
    *
    * @generated from field: optional uint64 burst_capacity = 2;
    */
@@ -992,21 +992,21 @@ export const BytesLimitingRuleSchema: GenMessage<BytesLimitingRule> = /*@__PURE_
  */
 export type OttlConditionRule = Message<"takt.control.log.v1.OttlConditionRule"> & {
   /**
-   * What an error while evaluating comes to; ignored if nothing is said.
+   * What an error while evaluating comes to. What Takt takes of the language has none.
    *
    * @generated from field: takt.control.log.v1.OttlErrorMode error_mode = 1;
    */
   errorMode: OttlErrorMode;
 
   /**
-   * Conditions on spans, any of which is enough. Only balance and size are checked here.
+   * Conditions on spans, any of which is enough.
    *
    * @generated from field: repeated string span = 2;
    */
   span: string[];
 
   /**
-   * Conditions on span events, any of which is enough. Only balance and size are checked here.
+   * Conditions on span events, any of which is enough.
    *
    * @generated from field: repeated string span_event = 3;
    */
@@ -1027,7 +1027,7 @@ export const OttlConditionRuleSchema: GenMessage<OttlConditionRule> = /*@__PURE_
  */
 export type TraceqlRule = Message<"takt.control.log.v1.TraceqlRule"> & {
   /**
-   * A query for traces. Only balance and size are checked here; validate it before with the compiler.
+   * Filters on single spans, with `&&`, `||` and `!` between them.
    *
    * @generated from field: string query = 1;
    */
@@ -1257,7 +1257,7 @@ export type MatchCondition = Message<"takt.control.log.v1.MatchCondition"> & {
     case: "compare";
   } | {
     /**
-     * A condition in OTTL; only balance and size are checked here.
+     * A condition in OTTL.
      *
      * @generated from field: string ottl = 2;
      */
@@ -1265,7 +1265,7 @@ export type MatchCondition = Message<"takt.control.log.v1.MatchCondition"> & {
     case: "ottl";
   } | {
     /**
-     * A TraceQL query; only balance and size are checked here.
+     * A TraceQL query.
      *
      * @generated from field: string traceql = 3;
      */

@@ -1,0 +1,166 @@
+//! What SDKs are told to sample. They know their service and the name of the span that begins a trace, and can take a share or a rate.
+//!
+//! As at the tail, the policy that keeps most counts, and a veto beats it. Unlike there, what no policy concerns is sampled: what an SDK
+//! drops cannot be brought back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use takt_model::UnixNano;
+use takt_stored::policy_rule::Rule;
+use takt_stored::{PolicyRule, PolicySpec, PolicyStage};
+
+use crate::sampling::Share;
+use crate::schedule::Schedule;
+
+/// The policies of a tenant for its SDKs.
+#[derive(Debug, Default)]
+pub struct Head(Vec<(Schedule, HeadRule)>);
+
+/// What the SDKs of one service are to do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Strategy {
+    pub share: Share,
+    /// So many traces a second each SDK samples whatever the share is.
+    pub per_second: u64,
+    /// Those with a share of their own, by the name of their first span.
+    pub operations: BTreeMap<String, Share>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct HeadRule {
+    /// None concerns all.
+    services: Option<Vec<String>>,
+    operations: Option<Vec<String>>,
+    /// None keeps all.
+    action: Option<Action>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Share(Share),
+    PerSecond(u64),
+    Drop,
+}
+
+impl Head {
+    /// Of those among a set that SDKs can be told; none if there is none.
+    pub fn new<'a>(set: impl IntoIterator<Item = &'a PolicySpec>) -> Option<Self> {
+        let at_head = set
+            .into_iter()
+            .filter(|spec| spec.stage() == PolicyStage::Head && !spec.shadow);
+        let rules: Vec<_> = at_head
+            .filter_map(|spec| Some((Schedule::of(spec), HeadRule::of(spec)?)))
+            .collect();
+        (!rules.is_empty()).then_some(Self(rules))
+    }
+
+    /// Those that a policy names.
+    #[must_use]
+    pub fn services(&self) -> BTreeSet<&str> {
+        let named = self.0.iter().filter_map(|(_, rule)| rule.services.as_ref());
+        named.flatten().map(String::as_str).collect()
+    }
+
+    /// For a service, or for all that no policy names.
+    #[must_use]
+    pub fn strategy(&self, service: Option<&str>, at: UnixNano) -> Strategy {
+        let in_force = self.0.iter().filter(|(schedule, _)| schedule.holds(at));
+        let rules: Vec<_> = in_force
+            .map(|(_, rule)| rule)
+            .filter(|rule| concerns(&rule.services, service))
+            .collect();
+        let of = |operation| {
+            let rules = rules
+                .iter()
+                .filter(|rule| concerns(&rule.operations, operation));
+            union(
+                &rules
+                    .map(|rule| rule.action.unwrap_or(Action::Share(Share::WHOLE)))
+                    .collect::<Vec<_>>(),
+            )
+        };
+        let (share, per_second) = of(None);
+        let named = rules
+            .iter()
+            .filter_map(|rule| rule.operations.as_ref())
+            .flatten();
+        let operations = named.map(|name| (name.clone(), of(Some(name)).0)).collect();
+        Strategy {
+            share,
+            per_second,
+            operations,
+        }
+    }
+}
+
+fn concerns(names: &Option<Vec<String>>, name: Option<&str>) -> bool {
+    names
+        .as_ref()
+        .is_none_or(|names| names.iter().any(|known| Some(known.as_str()) == name))
+}
+
+/// Share and rate.
+fn union(actions: &[Action]) -> (Share, u64) {
+    let (mut share, mut rate) = (
+        if actions.is_empty() {
+            Share::WHOLE
+        } else {
+            Share::NONE
+        },
+        0,
+    );
+    for action in actions {
+        match *action {
+            Action::Share(more) => share = share.max(more),
+            Action::PerSecond(more) => rate = rate.max(more),
+            Action::Drop => return (Share::NONE, 0),
+        }
+    }
+    (share, rate)
+}
+
+impl HeadRule {
+    /// None if the protocols of SDKs have no words for it.
+    pub(crate) fn of(spec: &PolicySpec) -> Option<Self> {
+        let mut rule = Self::default();
+        rule.read(spec.rule.as_ref()?)?;
+        let has_budget = spec
+            .max_spans_per_second
+            .or(spec.max_bytes_per_second)
+            .is_some();
+        let is_rate_of_operation =
+            matches!(rule.action, Some(Action::PerSecond(_))) && rule.operations.is_some();
+        (!has_budget && !is_rate_of_operation).then_some(rule)
+    }
+
+    fn read(&mut self, rule: &PolicyRule) -> Option<()> {
+        match rule.rule.as_ref()? {
+            Rule::AlwaysSample(_) => Some(()),
+            Rule::Probabilistic(rule) => once(
+                &mut self.action,
+                Action::Share(Share::of_billion(rule.share)?),
+            ),
+            Rule::RateLimiting(rule) => {
+                once(&mut self.action, Action::PerSecond(rule.spans_per_second))
+            }
+            Rule::And(rule) => rule.policies.iter().try_for_each(|part| self.read(part)),
+            Rule::Drop(rule) => {
+                once(&mut self.action, Action::Drop)?;
+                rule.policies.iter().try_for_each(|part| self.read(part))
+            }
+            Rule::StringAttribute(rule) if !rule.enabled_regex_matching && !rule.invert_match => {
+                match rule.key.as_str() {
+                    "service.name" => once(&mut self.services, rule.values.clone()),
+                    "name" => once(&mut self.operations, rule.values.clone()),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+}
+
+/// None if it was said before.
+fn once<T>(place: &mut Option<T>, value: T) -> Option<()> {
+    place.replace(value).is_none().then_some(())
+}

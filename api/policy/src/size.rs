@@ -1,0 +1,91 @@
+//! How large a sampling policy is, and how large a set may be.
+
+use prost::Message as _;
+use takt_stored::match_condition::Condition;
+use takt_stored::policy_rule::Rule;
+use takt_stored::{AndRule, DropRule, MatchCase, MatchOperator, PolicyRule, PolicySpec};
+
+pub const MAX_POLICIES: usize = 256;
+/// What the texts of a set may come to.
+pub const MAX_SET_BYTES: usize = 256 * 1024;
+/// Regular expressions in a set: the leader compiles those that change, and everybody waits for it.
+pub const MAX_PATTERNS: usize = 256;
+/// What a rule takes in memory beside its texts.
+const RULE_BYTES: usize = 64;
+
+/// About how much room it takes, in bytes.
+#[must_use]
+pub fn weight(spec: &PolicySpec) -> usize {
+    spec.encoded_len() + RULE_BYTES * rules(spec)
+}
+
+/// Rules and cases in it.
+#[must_use]
+pub fn rules(spec: &PolicySpec) -> usize {
+    fn size(rule: &Rule) -> usize {
+        let cases = match rule {
+            Rule::FirstMatch(rule) => rule.cases.len(),
+            _ => 0,
+        };
+        1 + cases + inner(rule).into_iter().map(size).sum::<usize>()
+    }
+    said(&spec.rule).map(size).sum()
+}
+
+/// Regular expressions in it.
+#[must_use]
+pub fn patterns(spec: &PolicySpec) -> usize {
+    fn of(rule: &Rule) -> usize {
+        match rule {
+            Rule::StringAttribute(rule) if rule.enabled_regex_matching => rule.values.len(),
+            Rule::FirstMatch(rule) => rule.cases.iter().map(of_case).sum(),
+            Rule::Traceql(rule) => of_text(&rule.query),
+            Rule::OttlCondition(rule) => rule
+                .span
+                .iter()
+                .chain(&rule.span_event)
+                .map(|text| of_text(text))
+                .sum(),
+            _ => inner(rule).into_iter().map(of).sum(),
+        }
+    }
+    said(&spec.rule).map(of).sum()
+}
+
+fn of_case(case: &MatchCase) -> usize {
+    let conditions = case
+        .conditions
+        .iter()
+        .filter_map(|condition| condition.condition.as_ref());
+    let each = conditions.map(|condition| match condition {
+        Condition::Compare(compare) => usize::from(compare.operator() == MatchOperator::Matches),
+        Condition::Ottl(text) | Condition::Traceql(text) => of_text(text),
+    });
+    each.sum()
+}
+
+/// At most so many are in a query or condition.
+fn of_text(text: &str) -> usize {
+    let signs = ["=~", "!~", "IsMatch", "HasPrefix", "HasSuffix"];
+    signs.iter().map(|sign| text.matches(sign).count()).sum()
+}
+
+/// What the messages say. One that says nothing was refused when the policy was read.
+pub fn said<'a>(rules: impl IntoIterator<Item = &'a PolicyRule>) -> impl Iterator<Item = &'a Rule> {
+    rules.into_iter().filter_map(|rule| rule.rule.as_ref())
+}
+
+/// The rules directly within another.
+#[must_use]
+pub fn inner(rule: &Rule) -> Vec<&Rule> {
+    match rule {
+        Rule::And(AndRule { policies }) | Rule::Drop(DropRule { policies }) => {
+            said(policies).collect()
+        }
+        Rule::Not(rule) => said(rule.policy.as_deref()).collect(),
+        Rule::Composite(rule) => {
+            said(rule.parts.iter().filter_map(|part| part.rule.as_ref())).collect()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,154 @@
+//! The requests of the canary. What goes wrong is a finding, and told in words.
+
+use std::error::Error;
+use std::time::Duration;
+
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
+use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
+use prost::Message as _;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{RequestBuilder, Response, StatusCode};
+use serde_json::Value;
+
+use crate::probe::{Probe, Told};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Queries look so many seconds before and after a trace.
+const AROUND: u64 = 120;
+
+#[derive(Debug, Clone)]
+pub struct Client {
+    /// With the headers that say who asks.
+    pub http: reqwest::Client,
+    /// The URLs before `/v1/traces` and before `/api`, without a slash at the end.
+    pub otlp: String,
+    pub api: String,
+}
+
+impl Client {
+    pub(crate) async fn send(&self, spans: ExportTraceServiceRequest) -> Result<(), String> {
+        let request = self
+            .http
+            .post(format!("{}/v1/traces", self.otlp))
+            .header(CONTENT_TYPE, "application/x-protobuf");
+        let answer = body(ask(request.body(spans.encode_to_vec())).await?).await?;
+        let answer = ExportTraceServiceResponse::decode(&answer[..]).map_err(chain)?;
+        match answer
+            .partial_success
+            .filter(|part| part.rejected_spans > 0)
+        {
+            Some(part) => Err(format!(
+                "{} spans are refused: {}",
+                part.rejected_spans, part.error_message
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Sorted by id.
+    pub(crate) async fn spans(&self, probe: &Probe) -> Result<Vec<Span>, String> {
+        let request = self
+            .about("traces", probe)
+            .header(ACCEPT, "application/protobuf");
+        let trace = TracesData::decode(&body(ask(request).await?).await?[..]).map_err(chain)?;
+        let scopes = trace
+            .resource_spans
+            .into_iter()
+            .flat_map(|resource| resource.scope_spans);
+        let mut spans: Vec<Span> = scopes.flat_map(|scope| scope.spans).collect();
+        spans.sort_by(|one, other| one.span_id.cmp(&other.span_id));
+        Ok(spans)
+    }
+
+    /// None from a server that has no such path, as Tempo.
+    pub(crate) async fn decision(&self, probe: &Probe) -> Result<Option<Told>, String> {
+        let answer = ask(self.about("sampling/explain", probe)).await?;
+        if answer.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let told = json(answer).await?;
+        match told["outcome"].as_str() {
+            Some(outcome @ ("kept" | "dropped")) => Ok(Some(Told {
+                is_kept: outcome == "kept",
+                share: told["share"].as_f64(),
+            })),
+            _ => Err(format!(
+                "it can be read, and is said to be {}",
+                told["outcome"]
+            )),
+        }
+    }
+
+    pub(crate) async fn is_found(&self, probe: &Probe) -> Result<bool, String> {
+        let answer = self.query("search", &probe.filter(), probe).await?;
+        let mut ids = answer["traces"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|trace| trace["traceID"].as_str());
+        Ok(ids.any(|id| u128::from_str_radix(id, 16) == Ok(probe.id)))
+    }
+
+    pub(crate) async fn count(&self, probe: &Probe) -> Result<f64, String> {
+        let answer = self
+            .query(
+                "metrics/query",
+                &format!("{} | count_over_time()", probe.filter()),
+                probe,
+            )
+            .await?;
+        Ok(answer["series"][0]["value"].as_f64().unwrap_or_default())
+    }
+
+    pub(crate) async fn is_hidden(&self, probe: &Probe, from: &str) -> Result<(), String> {
+        match ask(self.about("traces", probe).header("x-scope-orgid", from))
+            .await?
+            .status()
+        {
+            StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(()),
+            status => Err(format!("tenant `{from}` asks for it and gets {status}")),
+        }
+    }
+
+    fn about(&self, path: &str, probe: &Probe) -> RequestBuilder {
+        self.http
+            .get(format!("{}/api/{path}/{}", self.api, probe.hex()))
+    }
+
+    async fn query(&self, path: &str, query: &str, probe: &Probe) -> Result<Value, String> {
+        let sent = probe.sent.as_secs();
+        let request = self
+            .http
+            .get(format!("{}/api/{path}", self.api))
+            .query(&[("q", query)]);
+        json(ask(request.query(&[("start", sent - AROUND), ("end", sent + AROUND)])).await?).await
+    }
+}
+
+async fn ask(request: RequestBuilder) -> Result<Response, String> {
+    request.timeout(TIMEOUT).send().await.map_err(chain)
+}
+
+async fn body(answer: Response) -> Result<Vec<u8>, String> {
+    let status = answer.status();
+    let body = answer.bytes().await.map_err(chain)?;
+    match status.is_success() {
+        true => Ok(body.into()),
+        false => Err(format!(
+            "{status} {:.300}",
+            String::from_utf8_lossy(&body).trim()
+        )),
+    }
+}
+
+async fn json(answer: Response) -> Result<Value, String> {
+    serde_json::from_slice(&body(answer).await?).map_err(chain)
+}
+
+/// An error with its causes.
+fn chain(error: impl Error) -> String {
+    let causes = std::iter::successors(error.source(), |&cause| cause.source());
+    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
+}

@@ -1,0 +1,60 @@
+//! What the canary found, for Prometheus.
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Registry;
+
+use crate::Finding;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Labels {
+    kind: &'static str,
+    check: &'static str,
+}
+
+#[derive(Debug)]
+pub struct Metrics {
+    failures: Family<Labels, Counter>,
+    freshness: Family<Labels, Histogram>,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self {
+            failures: Family::default(),
+            freshness: Family::new_with_constructor(|| {
+                Histogram::new(exponential_buckets(0.01, 2.0, 15))
+            }),
+        };
+        registry.register(
+            "takt_canary_failures",
+            "Checks that did not pass in time",
+            metrics.failures.clone(),
+        );
+        registry.register(
+            "takt_canary_freshness_seconds",
+            "How long after a trace was sent a check passed",
+            metrics.freshness.clone(),
+        );
+        metrics
+    }
+
+    pub fn observe(&self, finding: &Finding) {
+        let labels = Labels {
+            kind: finding.kind.name(),
+            check: finding.check.name(),
+        };
+        // Also by 0: the first failure must show as an increase.
+        self.failures
+            .get_or_create(&labels)
+            .inc_by(finding.outcome.is_err().into());
+        if let Ok(after) = &finding.outcome {
+            self.freshness
+                .get_or_create(&labels)
+                .observe(after.as_secs_f64());
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! The traces that are sent, and what must be true of them afterwards.
+
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use takt_model::{UnixNano, named};
+
+const SERVICE: &str = "takt-canary";
+/// Every span has its trace's id in this attribute, to be searched by.
+const ATTRIBUTE: &str = "canary.trace";
+/// The 56 bits of an id that samplers go by.
+const RANDOMNESS: u128 = (1 << 56) - 1;
+
+named! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Kind {
+        /// With the highest randomness, which any share keeps. The kinds after the next have it, too.
+        Likely => "likely",
+        /// With the lowest, which any share drops.
+        Unlikely => "unlikely",
+        /// Half of it over another connection.
+        Split => "split",
+        /// Half of it once the other can be read.
+        Late => "late",
+        /// Of 5,000 spans.
+        Huge => "huge",
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Probe {
+    pub(crate) kind: Kind,
+    pub(crate) id: u128,
+    pub(crate) sent: UnixNano,
+    /// By id.
+    pub(crate) spans: Vec<Span>,
+}
+
+/// What a server says that became of a trace.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Told {
+    pub(crate) is_kept: bool,
+    /// None where nobody samples.
+    pub(crate) share: Option<f64>,
+}
+
+impl Probe {
+    pub(crate) fn new(kind: Kind, seed: u64, now: UnixNano) -> Self {
+        let randomness = if kind == Kind::Unlikely {
+            0
+        } else {
+            RANDOMNESS
+        };
+        let id = u128::from(seed) << 64 | (kind as u128 + 1) << 56 | randomness;
+        let count: u64 = if kind == Kind::Huge { 5000 } else { 6 };
+        let spans = (1..=count).map(|number| Span {
+            trace_id: id.to_be_bytes().into(),
+            span_id: number.to_be_bytes().into(),
+            parent_span_id: if number > 1 {
+                (number / 2).to_be_bytes().into()
+            } else {
+                Vec::new()
+            },
+            name: kind.name().to_owned(),
+            start_time_unix_nano: now.0 - 2_000_000 + number,
+            end_time_unix_nano: now.0 - number,
+            attributes: vec![text(ATTRIBUTE, format!("{id:032x}"))],
+            ..Span::default()
+        });
+        Self {
+            kind,
+            id,
+            sent: now,
+            spans: spans.collect(),
+        }
+    }
+
+    pub(crate) fn hex(&self) -> String {
+        format!("{:032x}", self.id)
+    }
+
+    /// What finds its spans and no others.
+    pub(crate) fn filter(&self) -> String {
+        format!("{{ span.{ATTRIBUTE} = \"{}\" }}", self.hex())
+    }
+
+    /// What is sent first, and what then.
+    pub(crate) fn parts(&self) -> (&[Span], &[Span]) {
+        match self.kind {
+            Kind::Split | Kind::Late => self.spans.split_at(self.spans.len() / 2),
+            Kind::Likely | Kind::Unlikely | Kind::Huge => (&self.spans, &[]),
+        }
+    }
+}
+
+pub(crate) fn request(spans: &[Span]) -> ExportTraceServiceRequest {
+    let resource = Resource {
+        attributes: vec![text("service.name", SERVICE.to_owned())],
+        ..Resource::default()
+    };
+    ExportTraceServiceRequest {
+        resource_spans: vec![ResourceSpans {
+            resource: Some(resource),
+            scope_spans: vec![ScopeSpans {
+                spans: spans.to_vec(),
+                ..ScopeSpans::default()
+            }],
+            ..ResourceSpans::default()
+        }],
+    }
+}
+
+fn text(key: &str, value: String) -> KeyValue {
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue {
+            value: Some(Value::StringValue(value)),
+        }),
+        ..KeyValue::default()
+    }
+}
+
+/// Both are sorted by id. Samplers change the trace state, and gateways may add attributes.
+pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
+    if sent.len() != found.len() {
+        return Err(format!(
+            "{} spans come back, of {}",
+            found.len(),
+            sent.len()
+        ));
+    }
+    let is_changed = |(sent, found): &(&Span, &Span)| {
+        let times = |span: &Span| (span.start_time_unix_nano, span.end_time_unix_nano);
+        (&sent.span_id, &sent.parent_span_id, &sent.name, times(sent))
+            != (
+                &found.span_id,
+                &found.parent_span_id,
+                &found.name,
+                times(found),
+            )
+            || !sent
+                .attributes
+                .iter()
+                .all(|attribute| found.attributes.contains(attribute))
+    };
+    match sent.iter().zip(found).find(is_changed) {
+        Some((sent, found)) => Err(format!("{sent:?} comes back as {found:?}")),
+        None => Ok(()),
+    }
+}
+
+impl Told {
+    /// For how many each span must count, if the decision agrees with the trace's randomness and with the different `shares` that its spans tell.
+    pub(crate) fn weight(self, probe: &Probe, shares: &[Option<f64>]) -> Result<f64, String> {
+        let share = self.share.unwrap_or(1.0);
+        let is_within = if probe.kind == Kind::Unlikely {
+            share >= 1.0
+        } else {
+            share > 0.0
+        };
+        match (self.is_kept, is_within, shares) {
+            (true, false, _) => Err(format!("it is kept, and is not among a share of {share}")),
+            (false, true, _) => Err(format!("it is dropped, and is among a share of {share}")),
+            (false, false, _) => Ok(0.0),
+            (true, true, [told]) if (told.unwrap_or(1.0) / share - 1.0).abs() < 1e-9 => {
+                Ok(1.0 / share)
+            }
+            (true, true, _) => Err(format!(
+                "it is kept with a share of {share}, and its spans say {shares:?}"
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn probe(kind: Kind) -> Probe {
+        Probe::new(kind, 7, UnixNano::from_secs(1000))
+    }
+
+    #[test]
+    fn a_span_that_lacks_or_is_changed_is_noticed() {
+        let sent = probe(Kind::Likely).spans;
+        let after = |change: fn(&mut Vec<Span>)| {
+            let mut found = sent.clone();
+            change(&mut found);
+            same(&sent, &found).is_ok()
+        };
+        assert!(after(|found| found[0].trace_state = "ot=th:8".into()));
+        assert!(!after(|found| found.truncate(5)));
+        assert!(!after(|found| found[1] = found[0].clone()));
+        assert!(!after(|found| found[2].attributes.clear()));
+        assert!(!after(|found| found[3].end_time_unix_nano += 1));
+    }
+
+    #[test]
+    fn a_decision_that_does_not_fit_is_noticed() {
+        let quarter = Some(0.25);
+        for (kind, is_kept, shares, weight) in [
+            (Kind::Likely, true, &[quarter][..], Some(4.0)),
+            (Kind::Unlikely, false, &[None], Some(0.0)),
+            (Kind::Likely, false, &[None], None),
+            (Kind::Unlikely, true, &[quarter], None),
+            (Kind::Likely, true, &[None], None),
+            (Kind::Late, true, &[quarter, Some(0.5)], None),
+        ] {
+            let told = Told {
+                is_kept,
+                share: quarter,
+            };
+            assert_eq!(
+                told.weight(&probe(kind), shares).ok(),
+                weight,
+                "{kind:?} {shares:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! What policies have learned of their tenants' traffic, between two runs. Without it they learn again, and no trace is lost.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use parking_lot::Mutex;
+use takt_follower::View;
+use takt_model::TenantId;
+use takt_sampling::{Learned, Traffic, Window};
+
+pub(super) fn load(path: &Path) -> Learned {
+    let read = || -> io::Result<Learned> {
+        let saved: BTreeMap<String, Traffic> = serde_json::from_slice(&std::fs::read(path)?)?;
+        let named = saved
+            .into_iter()
+            .map(|(name, traffic)| Ok((TenantId::new(&name).map_err(io::Error::other)?, traffic)));
+        named.collect()
+    };
+    read().unwrap_or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            tracing::warn!(%error, path = %path.display(), "sampling policies learn anew what is usual");
+        }
+        Learned::new()
+    })
+}
+
+/// What tenants without such policies have left behind is forgotten.
+pub(super) fn save(path: &Path, window: &Mutex<Window>, view: &View) -> io::Result<()> {
+    let json = {
+        let mut window = window.lock();
+        let learned = window.learned();
+        learned.retain(|tenant, _| {
+            view.sampling
+                .of(tenant)
+                .is_some_and(|set| set.follow_traffic())
+        });
+        if learned.is_empty() && !path.exists() {
+            return Ok(());
+        }
+        let named = learned
+            .iter()
+            .map(|(tenant, traffic)| (tenant.as_str(), traffic));
+        serde_json::to_vec(&named.collect::<BTreeMap<_, _>>())?
+    };
+    takt_kit::file::replace(path, |file| file.write_all(&json))
+}

@@ -1,0 +1,244 @@
+//! Nezha's traces (Yu et al., FSE 2023): single minutes of two shops, each right after a fault was injected.
+//!
+//! A trace is *of a fault* if it passes the faulty pod within five minutes and is slower than 99 % of those that do not. Its *pattern* is its set
+//! of calls. The minutes are run as they were recorded, and with the time between them filled by traces that pass no faulty pod.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flate2::read::GzDecoder;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+use prost::Message as _;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use serde::Deserialize;
+use takt_model::TraceId;
+use takt_sampling::Policies;
+use takt_trace::SpanColumns;
+
+use crate::{arrive, decoded, finish, sets, window};
+
+/// So many seconds before a recorded minute are filled at most.
+const FILLED: u64 = 3600;
+
+#[derive(Deserialize)]
+struct Row {
+    trace: String,
+    span: String,
+    parent: String,
+    pod: String,
+    name: String,
+    start: u64,
+    end: u64,
+}
+
+#[derive(Deserialize)]
+struct Fault {
+    inject_timestamp: String,
+    inject_pod: String,
+}
+
+struct Trace {
+    columns: SpanColumns,
+    second: u64,
+    nanos: u64,
+    passes_fault: bool,
+    pattern: BTreeSet<(String, String)>,
+}
+
+/// When which trace comes.
+type Stream = Vec<(u64, usize)>;
+
+/// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`.
+pub(crate) fn compare(directory: &Path) {
+    println!(
+        "\n| stream | policies | traces kept | of faults | of patterns |\n|---|---|---|---|---|"
+    );
+    for (shop, year) in [("OnlineBoutique", "2022"), ("TrainTicket", "2023")] {
+        let mut traces = read(directory, year);
+        let recorded: Stream = traces.iter().map(|trace| trace.second).zip(0..).collect();
+        for (how, stream) in [
+            ("as recorded", recorded.clone()),
+            ("filled", filled(&traces, recorded)),
+        ] {
+            for (name, set) in [
+                ("above 2 s, and 4 %", sets::slow_and_share(2000, 0.04)),
+                ("dynamic, one in 20", sets::dynamic(20)),
+                ("diversity, anomalies, and 1 %", sets::unusual(1000, 0.01)),
+            ] {
+                let kept = run(&mut traces, &stream, &set);
+                println!(
+                    "| {shop}, {how} | {name} | {} |",
+                    score(&traces, &stream, &kept)
+                );
+            }
+        }
+    }
+}
+
+fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize> {
+    let (mut window, mut random, mut sent) = (window(), StdRng::seed_from_u64(1), BTreeMap::new());
+    for (offset, (second, at)) in (0..).zip(stream) {
+        let columns = &mut traces[*at].columns;
+        columns.traces.id[0] = TraceId(random.random());
+        sent.insert(columns.traces.id[0], *at);
+        arrive(&mut window, set, (offset, *second), columns);
+    }
+    finish(&mut window, stream.last().unwrap().0);
+    let decisions = window.take_made().into_values().flatten();
+    decisions
+        .filter(|(_, decision)| decision.is_kept)
+        .map(|(id, _)| sent[&id])
+        .collect()
+}
+
+fn score(traces: &[Trace], stream: &Stream, kept: &[usize]) -> String {
+    let healthy = traces.iter().filter(|trace| !trace.passes_fault);
+    let mut healthy: Vec<_> = healthy.map(|trace| trace.nanos).collect();
+    healthy.sort_unstable();
+    let slow = healthy[healthy.len() * 99 / 100];
+    let count = |some: &[usize]| {
+        let some = some.iter().map(|at| &traces[*at]);
+        let patterns: BTreeSet<_> = some.clone().map(|trace| &trace.pattern).collect();
+        [
+            some.len(),
+            some.filter(|trace| trace.passes_fault && trace.nanos > slow)
+                .count(),
+            patterns.len(),
+        ]
+    };
+    let all: Vec<_> = stream.iter().map(|(_, at)| *at).collect();
+    let parts = count(kept).into_iter().zip(count(&all));
+    let parts =
+        parts.map(|(kept, all)| format!("{:.1} % of {all}", 100.0 * kept as f64 / all as f64));
+    parts.collect::<Vec<_>>().join(" | ")
+}
+
+/// At the mean rate of the recorded minutes.
+fn filled(traces: &[Trace], mut stream: Stream) -> Stream {
+    let healthy: Vec<usize> = (0..traces.len())
+        .filter(|at| !traces[*at].passes_fault)
+        .collect();
+    let minutes: BTreeSet<u64> = traces.iter().map(|trace| trace.second / 60).collect();
+    let before: BTreeSet<u64> = minutes
+        .iter()
+        .flat_map(|minute| minute - FILLED / 60..*minute)
+        .collect();
+    let mut random = StdRng::seed_from_u64(2);
+    for minute in before.difference(&minutes) {
+        for _ in 0..traces.len() / minutes.len() {
+            stream.push((
+                minute * 60 + random.random_range(0..60),
+                healthy[random.random_range(0..healthy.len())],
+            ));
+        }
+    }
+    stream.sort_unstable();
+    stream
+}
+
+/// By time.
+fn read(directory: &Path, year: &str) -> Vec<Trace> {
+    let files = |end: &'static str| {
+        let all = fs::read_dir(directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let fits = move |path: &PathBuf| {
+            let name = path.file_name().unwrap().to_string_lossy();
+            name.starts_with(year) && name.ends_with(end)
+        };
+        all.filter(fits).map(|path| File::open(path).unwrap())
+    };
+    let lists = files("fault_list.json")
+        .map(|file| serde_json::from_reader::<_, BTreeMap<String, Vec<Fault>>>(file).unwrap());
+    let faults: Vec<Fault> = lists.flat_map(BTreeMap::into_values).flatten().collect();
+    assert!(
+        !faults.is_empty(),
+        "there is no `{year}…fault_list.json` beside the traces"
+    );
+    let mut rows: BTreeMap<String, Vec<Row>> = BTreeMap::new();
+    for record in files("trace.csv.gz")
+        .flat_map(|file| csv::Reader::from_reader(GzDecoder::new(file)).into_records())
+    {
+        let row: Row = record.unwrap().deserialize(None).unwrap();
+        rows.entry(row.trace.clone()).or_default().push(row);
+    }
+    let mut traces: Vec<_> = rows.values().map(|rows| trace(rows, &faults)).collect();
+    traces.sort_by_key(|trace| trace.second);
+    traces
+}
+
+fn trace(rows: &[Row], faults: &[Fault]) -> Trace {
+    let columns = decoded(
+        &TracesData {
+            resource_spans: rows.iter().map(Row::otlp).collect(),
+        }
+        .encode_to_vec(),
+    );
+    let second = columns.traces.start[0] / 1_000_000_000;
+    let passes = |fault: &Fault| {
+        let injected: u64 = fault.inject_timestamp.parse().unwrap();
+        (injected..injected + 300).contains(&second)
+            && rows.iter().any(|row| row.pod == fault.inject_pod)
+    };
+    let operation = |row: &Row| format!("{} {}", row.service(), row.name);
+    let calls = rows.iter().filter_map(|row| {
+        Some((
+            operation(rows.iter().find(|parent| parent.span == row.parent)?),
+            operation(row),
+        ))
+    });
+    Trace {
+        second,
+        nanos: columns.traces.end[0] - columns.traces.start[0],
+        passes_fault: faults.iter().any(passes),
+        pattern: calls.collect(),
+        columns,
+    }
+}
+
+impl Row {
+    fn service(&self) -> &str {
+        self.pod.rsplitn(3, '-').last().unwrap()
+    }
+
+    fn otlp(&self) -> ResourceSpans {
+        let id = |hex| {
+            u64::from_str_radix(hex, 16)
+                .map(|id| id.to_be_bytes().to_vec())
+                .unwrap_or_default()
+        };
+        let span = Span {
+            trace_id: vec![1; 16],
+            span_id: id(&self.span),
+            parent_span_id: id(&self.parent),
+            name: self.name.clone(),
+            start_time_unix_nano: self.start,
+            end_time_unix_nano: self.end,
+            ..Span::default()
+        };
+        let value = Some(AnyValue {
+            value: Some(Value::StringValue(self.service().into())),
+        });
+        let attributes = vec![KeyValue {
+            key: "service.name".into(),
+            value,
+            ..KeyValue::default()
+        }];
+        ResourceSpans {
+            resource: Some(Resource {
+                attributes,
+                ..Resource::default()
+            }),
+            scope_spans: vec![ScopeSpans {
+                spans: vec![span],
+                ..ScopeSpans::default()
+            }],
+            ..ResourceSpans::default()
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! What deciding costs, and what is kept of faults that were injected: `make bench-sampling [NEZHA=DIR]`.
+//!
+//! Fails below 200,000 spans a second, or above 64 bytes for a span that waits.
+#![expect(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "a program for measuring, run by hand"
+)]
+
+mod faults;
+mod sets;
+
+use std::hint::black_box;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_model::{TenantId, UnixNano};
+use takt_sampling::{Arrival, Learned, Policies, Settings, Window};
+use takt_testkit::{Corpus, Replay};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::pick::pick;
+use tokio::time::Instant;
+
+const CORPUS: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../tests/golden/shop-3k/shop-3k.otlp.zst"
+);
+/// The corpus comes once a second, so often.
+const SECONDS: u64 = 30;
+const WAIT: u64 = 10;
+
+fn main() -> ExitCode {
+    let corpus = Corpus::open(CORPUS.as_ref()).unwrap();
+    let mut exit = ExitCode::SUCCESS;
+    println!(
+        "| policies | spans a second of one core: decoded, decided, copied | bytes a span that waits |\n|---|---|---|"
+    );
+    for (name, set) in [
+        ("slow ones and a share", sets::slow_and_share(1000, 0.05)),
+        ("50 conditions, each with a budget", sets::conditions(50)),
+        (
+            "diversity, anomalies and a share",
+            sets::unusual(1000, 0.05),
+        ),
+    ] {
+        let (rate, bytes) = cost(&corpus, &set);
+        println!("| {name} | {rate:.0} | {bytes:.1} |");
+        if rate < 200_000.0 || bytes > 64.0 {
+            exit = ExitCode::FAILURE;
+        }
+    }
+    if let Some(directory) = std::env::args_os().nth(1) {
+        faults::compare(directory.as_ref());
+    }
+    exit
+}
+
+fn cost(corpus: &Corpus, set: &Arc<Policies>) -> (f64, f64) {
+    let second = |salt| {
+        (0..corpus.len()).map(move |index| (salt, corpus.request(index, Replay { salt, shift: 0 })))
+    };
+    let requests: Vec<_> = (1..=SECONDS).flat_map(second).collect();
+    let (mut window, began) = (window(), Instant::now());
+    for (offset, (second, request)) in (0..).zip(&requests) {
+        arrive(&mut window, set, (offset, *second), &decoded(request));
+    }
+    let bytes = window.waiting_bytes() as f64 / ((WAIT + 1) as f64 * corpus.spans() as f64);
+    finish(&mut window, SECONDS);
+    let decided = window.decided(&TenantId::single());
+    for (_, request) in &requests {
+        black_box(
+            pick(request, |trace, state| {
+                decided.of(trace).unwrap().choice(trace, state, UnixNano(0))
+            })
+            .unwrap(),
+        );
+    }
+    (
+        SECONDS as f64 * corpus.spans() as f64 / began.elapsed().as_secs_f64(),
+        bytes,
+    )
+}
+
+fn window() -> Window {
+    let settings = Settings {
+        wait: Duration::from_secs(WAIT),
+        most_bytes: usize::MAX,
+        remembered: Duration::MAX,
+    };
+    Window::new(settings, Learned::new())
+}
+
+fn arrive(
+    window: &mut Window,
+    set: &Arc<Policies>,
+    (offset, second): (u64, u64),
+    columns: &SpanColumns,
+) {
+    let record = Arrival {
+        offset,
+        received: UnixNano::from_secs(second),
+        rows: 0..u32::try_from(columns.len()).unwrap(),
+    };
+    window.arrive(&TenantId::single(), Some(set), columns, &[record]);
+}
+
+fn finish(window: &mut Window, last: u64) {
+    (last..=last + WAIT + 1).for_each(|second| window.pass(UnixNano::from_secs(second)));
+}
+
+fn decoded(request: &[u8]) -> SpanColumns {
+    let (mut columns, all) = (
+        SpanColumns::default(),
+        DecodeLimits {
+            max_attribute_bytes: 0,
+        },
+    );
+    Decoder::default()
+        .append(&mut columns, request, &all)
+        .unwrap();
+    columns
+}

@@ -1,0 +1,104 @@
+//! Conditions in TraceQL and OTTL.
+
+use opentelemetry_proto::tonic::trace::v1::span::Event;
+use proptest::prelude::*;
+use takt_stored::{OttlConditionRule, TraceqlRule};
+
+use super::*;
+
+fn traceql(query: &str) -> PolicySpec {
+    policy(Stored::Traceql(TraceqlRule {
+        query: query.into(),
+    }))
+}
+
+fn ottl(text: &str) -> PolicySpec {
+    policy(Stored::OttlCondition(OttlConditionRule {
+        span: vec![text.into()],
+        ..OttlConditionRule::default()
+    }))
+}
+
+fn of_events(text: &str) -> PolicySpec {
+    policy(Stored::OttlCondition(OttlConditionRule {
+        span_event: vec![text.into()],
+        ..OttlConditionRule::default()
+    }))
+}
+
+#[test]
+fn conditions_mean_what_they_mean_elsewhere() {
+    let mut spans = shop();
+    spans[1].events = vec![Event {
+        name: "exception".into(),
+        attributes: vec![attribute("tries", Value::IntValue(3))],
+        ..Event::default()
+    }];
+    let holding = [
+        traceql("{ status = error && duration > 50ms }"),
+        traceql(r#"{ status = error } && { span.http.route =~ "/cart.*" }"#),
+        traceql("{ .nothing = 1 } || !{ status = ok }"),
+        traceql("{ event.tries > 2 }"),
+        ottl(
+            r#"attributes["http.response.status_code"] >= 500 and status.code == STATUS_CODE_ERROR"#,
+        ),
+        ottl(r#"span.attributes["nothing"] != "a" and attributes["nothing"] == nil"#),
+        ottl(r#"false and false or attributes["ratio"] > -1"#),
+        ottl(r#"IsRootSpan() and IsMatch(attributes["http.route"], "^/cart/\\{")"#),
+        ottl(r#"(end_time - start_time) > Duration("99ms")"#),
+        ottl(r#"not (resource.attributes["service.name"] != "shop" or kind == SPAN_KIND_SERVER)"#),
+        ottl(r#"HasPrefix(trace_state["vendor"], "go")"#),
+        of_events(
+            r#"name == "exception" and spanevent.attributes["tries"] == 3.0 and span.status.code == 2"#,
+        ),
+    ];
+    let failing = [
+        traceql(r#"{ status = error && span.http.route =~ "/cart.*" }"#),
+        traceql("!{ status = error }"),
+        ottl(r#"attributes["http.response.status_code"] == "503""#),
+        ottl(r#"attributes["service.name"] != nil"#),
+        ottl(r#"attributes["nothing"] < 1"#),
+        ottl("IsRootSpan() and status.code == STATUS_CODE_ERROR"),
+        ottl("end_time_unix_nano - start_time_unix_nano > 100000000"),
+        of_events(r#"name != "exception""#),
+    ];
+    for (specs, is_kept) in [(&holding[..], true), (&failing, false)] {
+        for set in specs.chunks(1) {
+            assert_eq!(
+                decide(set, spans.clone()).is_kept,
+                is_kept,
+                "{:?}",
+                set[0].rule
+            );
+        }
+    }
+}
+
+#[test]
+fn what_cannot_be_asked_is_refused_with_the_reason() {
+    for (spec, why) in [
+        (traceql("{ } >> { }"), "each span as it comes"),
+        (traceql("{ } | count() > 2"), "each span as it comes"),
+        (
+            traceql("{ traceDuration > 1s }"),
+            "`traceDuration` needs other spans",
+        ),
+        (ottl("name = 1"), "expected a comparison"),
+        (ottl("name"), "compare it"),
+        (ottl("title == 1"), "`title` is none of the paths"),
+        (ottl("Len(name) > 1"), "`Len` is none of the functions"),
+        (ottl(&"(".repeat(100_000)), "nested more than"),
+    ] {
+        let told = check(&spec).unwrap_err();
+        assert!(told.contains(why), "{told}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn no_text_brings_down_who_reads_it(text in r#"(name|not|and|IsMatch|attributes|true|==|[-()\[\]",\\ 1.é]){0,12}"#) {
+        if check(&ottl(&text)).is_ok() {
+            decide(&[ottl(&text)], shop());
+        }
+    }
+}

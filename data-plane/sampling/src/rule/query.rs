@@ -1,0 +1,77 @@
+//! TraceQL in policies. Spans are asked as they come and not held, so a query is filters on single spans under `&&`, `||` and `!`.
+
+use takt_traceql::{Filter, Intrinsic, Pipeline, SpansetOp, Spansets, Stage, What};
+
+use super::{Condition, Reader};
+use crate::span::SpanTest;
+
+const FILTERS_ONLY: &str = "a policy asks each span as it comes: it takes filters with `&&`, `||` and `!` between them, \
+    and neither `|` nor operators like `>>`";
+
+impl Reader {
+    pub(super) fn query(&mut self, text: &str) -> Result<Condition, String> {
+        let pipeline = takt_traceql::parse_search(text).map_err(|error| error.explain(text))?;
+        self.pipeline(pipeline)
+    }
+
+    fn pipeline(&mut self, pipeline: Pipeline) -> Result<Condition, String> {
+        match <[Stage; 1]>::try_from(pipeline.stages) {
+            Ok([Stage::Spansets(spansets)]) => self.spansets(spansets),
+            _ => Err(FILTERS_ONLY.to_owned()),
+        }
+    }
+
+    fn spansets(&mut self, spansets: Spansets) -> Result<Condition, String> {
+        Ok(match spansets {
+            Spansets::Filter(filter) => self.any_span(test(filter)?),
+            Spansets::Without(filter) => self.any_span(test(filter)?).inverted(true),
+            Spansets::Pipeline(pipeline) => self.pipeline(*pipeline)?,
+            Spansets::Binary { op, left, right } => {
+                let both = vec![self.spansets(*left)?, self.spansets(*right)?];
+                match op {
+                    SpansetOp::And => Condition::All(both),
+                    SpansetOp::Or => Condition::Any(both),
+                    SpansetOp::Structural { .. } => return Err(FILTERS_ONLY.to_owned()),
+                }
+            }
+        })
+    }
+}
+
+/// A query that is one filter.
+pub(super) fn of_one_span(text: &str) -> Result<SpanTest, String> {
+    test(takt_traceql::parse_filter(text).map_err(|error| error.explain(text))?)
+}
+
+fn test(filter: Filter) -> Result<SpanTest, String> {
+    use Intrinsic::{
+        ChildCount, NestedSetLeft, NestedSetParent, NestedSetRight, TraceDuration, TraceRootName,
+        TraceRootService,
+    };
+    let mut of_others = None;
+    if let Some(expr) = &filter.expr {
+        expr.for_each_field(&mut |field| {
+            let needs_tree = matches!(
+                field.what,
+                What::Intrinsic(
+                    ChildCount
+                        | NestedSetLeft
+                        | NestedSetRight
+                        | NestedSetParent
+                        | TraceRootName
+                        | TraceRootService
+                        | TraceDuration
+                )
+            );
+            if field.parent || needs_tree {
+                of_others = Some(field.to_string());
+            }
+        });
+    }
+    match of_others {
+        Some(field) => Err(format!(
+            "`{field}` needs other spans, and a policy asks each as it comes; `latency` and `span_count` ask whole traces, `IsRootSpan()` of OTTL their roots"
+        )),
+        None => Ok(SpanTest::Filter(filter)),
+    }
+}

@@ -1,0 +1,81 @@
+//! So many spans or bytes a second, as a bottom-k sample (Ting, "Adaptive Threshold Sampling", SIGMOD 2022).
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+use takt_policy::sampling::Threshold;
+
+use super::{Candidate, Unit};
+
+/// Bottom-k gives a trace that does not fit no chance, and weights vary without bound where only one or two fit. With room for fewer than so
+/// many of the largest, each trace gets the same chance instead, and the budget holds on average.
+const ROOM_FOR: f64 = 4.0;
+/// A second that is decided in parts has at least this much of its budget for each: no chance is 0.
+const LEAST_PART: f64 = 1.0 / 16.0;
+
+#[derive(Debug)]
+pub(crate) struct Budget {
+    unit: Unit,
+    per_second: f64,
+    /// What one second may take, if those before it left enough.
+    burst: f64,
+}
+
+/// What was left over, and when.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Allowance {
+    left: f64,
+    second: u64,
+}
+
+impl Budget {
+    pub(crate) fn new(unit: Unit, per_second: f64, burst: Option<u64>) -> Self {
+        let burst = burst.map_or(2.0 * per_second, |burst| per_second.max(burst as f64));
+        Self {
+            unit,
+            per_second,
+            burst,
+        }
+    }
+
+    pub(super) fn narrow(&self, saved: &mut Allowance, now: u64, candidates: &mut [Candidate<'_>]) {
+        let earned = self.per_second * now.abs_diff(saved.second) as f64;
+        let allowed = (saved.left + earned).clamp(self.per_second * LEAST_PART, self.burst);
+        let fits = |one: &Candidate<'_>| self.unit.of(one.trace) * ROOM_FOR <= allowed;
+        let spent = if candidates.iter().all(fits) {
+            self.bottom_k(allowed, candidates)
+        } else {
+            let wanted: f64 = candidates.iter().map(|one| one.expected(self.unit)).sum();
+            candidates
+                .iter_mut()
+                .for_each(|one| one.thin(allowed / wanted));
+            wanted.min(allowed)
+        };
+        *saved = Allowance {
+            left: allowed - spent,
+            second: now,
+        };
+    }
+
+    /// Spends from the highest randomness down. The threshold lies just above the first trace that does not fit: for each that does, it would be
+    /// the same whatever its own randomness were.
+    fn bottom_k(&self, allowed: f64, candidates: &mut [Candidate<'_>]) -> f64 {
+        let kept = candidates
+            .iter()
+            .filter(|one| one.threshold.keeps(one.trace.randomness));
+        let mut kept: Vec<_> = kept.map(|one| one.trace).collect();
+        kept.sort_by_key(|trace| Reverse(trace.randomness));
+        let mut spent = 0.0;
+        for trace in kept {
+            if spent + self.unit.of(trace) > allowed {
+                let above = Threshold::new(trace.randomness + 1).unwrap_or(Threshold::NEVER);
+                for candidate in candidates {
+                    candidate.threshold = candidate.threshold.max(above);
+                }
+                break;
+            }
+            spent += self.unit.of(trace);
+        }
+        spent
+    }
+}

@@ -1,0 +1,107 @@
+//! Decisions, for the spans that are copied or come later. There are two generations, of which the older is forgotten as a whole.
+
+use std::collections::BTreeMap;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashMap;
+use takt_model::{TenantId, TraceId, UnixNano};
+
+use crate::Decision;
+
+type Decisions = HashMap<TraceId, Decision, RandomState>;
+/// Decisions by tenant.
+pub type Made = BTreeMap<TenantId, Vec<(TraceId, Decision)>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    pub(super) recent: Generation,
+    pub(super) earlier: Generation,
+    /// What is not written down yet.
+    pub(super) made: Made,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Generation {
+    tenants: BTreeMap<TenantId, Decisions>,
+    pub(super) count: usize,
+    /// When it began, where in the log of decisions, and how far arrivals were read then.
+    pub(super) since: UnixNano,
+    pub(super) from: u64,
+    pub(super) read: Option<u64>,
+}
+
+/// The decisions about the traces of a tenant.
+#[derive(Debug, Clone, Copy)]
+pub struct Decided<'a>([Option<&'a Decisions>; 2]);
+
+impl Decided<'_> {
+    #[must_use]
+    pub fn of(&self, trace: TraceId) -> Option<Decision> {
+        self.0
+            .iter()
+            .flatten()
+            .find_map(|decided| decided.get(&trace).copied())
+    }
+}
+
+impl Memory {
+    pub(super) fn decided(&self, tenant: &TenantId) -> Decided<'_> {
+        Decided([&self.recent, &self.earlier].map(|generation| generation.tenants.get(tenant)))
+    }
+
+    /// Whether a trace is decided. An old decision is made anew, or it could be forgotten before the span is copied that asks.
+    pub(super) fn renew(&mut self, tenant: &TenantId, trace: TraceId) -> bool {
+        let [recent, earlier] = self
+            .decided(tenant)
+            .0
+            .map(|decided| decided?.get(&trace).copied());
+        if let (None, Some(decision)) = (recent, earlier) {
+            self.make(tenant, vec![(trace, decision)]);
+        }
+        recent.or(earlier).is_some()
+    }
+
+    pub(super) fn make(&mut self, tenant: &TenantId, decisions: Vec<(TraceId, Decision)>) {
+        self.recall(tenant, decisions.iter().copied());
+        self.made
+            .entry(tenant.clone())
+            .or_default()
+            .extend(decisions);
+    }
+
+    pub(super) fn recall(
+        &mut self,
+        tenant: &TenantId,
+        decisions: impl IntoIterator<Item = (TraceId, Decision)>,
+    ) {
+        let known = self.recent.tenants.entry(tenant.clone()).or_default();
+        let before = known.len();
+        known.extend(decisions);
+        self.recent.count += known.len() - before;
+    }
+
+    /// Begins a generation. Up to `spared` decisions of the one that goes are made anew: those of the tenants who have fewest.
+    pub(super) fn rotate(
+        &mut self,
+        (since, from, read): (UnixNano, u64, Option<u64>),
+        mut spared: usize,
+    ) {
+        let newer = Generation {
+            since,
+            from,
+            read,
+            ..Generation::default()
+        };
+        let earlier = std::mem::replace(&mut self.recent, newer);
+        let gone = std::mem::replace(&mut self.earlier, earlier);
+        let mut gone: Vec<_> = gone.tenants.into_iter().collect();
+        gone.sort_by_key(|(_, decisions)| decisions.len());
+        for (tenant, decisions) in gone {
+            let Some(left) = spared.checked_sub(decisions.len()) else {
+                break;
+            };
+            spared = left;
+            self.make(&tenant, decisions.into_iter().collect());
+        }
+    }
+}

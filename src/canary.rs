@@ -1,0 +1,125 @@
+//! `takt canary`: one round with an exit code, or one after the other with metrics.
+
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use axum::Router;
+use axum::routing::get;
+use http::header::CONTENT_TYPE;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
+use takt_canary::{Canary, Client, Finding, Metrics};
+use takt_kit::{Clock as _, SystemClock, ids};
+use tokio::net::TcpListener;
+
+use crate::query::{self, Server};
+
+/// Where to send and ask, and how often.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    server: Server,
+    /// Where spans are taken, by OTLP over HTTP.
+    #[arg(long, default_value = "http://127.0.0.1:4318", value_name = "URL")]
+    otlp: String,
+    /// Another tenant, who must not see what is sent.
+    #[arg(long, value_name = "TENANT")]
+    stranger: Option<String>,
+    /// How long a check may take to pass.
+    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    patience: u32,
+    /// Go on until stopped, and serve `/metrics` here. Without it there is one round, and exit code 1 if a check fails.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<SocketAddr>,
+    /// The pause between two rounds.
+    #[arg(
+        long,
+        default_value_t = 30,
+        value_name = "SECONDS",
+        requires = "listen"
+    )]
+    pause: u32,
+}
+
+/// # Errors
+/// When a check of the only round fails, or metrics cannot be served.
+pub(crate) async fn run(args: Args) -> Result<()> {
+    let client = || -> Result<Client> {
+        let query::client::Client { http, base } = query::client::Client::new(&args.server)?;
+        let [otlp, api] =
+            [&args.otlp, base.as_str()].map(|url| url.trim_end_matches('/').to_owned());
+        Ok(Client { http, otlp, api })
+    };
+    let canary = Canary {
+        clients: [client()?, client()?],
+        stranger: args.stranger,
+        patience: Duration::from_secs(args.patience.into()),
+    };
+    if let Some(address) = args.listen {
+        return watch(&canary, address, Duration::from_secs(args.pause.into())).await;
+    }
+    let findings = canary.round(ids::seed(), SystemClock.now()).await;
+    findings.iter().try_for_each(tell)?;
+    let failed = findings
+        .iter()
+        .filter(|finding| finding.outcome.is_err())
+        .count();
+    ensure!(failed == 0, "{failed} of {} checks failed", findings.len());
+    Ok(())
+}
+
+/// Only failures are printed.
+async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<()> {
+    let mut registry = Registry::default();
+    let metrics = Metrics::register(&mut registry);
+    let registry = Arc::new(registry);
+    let page = async move || {
+        let mut text = String::new();
+        let _infallible = encode(&mut text, &registry);
+        (
+            [(
+                CONTENT_TYPE,
+                "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            )],
+            text,
+        )
+    };
+    let listener = TcpListener::bind(address)
+        .await
+        .with_context(|| format!("cannot listen on {address}"))?;
+    println!("metrics are at http://{}/metrics", listener.local_addr()?);
+    let rounds = async {
+        loop {
+            for finding in canary.round(ids::seed(), SystemClock.now()).await {
+                metrics.observe(&finding);
+                if finding.outcome.is_err() {
+                    tell(&finding)?;
+                }
+            }
+            tokio::time::sleep(pause).await;
+        }
+    };
+    tokio::select! {
+        ended = axum::serve(listener, Router::new().route("/metrics", get(page))) => Ok(ended?),
+        ended = rounds => ended,
+    }
+}
+
+fn tell(finding: &Finding) -> Result<()> {
+    let outcome = match &finding.outcome {
+        Ok(after) => format!("ok after {:.2} s", after.as_secs_f64()),
+        Err(why) => format!(
+            "FAILED for {}: {}",
+            finding.trace,
+            crate::ctl::harmless(why, "")
+        ),
+    };
+    let (kind, check) = (finding.kind.name(), finding.check.name());
+    Ok(writeln!(
+        std::io::stdout().lock(),
+        "{kind:<10}{check:<13}{outcome}"
+    )?)
+}

@@ -1,0 +1,55 @@
+//! `takt canary` against servers that are well, and one that is not.
+
+use super::*;
+
+/// Whether it passed, and what it printed.
+fn canary(server: &Server, arguments: &[&str]) -> (bool, String) {
+    let told = Command::new(env!("CARGO_BIN_EXE_takt"))
+        .args([
+            "canary",
+            "--endpoint",
+            server.client().base(),
+            "--otlp",
+            &server.otlp_http(),
+        ])
+        .args(["--tenant", "single-tenant", "--stranger", "other"])
+        .args(arguments)
+        .output()
+        .expect("the binary runs");
+    (
+        told.status.success(),
+        String::from_utf8_lossy(&told.stdout).into_owned(),
+    )
+}
+
+#[tokio::test]
+async fn it_passes_with_and_without_sampling() {
+    let dir = directory();
+    let server = start(&dir, &format!("{QUICK}multitenancy: {{ enabled: true }}\n")).await;
+    let (has_passed, told) = canary(&server, &[]);
+    assert!(has_passed && told.lines().count() == 33, "{told}");
+    keep_errors_and_half(&server).await;
+    let (has_passed, told) = canary(&server, &[]);
+    assert!(has_passed && told.lines().count() == 33, "{told}");
+    assert_eq!(
+        metric(&server, "takt_sampler_spans_dropped_total")
+            .await
+            .unwrap(),
+        6
+    );
+}
+
+#[tokio::test]
+async fn it_fails_where_tenants_are_not_kept_apart_or_spans_do_not_come_back() {
+    let dir = directory();
+    let server = start(&dir, "ingest: { decision_wait: 1m }\n").await;
+    let failed = |(has_passed, told): (bool, String), check: &str| {
+        let failed = told
+            .lines()
+            .filter(|line| line.contains("FAILED") && line.contains(check));
+        assert!(!has_passed && failed.count() == 5, "{told}");
+    };
+    failed(canary(&server, &[]), "isolation");
+    keep_errors_and_half(&server).await;
+    failed(canary(&server, &["--patience", "1"]), "trace_by_id");
+}

@@ -1,0 +1,15 @@
+"""Asks for rules and targets as X-Ray's SDK does, and prints what it would go by for each service: ADDRESS SERVICE…"""
+
+import sys
+
+from aws_xray_sdk.core.context import Context
+from aws_xray_sdk.core.sampling.connector import ServiceConnector
+
+connector = ServiceConnector()
+connector.context = Context()
+connector.setup_xray_client(*sys.argv[1].split(":"), None)
+rules = sorted(connector.fetch_sampling_rules(), key=lambda rule: rule.priority)
+targets, _ = connector.fetch_sampling_target(rules)
+for service in sys.argv[2:]:
+    rule = next(rule for rule in rules if rule.match({"service": service}))
+    print(service, rule.rate, targets[rule.name]["rate"], targets[rule.name]["quota"])
