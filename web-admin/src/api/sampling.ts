@@ -26,7 +26,14 @@ export type Fate = {
   keptUntil?: number;
   policies?: Says[];
 };
-export type Says = { id: number; name: string; effect: "keep" | "drop" | "pass"; share?: number; isShadow?: boolean };
+export type Says = {
+  id: number;
+  name: string;
+  /** `adapt`: keeps such traces or not, by what else comes, and so has no share. */
+  effect: "keep" | "drop" | "pass" | "adapt";
+  share?: number;
+  isShadow?: boolean;
+};
 
 const AGAIN = 2_000;
 

@@ -30,3 +30,8 @@ test("what has no effect is not said to have one", () => {
   expect(does({ effect: "keep", share: 1, isShadow: true })).toBe("Would keep all of them");
   expect(does({ effect: "pass", share: 1 })).toBe("Has no say");
 });
+
+test("a policy that adapts promises no share", () => {
+  expect(does({ effect: "adapt" })).toBe("Keeps them or not, by what else comes");
+  expect(does({ effect: "adapt", isShadow: true })).toBe("Would keep them or not, by what else comes");
+});

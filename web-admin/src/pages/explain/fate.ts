@@ -33,6 +33,7 @@ export function likely({ outcome, share, restored }: Pick<Fate, "outcome" | "sha
 /** What a policy does with traces like one. */
 export function does({ effect, share = 1, isShadow }: Omit<Says, "id" | "name">): string {
   if (effect === "pass") return "Has no say";
+  if (effect === "adapt") return `${isShadow ? "Would keep" : "Keeps"} them or not, by what else comes`;
   const verb = isShadow ? `Would ${effect}` : effect === "keep" ? "Keeps" : "Drops";
   return `${verb} ${share < 1 ? part(share) : "all"} of them`;
 }
