@@ -87,7 +87,9 @@ export async function seed(endpoint: string, token: string, count = 300): Promis
     await each(all, 8, async ({ tenant }, n) => {
       const invoice = drafts.get(tenant)?.find((one) => one.period === period)?.invoice;
       if (!invoice) return;
-      await billing.finaliseInvoice({ tenant, invoice });
+      const final = await billing.finaliseInvoice({ tenant, invoice });
+      // One over nothing is paid with that.
+      if (final.invoice?.total === 0n) return;
       const reference = `transfer ${period}-${String(n + 1).padStart(4, "0")}`;
       if (period === first || n % 8 !== 3) await billing.payInvoice({ tenant, invoice, reference });
     });
