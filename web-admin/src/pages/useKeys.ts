@@ -37,7 +37,7 @@ export function useKeys(onGoTo: () => void, onHelp: () => void) {
       }
       const target = event.target as Element;
       if (key === "ArrowDown" && !held && target.matches("input[type=search]:not(dialog *)"))
-        return into("a[role=row]", event);
+        return into("[role=row] a", event);
       if (held || target.closest("input, textarea, select, [contenteditable=true], dialog")) return;
       const to = before.current === "g" ? letters[key]?.[0] : undefined;
       before.current = key;
@@ -45,7 +45,7 @@ export function useKeys(onGoTo: () => void, onHelp: () => void) {
       else if (key === "?") onHelp();
       else if (key === "/") into("input[type=search]", event);
       else if (target === document.body || target === main()) {
-        if (key === "j" || key === "ArrowDown") into("a[role=row]", event);
+        if (key === "j" || key === "ArrowDown") into("[role=row] a", event);
         pass(event);
       }
     };

@@ -2,9 +2,9 @@ import { faults } from "./faults";
 import { seed } from "./seed";
 import { expect, test } from "./server";
 
-test("everybody can use the pages about money, access and the record", async ({ page, start }) => {
+test("everybody can use the pages about tenants, nodes, money, access and the record", async ({ page, start }) => {
   test.setTimeout(300_000);
-  const takt = await start("multitenancy: { enabled: true }\ncontrol: { auth: { anonymous: admin } }");
+  const takt = await start("multitenancy: { enabled: true }\ncontrol: { node: takt-1, auth: { anonymous: admin } }");
   await seed(takt.url, takt.token, 8);
   const errors: string[] = [];
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
@@ -12,6 +12,11 @@ test("everybody can use the pages about money, access and the record", async ({ 
     "invoices?tab=paid": "Paid",
     "accounts/baltic-logistics": "outage of 14 October",
     tenants: "so far",
+    "tenants/alder-bank/usage": "Paid",
+    "tenants/alder-bank/access": "None yet",
+    "tenants/alder-bank/history": "alder-bank is a",
+    defaults: "rate_limit_bytes",
+    nodes: "1 node",
     usage: "Alder Bank",
     "usage?by=team": "discovery",
     "usage?by=team&of=discovery": "Alder Bank",
@@ -24,6 +29,8 @@ test("everybody can use the pages about money, access and the record", async ({ 
     "access?tab=refused": "Nobody was refused",
     history: "Compare",
     "history?from=1": "New",
+    "signed-in": "has not asked to sign in",
+    nowhere: "no such page",
   };
   for (const [path, says] of Object.entries(pages))
     await test.step(path, async () => {

@@ -32,6 +32,13 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   await all(300);
   expect(await faults(page)).toEqual([]);
 
+  await test.step("a draft is left out and taken in again, without being opened", async () => {
+    await invoices.getByRole("checkbox").first().click();
+    await expect(page.getByRole("button", { name: "Finalise 299 invoices" })).toBeVisible();
+    await invoices.getByRole("link").first().press("x");
+    await expect(page.getByRole("button", { name: "Finalise 300 invoices" })).toBeVisible();
+  });
+
   await test.step("why is this bill higher?", async () => {
     await keyboard.press("/");
     await keyboard.type("varga health");

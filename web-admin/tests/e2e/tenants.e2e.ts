@@ -120,7 +120,7 @@ test("ten thousand tenants are found as one types, and walked from the keyboard"
   await expect(page.getByText("10,000 tenants")).toBeVisible();
   await page.getByRole("searchbox").fill("eu 10 team=core");
   await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
-  await page.getByRole("row").nth(1).focus();
+  await page.getByRole("row").nth(1).getByRole("link").focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
   await expect(page.getByRole("heading", { name: /EU 10/ })).toBeVisible();

@@ -13,6 +13,7 @@ import type { Tab } from "./tabs";
 
 const tenant: Column<InvoiceRow> = {
   name: "Tenant",
+  names: true,
   width: "minmax(144px, 3fr)",
   cell: ({ name, invoice }) => <TenantName id={invoice.tenant} name={name} />,
 };
@@ -84,11 +85,7 @@ function Taken({ id }: { id: string }) {
       aria-checked={!has(id)}
       aria-label="Finalise with the others"
       className={css.taken}
-      onClick={(event) => {
-        event.preventDefault();
-        event.stopPropagation();
-        turn(id);
-      }}
+      onClick={() => turn(id)}
     />
   );
 }
