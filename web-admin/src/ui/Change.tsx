@@ -70,7 +70,9 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
           <p role="alert">
             <Prose>{ConnectError.from(refused).rawMessage}</Prose>
           </p>
-        ) : request === undefined ? null : sentences.length ? (
+        ) : request === undefined ? (
+          "What will be written stands here once the form is filled in."
+        ) : sentences.length ? (
           <>
             This will be written:
             <ul>

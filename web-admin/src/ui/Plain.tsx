@@ -1,4 +1,5 @@
 import type { ReactNode } from "react";
+import { Empty } from "./Empty";
 import css from "./Plain.module.css";
 import type { Column } from "./Table";
 
@@ -7,13 +8,14 @@ type Props<T> = {
   columns: readonly Column<T>[];
   rows: readonly T[];
   id: (row: T) => string;
-  /** What to say when there are none. */
+  /** What to say when there are none: a text in a part of a page, and what `Empty` takes where they are all of it. */
   empty: ReactNode;
 };
 
 /** A short list of things that have no page of their own; rows are as high as what they say. */
 export function Plain<T>({ label, columns, rows, id, empty }: Props<T>) {
-  if (rows.length === 0) return <p className={css.empty}>{empty}</p>;
+  if (rows.length === 0)
+    return typeof empty === "string" ? <p className={css.empty}>{empty}</p> : <Empty>{empty}</Empty>;
   return (
     <table className={css.table} aria-label={label}>
       <thead>

@@ -60,7 +60,11 @@ export function Issuers() {
       columns={columns}
       rows={pages.flatMap((one) => one.oidcIssuers)}
       id={({ name }) => name}
-      empty="None yet. An OpenID provider can say who somebody is, and which policies that means."
+      empty={
+        <>
+          <b>None yet.</b> An OpenID provider can say who somebody is, and which policies that means.
+        </>
+      }
     />
   );
 }

@@ -61,7 +61,11 @@ export function Policies({ tenant = "" }: { tenant?: string }) {
       columns={columns}
       rows={pages.flatMap((one) => one.accessPolicies)}
       id={({ name }) => name}
-      empty="None yet. A policy says what is allowed, and tokens stand for it."
+      empty={
+        <>
+          <b>None yet.</b> A policy says what is allowed, and tokens stand for it.
+        </>
+      }
     />
   );
 }

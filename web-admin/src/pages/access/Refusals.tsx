@@ -56,13 +56,19 @@ export function Refusals() {
   if (!data) return null;
   return (
     <>
-      <p className={page.faint}>The newest at the server that answers; all are in its log.</p>
+      {data.refusals.some(denied) && (
+        <p className={page.faint}>The newest at the server that answers; all are in its log.</p>
+      )}
       <Plain
         label="Refused calls"
         columns={columns}
         rows={data.refusals.filter(denied)}
         id={({ at, method, principal }) => `${at} ${method} ${principal}`}
-        empty="Nobody was refused."
+        empty={
+          <>
+            <b>Nobody was refused.</b> Each server knows only of its own refusals.
+          </>
+        }
       />
     </>
   );

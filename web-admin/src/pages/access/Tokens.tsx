@@ -57,7 +57,11 @@ export function Tokens({ of }: { of?: ReadonlySet<string> }) {
       columns={columns}
       rows={pages.flatMap((one) => one.tokens).filter(({ policy }) => !of || of.has(policy))}
       id={({ id }) => id}
-      empty="None yet. A token stands for a policy; its secret is shown once."
+      empty={
+        <>
+          <b>None yet.</b> A token stands for a policy; its secret is shown once.
+        </>
+      }
     />
   );
 }

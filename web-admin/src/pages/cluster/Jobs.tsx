@@ -56,7 +56,7 @@ export function Jobs() {
             columns={columns}
             rows={jobs.slice(0, SHOWN)}
             id={({ job }) => job}
-            empty={state === "failed" ? "No job was given up." : "Nothing is to be done."}
+            empty={<b>{state === "failed" ? "No job was given up." : "Nothing is to be done."}</b>}
           />
         </Sections>
       )}

@@ -9,11 +9,11 @@ import { asSpan } from "../../format/span";
 import { ring as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import { Choice } from "../../ui/controls";
+import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
 import { Facts, Sections } from "../../ui/Section";
-import css from "./cluster.module.css";
 import { AddPartitions, EditRing } from "./EditRing";
 import { columns } from "./partitions";
 import type { Purpose } from "./purposes";
@@ -56,9 +56,11 @@ export function Ring() {
       </div>
       {(error ?? rings.error) && <Refusal error={error ?? rings.error} />}
       {rings.data && !it && (
-        <p className={css.none}>
-          <b>Nothing is partitioned for this.</b> A ring shares the work among several nodes.
-        </p>
+        <Sections>
+          <Empty>
+            <b>Nothing is partitioned for this.</b> A ring shares the work among several nodes.
+          </Empty>
+        </Sections>
       )}
       {it && (
         <Sections>

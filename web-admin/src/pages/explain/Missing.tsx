@@ -68,7 +68,10 @@ function Reasons({ tenant, onLeave }: Pick<Props, "tenant" | "onLeave">) {
         .
       </>,
     ],
-    ["It was refused", <>Spans above a limit are. {page("", "The tenant's page")} counts them, with the reasons.</>],
+    [
+      "It was refused",
+      <>Spans above a limit are not taken. {page("", "The tenant's page")} counts them, with the reasons.</>,
+    ],
     [
       "It was dropped some time ago",
       <>

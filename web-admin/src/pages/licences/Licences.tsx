@@ -9,6 +9,7 @@ import { count } from "../../format/quantity";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";
 import { State } from "../../ui/controls";
+import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
@@ -75,7 +76,13 @@ export function Licences() {
       {error && <Refusal error={error} />}
       {status && data && (
         <Sections>
-          <p>{states[status.state]}</p>
+          {data.licences.length ? (
+            <p>{states[status.state]}</p>
+          ) : (
+            <Empty>
+              <b>{states[status.state]}</b>
+            </Empty>
+          )}
           {status.state !== LicenceState.UNLICENSED && <Allowed status={status} />}
           {data.licences.length > 0 && (
             <Section title="What each allows">

@@ -9,6 +9,7 @@ import { lastMonths } from "../../format/period";
 import { billed, dimension, several } from "../../format/quantity";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
+import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
@@ -52,9 +53,10 @@ export function RateCards() {
             <Card key={card.card} card={card} users={users.get(card.card) ?? 0} />
           ))}
           {data.cards.length === 0 && (
-            <p className={page.faint}>
-              No rate cards yet. Create one, and set terms on it for a tenant: from then on its months have invoices.
-            </p>
+            <Empty>
+              <b>No rate cards yet.</b> Create one, and set terms on it for a tenant: from then on its months have
+              invoices.
+            </Empty>
           )}
         </Sections>
       )}

@@ -29,7 +29,7 @@ export function SamplingOverview() {
       <header className={page.head}>
         <h1>Sampling</h1>
         <span className={page.faint} role="status">
-          {data && `${several(rows.length, "tenant")} with policies. Every trace of the others is kept.`}
+          {rows.length > 0 && `${several(rows.length, "tenant")} with policies. Every trace of the others is kept.`}
         </span>
       </header>
       <div ref={scroller} className={page.body}>
@@ -85,8 +85,10 @@ const columns: readonly Column<Row>[] = [
       if (!first) return null;
       return (
         <State tone={grave(row) ? "bad" : "warn"}>
-          {first.policy ? `${first.policy}: ${first.message}` : capital(first.message)}
-          {findings.length > 1 && `, and ${findings.length - 1} more`}
+          {first.policy
+            ? `${[first.policy, first.becauseOf].filter(Boolean).join(", because of ")}: ${first.message}`
+            : capital(first.message)}
+          {findings.length > 1 && ` (1 of ${findings.length} findings)`}
         </State>
       );
     },

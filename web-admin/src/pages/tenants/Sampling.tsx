@@ -48,7 +48,7 @@ export function Sampling() {
         .filter(({ policy }) => !policy)
         .map(({ code, message }) => (
           <State key={code} tone="bad">
-            {message}
+            {capital(message)}
           </State>
         ))}
       {policies.length > 0 && (
