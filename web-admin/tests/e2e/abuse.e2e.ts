@@ -51,6 +51,7 @@ overrides: { defaults: { ingestion: { max_attribute_bytes: 0 } } }`);
 test("every word about a tenant stays text, however long the server takes it", async ({ page, start }) => {
   const takt = await start();
   const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+  await page.setViewportSize({ width: 1024, height: 900 });
   const longest = "l".repeat(150);
   for (const [tenant, text] of Object.entries({
     markup: MARKUP,

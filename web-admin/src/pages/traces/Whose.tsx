@@ -13,7 +13,9 @@ type Shown = { says?: string; tenant: string | undefined; onLeave: () => void };
 export const OfTenant = ({ says = "of", tenant, onLeave }: Shown) =>
   tenant ? (
     <span className={css.whose}>
-      {says} {tenant}{" "}
+      <span title={tenant}>
+        {says} {tenant}
+      </span>
       <button type="button" onClick={() => onLeave()}>
         Another tenant
       </button>
