@@ -26,14 +26,14 @@ export function rows(
 
 const grown = ({ invoice, before }: InvoiceRow) => Number(invoice.total - (before?.total ?? invoice.total));
 
-/** By the names of tenants, or what asks for a look first: by what grew most, or what is most. */
+/** By the names of tenants, or what asks for a look first: by what grew most, or what is most. Then by month. */
 export function sorted(rows: InvoiceRow[], order: Order): InvoiceRow[] {
   const by = {
     tenant: (a: InvoiceRow, b: InvoiceRow) => a.name.localeCompare(b.name, "en"),
     change: (a: InvoiceRow, b: InvoiceRow) => grown(b) - grown(a),
     total: (a: InvoiceRow, b: InvoiceRow) => Number(b.invoice.total - a.invoice.total),
   };
-  return rows.sort(by[order]);
+  return rows.sort((a, b) => by[order](a, b) || a.invoice.period.localeCompare(b.invoice.period));
 }
 
 /** Which invoices are left out when many are made final. */
