@@ -45,7 +45,9 @@ function asLines(
   names: Record<string, string> = {},
 ): { times: number[]; lines: Line[] } {
   const sampled = series.flatMap(({ samples }) => samples.map(({ timestampMs }) => Number(timestampMs) / 1000));
-  const times = sampled.length ? [...new Set([start, ...sampled, end])].sort((a, b) => a - b) : [];
+  // An end between two samples would break their line.
+  const ends = [Math.min(start, ...sampled), Math.max(end, ...sampled)];
+  const times = sampled.length ? [...new Set([...sampled, ...ends])].sort((a, b) => a - b) : [];
   const lines = series.map(({ labels, samples }): Line => {
     const name = String(Object.values(labels[0]?.value ?? { stringValue: "all" })[0]);
     const at = new Map(samples.map(({ timestampMs, value }) => [Number(timestampMs) / 1000, value ?? 0]));
