@@ -21,13 +21,15 @@ const columns: readonly Column<Token>[] = [
     cell: ({ name, displayName, prefix }) => (
       <>
         <b className={css.name}>{displayName || name}</b>
-        {displayName && <small>{name}</small>}
-        <small title="What its secret begins with">{prefix}…</small>
+        <small>
+          {displayName && `${name}, `}
+          <span title="What its secret begins with">{prefix}…</span>
+        </small>
       </>
     ),
   },
-  { name: "Policy", width: "20%", cell: ({ policy }) => policy },
-  { name: "State", width: "20%", cell: (token) => <Standing of={token} /> },
+  { name: "Policy", width: "15%", cell: ({ policy }) => policy },
+  { name: "State", width: "15%", cell: (token) => <Standing of={token} /> },
   { name: "Created", width: "112px", cell: ({ createdAt }) => asDay(createdAt) },
   { name: "Last used", width: "112px", cell: ({ lastUsedAt }) => (lastUsedAt ? asDay(lastUsedAt) : "Not yet") },
   {

@@ -74,7 +74,7 @@ const facts: readonly Column<AuditEntry>[] = [
   },
   {
     name: "Who",
-    width: "152px",
+    width: "14%",
     cell: ({ principal, address }) => (
       <>
         {principal}
