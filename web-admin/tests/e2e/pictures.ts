@@ -1,14 +1,19 @@
-import type { Page } from "@playwright/test";
+import { createClient } from "@connectrpc/connect";
+import type { Page, Request } from "@playwright/test";
+import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
+import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";
 import { sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
 
 // Every page with realistic data, in both themes and at three widths, to be looked at: `test-results/pictures`.
-// `ONLY=invoice,trace` takes some of them, `TENANTS=24` is there sooner.
+// `ONLY=invoice,trace` takes some of them, `TENANTS=30` is there sooner.
 const only = process.env.ONLY?.split(",");
-const wanted = (name: string) => !only || only.includes(name);
 
+const LONG = "Northern Mutual Insurance and Reinsurance Company of the Outer Islands, claims and settlements";
+const LONG_ID = LONG.toLowerCase().replace(/\W+/g, "-");
 const PAGES = {
   attention: "",
   tenants: "tenants",
@@ -19,6 +24,7 @@ const PAGES = {
   "tenant-history": "tenants/alder-bank/history",
   defaults: "defaults",
   sampling: "sampling",
+  findings: "tenants/ember-energy/sampling",
   ring: "ring/ingest",
   nodes: "nodes",
   node: "nodes/takt-1",
@@ -28,6 +34,8 @@ const PAGES = {
   between: "history?from=40&to=60",
   access: "access",
   tokens: "access?tab=tokens",
+  issuers: "access?tab=issuers",
+  refusals: "access?tab=refused",
   usage: "usage",
   "usage-by-team": "usage?by=team",
   "usage-of-team": "usage?by=team&of=discovery",
@@ -37,34 +45,64 @@ const PAGES = {
   "rate-cards": "rate-cards",
   "rate-card": "rate-cards/standard-eu",
   licences: "licences",
+  search: 'traces?tenant=alder-bank&since=900&q={ resource.service.name = "storefront" }',
+  whose: "traces",
+  "wrong-query": "traces?tenant=alder-bank&q={ span.foo = }",
+  compare: "traces/d1/against/d0?tenant=alder-bank",
+  "explain-any": "explain",
+  "no-trace": "explain/bad?tenant=alder-bank",
+  "no-tenant": "tenants/nobody",
+  "no-page": "nowhere",
+  past: "tenants?at=60",
+  "long-tenants": "tenants?q=north",
+  "long-tenant": `tenants/${LONG_ID}`,
+  "long-account": `accounts/${LONG_ID}`,
+  "long-search": `traces?tenant=${LONG_ID}`,
+  "long-trace": `traces/d2?tenant=${LONG_ID}`,
 };
+const DIALOGS = {
+  "create-tenant": ["tenants", "Create tenant"],
+  "add-policy": ["tenants/alder-bank/sampling", "Add policy"],
+  "create-policy": ["access", "Create policy"],
+  "create-token": ["access?tab=tokens", "Create token"],
+  "create-issuer": ["access?tab=issuers", "Create issuer"],
+  "set-prices": ["rate-cards", "Set prices"],
+  "set-terms": ["accounts/alder-bank", "Set terms"],
+  revoke: ["access?tab=tokens", "Revoke"],
+  finalise: ["invoices", "Finalise"],
+} as const;
+const EMPTY = ["", "traces", "tenants", "sampling", "ring", "jobs", "access", "usage", "invoices", "rate-cards"];
+const REFUSED = ["tenants", "tenants/bank", "nodes", "history", "invoices", "signed-in"];
 const WIDTHS = { wide: 1440, narrow: 1024, telephone: 390 };
-const ON_TELEPHONES = ["attention", "tenant", "limits", "tenant-usage", "tenant-history", "search", "trace", "explain"];
+const ON_TELEPHONES = /^(attention|(long-)?(tenant|trace)|tenant-.*|limits|search|explain)$/;
 
-/** Something is there, and what follows from it has had its time: the log is followed for ever. */
-async function settled(page: Page) {
-  await page.getByRole("heading", { level: 1 }).waitFor();
-  await page
-    .getByRole("navigation")
-    .getByText(/^Revision/)
-    .waitFor();
-  await page.waitForTimeout(500);
-}
-
-async function picture(page: Page, name: string) {
-  if (!wanted(name)) return;
+/** The page at `url`, as `then` leaves it. */
+async function picture(page: Page, name: string, url: string, then?: () => Promise<void>) {
+  if (only && !only.includes(name)) return;
+  // The network is never idle: the log is followed for ever.
+  const asked = new Set<Request>();
+  page.on("request", (request) => request.url().includes("/Watch") || asked.add(request));
+  page.on("requestfinished", (request) => asked.delete(request));
+  page.on("requestfailed", (request) => asked.delete(request));
+  await page.setViewportSize({ width: WIDTHS.wide, height: 900 });
+  await page.goto(url);
+  await page.locator("h1, main p").first().waitFor();
+  await then?.();
+  await page.mouse.move(0, 0);
+  for (let turn = 0; turn === 0 || (asked.size > 0 && turn < 10); turn++) await page.waitForTimeout(500);
   for (const colorScheme of ["light", "dark"] as const)
     for (const [size, width] of Object.entries(WIDTHS)) {
-      if (size === "telephone" && !ON_TELEPHONES.includes(name)) continue;
+      if (size === "telephone" && !ON_TELEPHONES.test(name)) continue;
       await page.setViewportSize({ width, height: size === "telephone" ? 844 : 900 });
       await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
-      await page.waitForTimeout(250);
+      await page.waitForTimeout(150);
       await page.screenshot({ path: `test-results/pictures/${name}-${size}-${colorScheme}.png` });
     }
 }
 
+test.describe.configure({ timeout: 900_000 });
+
 test("pictures of every page", async ({ page, start }) => {
-  test.setTimeout(900_000);
   const node = "control: { node: takt-1, zone: zone-a, auth: { anonymous: admin } }";
   const takt = await start(`multitenancy: { enabled: true }\n${node}`);
   await sendSample(takt.otlp, "alder-bank");
@@ -75,38 +113,68 @@ test("pictures of every page", async ({ page, start }) => {
     { name: "SELECT accounts", parent: 0, service: "ledger" },
   ];
   const dropped = await sendTrace(takt.otlp, 0xd0, calls, undefined, "alder-bank");
-  for (const [name, path] of Object.entries(PAGES).filter(([name]) => wanted(name))) {
-    await page.setViewportSize({ width: 1440, height: 900 });
-    await page.goto(takt.console + path);
-    await settled(page);
-    await picture(page, name);
-  }
-  await page.setViewportSize({ width: 1440, height: 900 });
-  await page.goto(`${takt.console}traces?tenant=alder-bank`);
-  await settled(page);
-  await picture(page, "search");
-  await page.getByRole("table", { name: "Traces" }).getByRole("row").nth(1).click();
-  await page.getByRole("treegrid", { name: "Spans" }).waitFor();
-  await settled(page);
-  await picture(page, "trace");
-  await page.setViewportSize({ width: 1440, height: 900 });
-  await page.goto(`${takt.console}explain/${dropped}?tenant=alder-bank`);
-  await page.getByRole("button", { name: "Bring it back" }).waitFor();
-  await picture(page, "explain");
-  await page.setViewportSize({ width: 1440, height: 900 });
-  await page.goto(`${takt.console}tenants/alder-bank/sampling`);
-  await page.getByRole("button", { name: "1 hour" }).click();
-  await page.getByRole("row", { name: /^Traces kept/ }).waitFor();
-  await picture(page, "tenant-sampling");
-  await page.setViewportSize({ width: 1440, height: 900 });
-  await page.goto(`${takt.console}invoices?q=varga`);
-  await page.getByRole("table", { name: "Invoices" }).getByRole("row").nth(1).click();
-  await page.getByRole("heading", { name: "Whose usage it is" }).waitFor();
-  await settled(page);
-  await picture(page, "invoice");
-  await page.goto(`${takt.console}tenants/alder-bank/limits`);
-  await page.getByRole("button", { name: "Change", exact: true }).first().click();
-  await page.getByRole("dialog").getByRole("textbox").fill("80MB");
-  await settled(page);
-  await picture(page, "change");
+  const retry = { name: "retry", parent: 1, service: "ledger", took: 2_400, failed: true };
+  await sendTrace(
+    takt.otlp,
+    0xd1,
+    [...calls.map((call) => ({ ...call, took: 2_500 })), retry],
+    undefined,
+    "alder-bank",
+  );
+  const long = { name: LONG, service: LONG_ID, took: 2_500, attributes: { [LONG_ID]: LONG } };
+  await sendTrace(takt.otlp, 0xd2, [long, { ...long, parent: 0, failed: true, says: LONG }], undefined, LONG_ID);
+  const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+  await tenants.createTenant({ tenant: LONG_ID, displayName: LONG, labels: { team: LONG_ID.slice(0, 60) } });
+  await tenants.suspendTenant({ tenant: LONG_ID, reason: LONG });
+
+  const take = (name: string, path: string, then?: () => Promise<void>) =>
+    picture(page, name, takt.console + path, then);
+  const button = (name: string | RegExp) => page.getByRole("button", { name }).first();
+  for (const [name, path] of Object.entries(PAGES)) await take(name, path);
+  for (const [name, [path, opens]] of Object.entries(DIALOGS)) await take(name, path, () => button(opens).click());
+  await take("chosen-row", "invoices", () => page.getByRole("table").getByRole("link").first().press("j"));
+  await take("go-to", "", () => page.keyboard.press("Control+k"));
+  await take("keys", "", () => page.keyboard.press("?"));
+  await take(
+    "trace",
+    'traces?tenant=alder-bank&q={ resource.service.name = "payment" %26%26 status = error }',
+    async () => {
+      await page
+        .getByRole("row", { name: /checkout/ })
+        .first()
+        .click();
+      await page.getByRole("treegrid", { name: "Spans" }).press("e");
+    },
+  );
+  await take("explain", `explain/${dropped}?tenant=alder-bank`, () => button("Bring it back").waitFor());
+  await take("tenant-sampling", "tenants/alder-bank/sampling", async () => {
+    await button("1 hour").click();
+    await page.getByRole("row", { name: /^Traces kept/ }).waitFor();
+  });
+  await take("invoice", "invoices?q=varga health", async () => {
+    await page.getByRole("table", { name: "Invoices" }).getByRole("row").nth(1).click();
+    await page.getByRole("heading", { name: "Whose usage it is" }).waitFor();
+  });
+  await take("change", PAGES.limits, async () => {
+    await button(/^Change$/).click();
+    await page.getByRole("dialog").getByRole("textbox").fill("80MB");
+  });
+});
+
+test("pictures of a server that has nothing", async ({ page, takt }) => {
+  for (const path of EMPTY) await picture(page, `empty-${path || "attention"}`, takt.console + path);
+});
+
+test("pictures of what somebody without rights sees", async ({ page, start }) => {
+  const takt = await start("");
+  const admin = adminOf(takt.url, takt.token);
+  const spec = { scopes: ["traces:read"], realms: [{ tenant: "*" }] };
+  await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "readers", spec });
+  const { secret } = await createClient(TokenService, admin).createToken({ name: "ada", policy: "readers" });
+  await picture(page, "sign-in", takt.console);
+  await page.goto(takt.console);
+  await page.getByLabel("Token", { exact: true }).fill(secret);
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await page.getByText("token:ada").waitFor();
+  for (const path of REFUSED) await picture(page, `refused-${path.replace("/", "-")}`, takt.console + path);
 });

@@ -2,6 +2,7 @@ import { fromJson, type JsonObject } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
 import { JobService } from "../../src/api/gen/takt/admin/v1/jobs_pb";
+import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
 import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
 import { RingPurpose, RingService } from "../../src/api/gen/takt/admin/v1/ring_pb";
 import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
@@ -22,9 +23,18 @@ const ACCESS: [name: string, displayName: string, scopes: string[], tenant: stri
   ["alder-support", "Support of Alder Bank", ["traces:read", "usage:read"], "alder-bank"],
 ];
 
-/** What a company has set up besides its tenants: sampling, access, partitions, and work that waits. */
+/** What a company has set up besides its tenants: limits, sampling, access, partitions, and work that waits. */
 export async function stage({ url, token }: Takt) {
   const transport = adminOf(url, token);
+  const { changeOverrides } = createClient(OverridesService, transport);
+  await changeOverrides({
+    scope: { scope: { case: "defaults", value: true } },
+    set: { "ingestion.rate_limit_bytes": "50MB" },
+  });
+  await changeOverrides({
+    scope: { scope: { case: "tenant", value: "alder-bank" } },
+    set: { "ingestion.rate_limit_bytes": "120MB", "ingestion.burst_size_bytes": "150MB" },
+  });
   const policies = createClient(PolicyService, transport);
   for (const [tenant, name, rule] of SAMPLING)
     await policies.createPolicy({ tenant, spec: fromJson(PolicySpecSchema, { name, rule }) });
