@@ -1,6 +1,7 @@
 import { useState } from "react";
 import { type Account, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import type { LedgerAccount, Posting } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { NO_NUMBER } from "../../format/money";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
 import { useCurrency } from "./currency";
@@ -53,7 +54,7 @@ export function Correct({ account, posting: { number }, onClose }: Correction) {
 type Fields = { entry: EntryDraft; currency: string; help?: string; onWrite: (entry: EntryDraft) => void };
 
 function Entry({ entry, currency, help, onWrite }: Fields) {
-  const wrong = entry.amount && !lines(entry, currency) ? "Write an amount, as in 25.00." : undefined;
+  const wrong = entry.amount && !lines(entry, currency) ? NO_NUMBER : undefined;
   const side = (label: string, which: "debit" | "credit") => (
     <Field label={label}>
       <select

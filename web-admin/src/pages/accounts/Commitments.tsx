@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type Commitment } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { micro, money, month } from "../../format/money";
+import { micro, money, month, NO_NUMBER } from "../../format/money";
 import { lastMonths, shifted } from "../../format/period";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
@@ -80,7 +80,7 @@ function Commit({ account, onClose }: { account: Account; onClose: () => void })
     >
       <TextField
         label={`Amount, ${currency}`}
-        wrong={amount && wanted === undefined ? "Write an amount, as in 12,000.00." : undefined}
+        wrong={amount && wanted === undefined ? NO_NUMBER : undefined}
         autoFocus
         inputMode="decimal"
         value={amount}

@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type Credit } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { CreditStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
-import { micro, money } from "../../format/money";
+import { micro, money, NO_NUMBER } from "../../format/money";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
@@ -83,7 +83,7 @@ function Grant({ account, onClose }: { account: Account; onClose: () => void }) 
     >
       <TextField
         label={`Amount, ${currency}`}
-        wrong={amount && wanted === undefined ? "Write an amount, as in 25.00." : undefined}
+        wrong={amount && wanted === undefined ? NO_NUMBER : undefined}
         autoFocus
         inputMode="decimal"
         value={amount}

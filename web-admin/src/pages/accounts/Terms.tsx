@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { micro, money, month, plain, scaled } from "../../format/money";
+import { micro, money, month, NO_NUMBER, plain, scaled } from "../../format/money";
 import { lastMonths, shifted } from "../../format/period";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
@@ -118,14 +118,14 @@ function SetTerms({ account: { tenant, version, closedThrough, terms }, cards, o
       <TextField
         label={`Minimum a month, ${currency}`}
         help="Left empty, that of the card."
-        wrong={least === undefined ? "Write an amount, as in 25.00." : undefined}
+        wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={minimum}
         onWrite={setMinimum}
       />
       <TextField
         label="Tax, %"
-        wrong={ppm === undefined ? "Write a number, as in 19." : undefined}
+        wrong={ppm === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={tax}
         onWrite={setTax}

@@ -50,6 +50,7 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
             <Line
               key={`${line.kind} ${line.name} ${line.tier}`}
               line={line}
+              currency={invoice.currency}
               reason={reasons.get(line.name)}
               before={before && (last.get(keyOf(line)) ?? null)}
             />
@@ -59,7 +60,7 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
           <tr>
             <td colSpan={3}>Total</td>
             <td>{money(invoice.total, invoice.currency)}</td>
-            {before && <td className={css.last}>{sum(before.total)}</td>}
+            {before && <td className={css.last}>{sum(before.total, invoice.currency)}</td>}
           </tr>
         </tfoot>
       </table>
@@ -68,8 +69,13 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
   );
 }
 
-function Line(props: { line: InvoiceLine; reason: string | undefined; before: InvoiceLine | null | undefined }) {
-  const { line, reason, before } = props;
+function Line(props: {
+  line: InvoiceLine;
+  currency: string;
+  reason: string | undefined;
+  before: InvoiceLine | null | undefined;
+}) {
+  const { line, currency, reason, before } = props;
   const usage = line.kind === InvoiceLineKind.USAGE;
   return (
     <tr className={line.amount < 0n ? css.off : undefined}>
@@ -90,10 +96,10 @@ function Line(props: { line: InvoiceLine; reason: string | undefined; before: In
           </>
         )}
       </td>
-      <td>{sum(line.amount)}</td>
+      <td>{sum(line.amount, currency)}</td>
       {before !== undefined && (
         <td className={css.last}>
-          {before && sum(before.amount)}
+          {before && sum(before.amount, currency)}
           {before && usage && <small>{billed(before.quantity, before.unit, before.dimension)}</small>}
         </td>
       )}

@@ -19,14 +19,14 @@ export function ToldApart({ invoice, before }: { invoice: Invoice; before: Invoi
   const labels = new Set(invoice.lines.flatMap(({ parts }) => parts.flatMap(({ labels }) => Object.keys(labels))));
   const columns: Column<Whose>[] = [
     { name: [...labels].join(", ") || "whose", width: "auto", cell: ({ name }) => name },
-    { name: invoice.currency, width: "120px", number: true, cell: ({ now }) => sum(now) },
+    { name: invoice.currency, width: "120px", number: true, cell: ({ now }) => sum(now, invoice.currency) },
   ];
   if (before)
     columns.push({
       name: month(before.period).split(" ")[0] ?? "",
       width: "120px",
       number: true,
-      cell: ({ before }) => <span className={page.faint}>{sum(before)}</span>,
+      cell: ({ before }) => <span className={page.faint}>{sum(before, invoice.currency)}</span>,
     });
   return (
     <section className={css.apart}>

@@ -23,11 +23,11 @@ export function Why({ now, before }: { now: Invoice; before: Invoice }) {
               <dt>
                 {title(part)}
                 <small>
-                  {sum(part.before)}, now {sum(part.now)}
+                  {sum(part.before, now.currency)}, now {sum(part.now, now.currency)}
                 </small>
               </dt>
-              <dd>{grown(part)}</dd>
-              {part.whose.length > 0 && <Shares of={part.whose} />}
+              <dd>{grown(part, now.currency)}</dd>
+              {part.whose.length > 0 && <Shares of={part.whose} currency={now.currency} />}
             </div>
           ))}
         </dl>
@@ -36,12 +36,13 @@ export function Why({ now, before }: { now: Invoice; before: Invoice }) {
   );
 }
 
-const grown = ({ now, before }: Pick<Whose, "now" | "before">) => `${now > before ? "+" : ""}${sum(now - before)}`;
+const grown = ({ now, before }: Pick<Whose, "now" | "before">, currency: string) =>
+  `${now > before ? "+" : ""}${sum(now - before, currency)}`;
 
 const FEW = 4;
 
 /** Whose the difference is: who makes most of it, and all others as one. */
-function Shares({ of }: { of: readonly Whose[] }) {
+function Shares({ of, currency }: { of: readonly Whose[]; currency: string }) {
   const [few, rest] = of.length > FEW + 1 ? [of.slice(0, FEW), of.slice(FEW)] : [of, []];
   const others = rest.reduce((all, { now, before }) => ({ now: all.now + now, before: all.before + before }), {
     now: 0n,
@@ -51,12 +52,12 @@ function Shares({ of }: { of: readonly Whose[] }) {
     <dd className={css.whose}>
       {few.map((one) => (
         <p key={one.name}>
-          <span title={one.name}>{one.name}</span> {grown(one)}
+          <span title={one.name}>{one.name}</span> {grown(one, currency)}
         </p>
       ))}
       {rest.length > 0 && (
         <p>
-          <span>{rest.length} others</span> {grown(others)}
+          <span>{rest.length} others</span> {grown(others, currency)}
         </p>
       )}
     </dd>

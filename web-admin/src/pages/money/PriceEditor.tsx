@@ -1,8 +1,9 @@
 import { PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { NO_NUMBER } from "../../format/money";
 import { billed, dimension } from "../../format/quantity";
 import { Bare, Button } from "../../ui/controls";
 import css from "./PriceEditor.module.css";
-import { fresh, type PriceDraft, step } from "./prices";
+import { fresh, isMistyped, type PriceDraft, step } from "./prices";
 
 const counted = [
   "received_bytes",
@@ -144,6 +145,11 @@ function One({ currency, price, onWrite, onRemove }: One) {
           );
         })}
       </ol>
+      {isMistyped(price) && (
+        <small role="alert" className={css.wrong}>
+          {NO_NUMBER}
+        </small>
+      )}
     </fieldset>
   );
 }

@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 import { PriceListSchema, PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
-import { fresh, read, written } from "./prices";
+import { fresh, isMistyped, read, written } from "./prices";
 
 test("prices that are written down and read again are the same", () => {
   const list = create(PriceListSchema, {
@@ -34,4 +34,9 @@ test("what is not finished is no price list", () => {
   expect(read([fresh()], 0n)).toBeUndefined();
   expect(read([price, price], 0n)).toBeUndefined();
   expect(read([{ ...price, tiers: [{ upTo: "", price: "0.0000001" }] }], 0n)).toBeUndefined();
+});
+
+test("what is not typed yet is not mistyped", () => {
+  const drafts = ["", "0.40", "0,40"].map((price) => ({ ...fresh(), tiers: [{ upTo: "", price }] }));
+  expect(drafts.map(isMistyped)).toEqual([false, false, true]);
 });

@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { type Price, type PriceList, PriceListSchema, PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
-import { plain, scaled } from "../../format/money";
+import { micro, plain, scaled } from "../../format/money";
 
 /** A price while it is written. Quantities are in `step(unit)`, amounts in the unit of the currency. */
 export type PriceDraft = {
@@ -41,13 +41,19 @@ export const written = (prices: Record<string, Price>): PriceDraft[] =>
     })),
   }));
 
+/** Whether something that was typed for a number is none. */
+export const isMistyped = ({ unit, included, tiers }: PriceDraft) =>
+  [included, ...tiers.slice(0, -1).map(({ upTo }) => upTo)].some(
+    (text) => text && scaled(text, step(unit)) === undefined,
+  ) || tiers.some(({ price }) => price && micro(price) === undefined);
+
 /** What was written, as the server takes it; nothing while a number is missing or is none. */
 export function read(drafts: PriceDraft[], minimum: bigint): PriceList | undefined {
   const prices: Record<string, Price> = {};
   for (const { sku, dimension, unit, included, scheme, tiers } of drafts) {
     const free = scaled(included || "0", step(unit));
     const steps = tiers.map(({ upTo, price }, index) => ({
-      unitPrice: scaled(price, 1_000_000n),
+      unitPrice: micro(price),
       upTo: index === tiers.length - 1 ? null : scaled(upTo, step(unit)),
     }));
     if (!sku || sku in prices || free === undefined) return undefined;

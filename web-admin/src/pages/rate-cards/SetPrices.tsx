@@ -1,6 +1,6 @@
 import { useState } from "react";
 import { BillingService, type RateCard } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { micro, month, plain } from "../../format/money";
+import { micro, month, NO_NUMBER, plain } from "../../format/money";
 import { lastMonths, shifted } from "../../format/period";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
@@ -58,7 +58,7 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
       </Field>
       <TextField
         label={`Minimum a month, ${currency}`}
-        wrong={least === undefined ? "Write an amount, as in 25.00." : undefined}
+        wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         placeholder="0.00"
         value={minimum}
