@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { micro, money, month, NO_NUMBER, plain, scaled } from "../../format/money";
-import { lastMonths, shifted } from "../../format/period";
+import { around, holding, lastMonths } from "../../format/period";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
@@ -35,7 +35,7 @@ export function Terms({ account }: { account: Account }) {
     { name: "Tax", width: "72px", number: true, cell: ({ terms }) => percent(terms?.taxPpm ?? 0) },
   ];
   const act = (
-    <Act form={(close) => <SetTerms account={account} cards={cards ?? []} onClose={close} />} disabled={!cards?.length}>
+    <Act form={(close) => <SetTerms account={account} onClose={close} />} disabled={!cards?.length}>
       Set terms
     </Act>
   );
@@ -52,16 +52,23 @@ export function Terms({ account }: { account: Account }) {
   );
 }
 
-type Form = { account: Account; cards: { card: string; currency: string }[]; onClose: () => void };
+const typed = (terms: DatedTerms["terms"]) => ({
+  card: terms?.card,
+  minimum: terms?.minimum === undefined ? "" : plain(terms.minimum),
+  tax: String((terms?.taxPpm ?? 0) / 10_000),
+  prices: written(terms?.overrides ?? {}),
+});
 
-function SetTerms({ account: { tenant, version, closedThrough, terms }, cards, onClose }: Form) {
-  const last = terms.at(-1);
+type Form = { account: Account; period?: string; onClose: () => void };
+
+/** What is not touched stays as it is in the month that is chosen. */
+export function SetTerms({ account: { tenant, version, terms }, period = lastMonths(1)[0] ?? "", onClose }: Form) {
+  const cards = useQuery(listRateCards, {}).data?.cards ?? [];
+  const [from, setFrom] = useState(period);
+  const last = holding(terms, from);
   const now = last?.terms;
-  const [from, setFrom] = useState(closedThrough ? shifted(closedThrough, 1) : (lastMonths(1)[0] ?? ""));
-  const [card, setCard] = useState(now?.card ?? cards[0]?.card ?? "");
-  const [minimum, setMinimum] = useState(now?.minimum === undefined ? "" : plain(now.minimum));
-  const [tax, setTax] = useState(String((now?.taxPpm ?? 0) / 10_000));
-  const [prices, setPrices] = useState(written(now?.overrides ?? {}));
+  const [touched, touch] = useState<Partial<ReturnType<typeof typed>>>({});
+  const { card = cards[0]?.card ?? "", minimum, tax, prices } = { ...typed(now), ...touched };
   const currency = cards.find((one) => one.card === card)?.currency ?? "";
   const least = minimum.trim() ? micro(minimum) : null;
   const ppm = scaled(tax, 10_000n);
@@ -93,13 +100,12 @@ function SetTerms({ account: { tenant, version, closedThrough, terms }, cards, o
       }
       ifMatch={version}
       action="Set terms"
+      also={({ toBill }) => toBill.length > 0 && <p>These months get an invoice: {toBill.map(month).join(", ")}.</p>}
       onClose={onClose}
     >
-      <Field label="From">
+      <Field label="From" help="They hold until later terms begin. Drafts of those months are made anew.">
         <select autoFocus value={from} onChange={(event) => setFrom(event.target.value)}>
-          {Array.from({ length: 12 }, (_, ahead) =>
-            shifted(closedThrough || (lastMonths(3).at(-1) ?? ""), ahead + 1),
-          ).map((one) => (
+          {around(period).map((one) => (
             <option key={one} value={one}>
               {month(one)}
             </option>
@@ -107,7 +113,7 @@ function SetTerms({ account: { tenant, version, closedThrough, terms }, cards, o
         </select>
       </Field>
       <Field label="Rate card">
-        <select value={card} onChange={(event) => setCard(event.target.value)}>
+        <select value={card} onChange={(event) => touch({ ...touched, card: event.target.value })}>
           {cards.map((one) => (
             <option key={one.card} value={one.card}>
               {one.card}, {one.currency}
@@ -121,17 +127,17 @@ function SetTerms({ account: { tenant, version, closedThrough, terms }, cards, o
         wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={minimum}
-        onWrite={setMinimum}
+        onWrite={(minimum) => touch({ ...touched, minimum })}
       />
       <TextField
         label="Tax, %"
         wrong={ppm === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={tax}
-        onWrite={setTax}
+        onWrite={(tax) => touch({ ...touched, tax })}
       />
       <p>Prices of its own stand before those of the card.</p>
-      <PriceEditor currency={currency} prices={prices} onWrite={setPrices} />
+      <PriceEditor currency={currency} prices={prices} onWrite={(prices) => touch({ ...touched, prices })} />
     </Change>
   );
 }

@@ -51,7 +51,11 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
               key={`${line.kind} ${line.name} ${line.tier}`}
               line={line}
               currency={invoice.currency}
-              reason={reasons.get(line.name)}
+              reason={
+                line.kind === InvoiceLineKind.TAX
+                  ? `${money(invoice.total - line.amount, invoice.currency)} before tax`
+                  : reasons.get(line.name)
+              }
               before={before && (last.get(keyOf(line)) ?? null)}
             />
           ))}

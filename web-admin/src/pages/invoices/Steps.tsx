@@ -1,11 +1,13 @@
+import { useQuery } from "@connectrpc/connect-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
-import { BillingService, type Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { BillingService, type Invoice, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
+import { SetTerms } from "../accounts/Terms";
 import css from "./Invoice.module.css";
 
 const { draftInvoice, finaliseInvoice, payInvoice, voidInvoice, writeOffInvoice } = BillingService.method;
@@ -23,6 +25,12 @@ export function Steps({ invoice, name }: Props) {
         >
           <Act main form={(close) => <Finalise invoice={invoice} onClose={close} />}>
             Finalise invoice
+          </Act>
+          <Act
+            title="Tax, minimum, rate card and prices of its own"
+            form={(close) => <Correct invoice={invoice} onClose={close} />}
+          >
+            Correct terms
           </Act>
           <Draft invoice={invoice} says="Draft again" />
         </Step>
@@ -84,6 +92,11 @@ const Finalise = ({ invoice, onClose }: Form) => (
     onClose={onClose}
   />
 );
+
+function Correct({ invoice: { tenant, period }, onClose }: Form) {
+  const account = useQuery(LedgerService.method.getAccount, { tenant }).data?.account;
+  return account && <SetTerms account={account} period={period} onClose={onClose} />;
+}
 
 function Draft({ invoice, says }: { invoice: Invoice; says: string }) {
   const navigate = useNavigate();

@@ -1,22 +1,23 @@
 import { useState } from "react";
 import { BillingService, type RateCard } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { micro, month, NO_NUMBER, plain } from "../../format/money";
-import { lastMonths, shifted } from "../../format/period";
+import { around, holding, lastMonths } from "../../format/period";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
 import { PriceEditor } from "../money/PriceEditor";
-import { fresh, read, written } from "../money/prices";
+import { fresh, type PriceDraft, read, written } from "../money/prices";
 
 /** New prices of `card`, or a card of its own that may begin as one `like` another. */
 export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: RateCard; onClose: () => void }) {
-  const last = (card ?? like)?.prices.at(-1)?.list;
-  // A card that nobody pays by yet may have prices for months that are over, to try them.
-  const months = card ? lastMonths(1).flatMap((now) => ahead(now)) : lastMonths(2).toReversed().concat(next());
+  const [now = "", before = ""] = lastMonths(2);
   const [name, setName] = useState(card?.card ?? "");
   const [currency, setCurrency] = useState((card ?? like)?.currency ?? "EUR");
-  const [from, setFrom] = useState(months[0] ?? "");
-  const [minimum, setMinimum] = useState(last?.minimum ? plain(last.minimum) : "");
-  const [prices, setPrices] = useState(last ? written(last.prices) : [fresh()]);
+  // A new card begins with the last month, to be tried on its bills.
+  const [from, setFrom] = useState(card ? now : before);
+  // What is not touched stays as it is in the month that is chosen.
+  const last = (card ? holding(card.prices, from) : like?.prices.at(-1))?.list;
+  const [minimum = last?.minimum ? plain(last.minimum) : "", setMinimum] = useState<string>();
+  const [prices = last ? written(last.prices) : [fresh()], setPrices] = useState<PriceDraft[]>();
   const least = micro(minimum || "0");
   const list = least === undefined ? undefined : read(prices, least);
   return (
@@ -47,9 +48,9 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
           />
         </>
       )}
-      <Field label="From" help="Months before it keep their prices.">
+      <Field label="From" help="Months before it keep their prices. Drafts from then on are made anew.">
         <select value={from} onChange={(event) => setFrom(event.target.value)}>
-          {months.map((one) => (
+          {around(now).map((one) => (
             <option key={one} value={one}>
               {month(one)}
             </option>
@@ -68,6 +69,3 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
     </Change>
   );
 }
-
-const ahead = (now: string) => Array.from({ length: 12 }, (_, months) => shifted(now, months));
-const next = () => lastMonths(1).flatMap((now) => ahead(now).slice(1, 4));
