@@ -39,8 +39,8 @@ export function FinaliseMany({ rows: shown, onClose }: { rows: InvoiceRow[]; onC
         .catch((error: unknown) => refuse((before) => [...before, { row, why: ConnectError.from(error).rawMessage }]));
       setMade((made = 0) => made + 1);
     };
-    // A browser has six connections to a server, and one of them follows the log.
-    await each(rows, 4, one, stop.current.signal);
+    // One after the other, so that their numbers are in the order of the list.
+    await each(rows, 1, one, stop.current.signal);
     await queries.invalidateQueries({
       queryKey: createConnectQueryKey({ schema: BillingService, cardinality: undefined }),
     });
