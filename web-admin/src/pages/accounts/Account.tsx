@@ -42,9 +42,9 @@ export function Account() {
           <Facts
             of={[
               ["Owes", balance(LedgerAccount.RECEIVABLE, 1n) || "Nothing"],
-              ...(ahead ? [["Has to its credit", ahead] as const] : []),
-              ["Has as credits", balance(LedgerAccount.CREDITS, -1n) || "Nothing"],
-              ["Has paid ahead", balance(LedgerAccount.COMMITMENTS, -1n) || "Nothing"],
+              ...(ahead ? [["Is owed", ahead] as const] : []),
+              ["Credits left", balance(LedgerAccount.CREDITS, -1n) || "Nothing"],
+              ["Commitments left", balance(LedgerAccount.COMMITMENTS, -1n) || "Nothing"],
               ["Closed through", it.closedThrough ? month(it.closedThrough) : "No month yet"],
             ]}
           />

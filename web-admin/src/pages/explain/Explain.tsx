@@ -3,7 +3,7 @@ import { Link, useNavigate } from "@tanstack/react-router";
 import { type Fate, fateKey, restore, useFate } from "../../api/sampling";
 import { Refused } from "../../api/tempo";
 import { count } from "../../format/quantity";
-import { asMoment, duration, seconds } from "../../format/time";
+import { asMoment, millis, seconds } from "../../format/time";
 import { explain as route } from "../../routes";
 import { Crumb } from "../../ui/Crumb";
 import { Button, Id, State } from "../../ui/controls";
@@ -108,12 +108,12 @@ function BringBack({ id, tenant }: Omit<Props, "fate">) {
 }
 
 function What({ trace }: { trace: NonNullable<Fate["trace"]> }) {
-  const { startTimeUnixNano, durationMs = 0, spanCount, errorCount = 0 } = trace;
+  const { startTimeUnixNano, durationMs, spanCount, errorCount = 0 } = trace;
   return (
     <Facts
       of={[
         ["Began", asMoment(BigInt(startTimeUnixNano))],
-        ["Took", duration(durationMs * 1e6)],
+        ["Took", millis(durationMs)],
         ["Spans", count(spanCount)],
         ["Errors", errorCount ? <State tone="bad">{count(errorCount)}</State> : 0],
       ]}

@@ -20,11 +20,17 @@ type Props = {
 
 /** Instead of a trace that is not there: what that can mean, and what to do. */
 export function Missing({ id, tenant, remarks = [], onLook, onLeave }: Props) {
-  const { data: fate } = useFate(id, tenant);
+  const { data: fate, error } = useFate(id, tenant);
+  const doubts = [...new Set([...remarks, ...(fate?.remarks ?? []), ...(error ? [error.message] : [])])];
   const isKnown = fate !== undefined && fate.outcome !== "unknown";
   return (
     <div className={css.missing}>
-      <h1>There is no trace {id}</h1>
+      <h1>{doubts.length ? `Trace ${id} was not found, and the answer is not whole` : `There is no trace ${id}`}</h1>
+      {doubts.map((doubt) => (
+        <p key={doubt} role="alert">
+          {capital(doubt)}
+        </p>
+      ))}
       {isKnown ? (
         <p>
           <Link to="/explain/$trace" params={{ trace: id }} search={{ tenant }}>
@@ -33,13 +39,10 @@ export function Missing({ id, tenant, remarks = [], onLook, onLeave }: Props) {
         </p>
       ) : (
         <>
-          <p>One of these may be why.</p>
+          <p>{doubts.length ? "If that is not why, one of these may be." : "One of these may be why."}</p>
           <Reasons tenant={tenant} onLeave={onLeave} />
         </>
       )}
-      {remarks.map((remark) => (
-        <p key={remark}>{capital(remark)}</p>
-      ))}
       <Button onClick={onLook}>Look again</Button>
     </div>
   );

@@ -52,7 +52,7 @@ export function Taken({ tenant }: { tenant: string }) {
     );
   return (
     <Chart
-      title={data ? `${several(sum, "span")} in the last hour` : "Spans in the last hour"}
+      title={data ? `About ${several(Number(sum.toPrecision(3)), "span")} in the last hour` : "Spans in the last hour"}
       times={times}
       lines={lines}
       format={perSecond}

@@ -2,7 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
 import { ask, type Found } from "../../api/tempo";
-import { asMoment, duration } from "../../format/time";
+import { asMoment, millis } from "../../format/time";
 import type { Trace } from "../../trace/columns";
 import { Button } from "../../ui/controls";
 import { Dialog, TextField } from "../../ui/Dialog";
@@ -46,7 +46,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
           {shown.map((hit) => (
             <li key={hit.traceID}>
               <Link {...to(hit.traceID)}>
-                <b>{duration((hit.durationMs ?? 0) * 1e6)}</b> {service} {name}
+                <b>{millis(hit.durationMs)}</b> {service} {name}
                 <small>{asMoment(BigInt(hit.startTimeUnixNano))}</small>
               </Link>
             </li>

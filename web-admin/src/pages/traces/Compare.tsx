@@ -2,7 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import { ask, Refused } from "../../api/tempo";
 import { several } from "../../format/quantity";
-import { duration } from "../../format/time";
+import { duration, millis } from "../../format/time";
 import { against as route } from "../../routes";
 import page from "../../ui/Page.module.css";
 import css from "./Compare.module.css";
@@ -42,7 +42,7 @@ export function Compare() {
         {side.rootService} {side.rootName}
       </b>
       <span>
-        {duration(side.durationMs * 1e6)}, {several(side.spanCount, "span")}
+        {millis(side.durationMs)}, {several(side.spanCount, "span")}
         {side.errorSpanCount > 0 && `, ${several(side.errorSpanCount, "error")}`}
       </span>
     </Link>

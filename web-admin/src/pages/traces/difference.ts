@@ -1,5 +1,5 @@
 import { several } from "../../format/quantity";
-import { duration } from "../../format/time";
+import { millis } from "../../format/time";
 
 export type Side = {
   traceId: string;
@@ -44,8 +44,7 @@ export type Place = {
 /** `This trace took 1.2 s longer, with 3 more spans and 1 more error`. */
 export function said({ stats }: Summary): string {
   const { traceLatencyDeltaMs: time, spanCountDelta: spans, errorSpanDelta: errors } = stats;
-  const took =
-    time === 0 ? "as long as the other" : `${duration(Math.abs(time) * 1e6)} ${time > 0 ? "longer" : "less"}`;
+  const took = time === 0 ? "as long as the other" : `${millis(Math.abs(time))} ${time > 0 ? "longer" : "less"}`;
   const of = (number: number, what: string) =>
     number === 0 ? [] : [several(Math.abs(number), `${number > 0 ? "more" : "fewer"} ${what}`)];
   const rest = [...of(spans, "span"), ...of(errors, "error")];

@@ -1,6 +1,6 @@
 import type { Found } from "../../api/tempo";
 import { count } from "../../format/quantity";
-import { asDay, asTime, duration } from "../../format/time";
+import { asDay, asTime, millis } from "../../format/time";
 import { State } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import type { Column } from "../../ui/Table";
@@ -27,7 +27,7 @@ export const columnsFor = (slowest: number): Column<Hit>[] => [
     small: "64px",
     cell: (hit) => (
       <span className={css.took}>
-        <span>{duration((hit.durationMs ?? 0) * 1e6)}</span>
+        <span>{millis(hit.durationMs)}</span>
         <i style={{ width: `${(100 * (hit.durationMs ?? 0)) / slowest}%` }} />
       </span>
     ),

@@ -78,10 +78,10 @@ export function columnsBy(of: { now: string; last: string; by: string | undefine
   ];
 }
 
-/** What is owed; what was paid too much is a credit. */
+/** What is owed; or what was paid too much. */
 const owes: Column<Row> = {
   name: "Owes",
-  width: "116px",
+  width: "140px",
   number: true,
   cell({ account }) {
     const sum = (sign: bigint) =>
@@ -90,6 +90,6 @@ const owes: Column<Row> = {
           .filter(({ account, amount }) => account === LedgerAccount.RECEIVABLE && sign * amount > 0n)
           .map(({ currency, amount }) => [currency, sign * amount] as const),
       );
-    return [sum(1n), sum(-1n) && `${sum(-1n)} credit`].filter(Boolean).join(", ");
+    return [sum(1n), sum(-1n) && `is owed ${sum(-1n)}`].filter(Boolean).join(", ");
   },
 };
