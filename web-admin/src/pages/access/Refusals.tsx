@@ -1,11 +1,14 @@
 import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
+import { useContext } from "react";
 import { AuditService, type Refusal as Refused } from "../../api/gen/takt/admin/v1/audit_pb";
+import { Then } from "../../api/then";
 import { asMoment } from "../../format/time";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
 import type { Column } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 
 const columns: readonly Column<Refused>[] = [
   { name: "When", width: "200px", cell: ({ at }) => asMoment(at) },
@@ -51,7 +54,9 @@ const denied = ({ code }: Refused) => code === Code.Unauthenticated || code === 
 
 /** Whom this server did not let in, or not do something. */
 export function Refusals() {
-  const { data, error } = useQuery(AuditService.method.listRefusals, {}, { refetchInterval: 5_000 });
+  const isPast = useContext(Then) !== undefined;
+  const { data, error } = useQuery(AuditService.method.listRefusals, {}, { refetchInterval: 5_000, enabled: !isPast });
+  if (isPast) return <OnlyNow what="Who was refused" />;
   if (error) return <Refusal error={error} />;
   if (!data) return null;
   return (

@@ -1,6 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { useContext } from "react";
 import { type Account, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { EntryCause, type Posting } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { Then } from "../../api/then";
 import { money } from "../../format/money";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";
@@ -8,6 +10,7 @@ import { Id } from "../../ui/controls";
 import { Plain } from "../../ui/Plain";
 import { Section } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 import { Adjust, Correct } from "./Book";
 import { accounts, causes } from "./words";
 
@@ -15,7 +18,9 @@ const entryOf = ({ what }: Posting) => (what.case === "entry" ? what.value : und
 const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 export function Postings({ account }: { account: Account }) {
-  const { data } = useQuery(LedgerService.method.listPostings, { tenant: account.tenant });
+  const isPast = useContext(Then) !== undefined;
+  const { data } = useQuery(LedgerService.method.listPostings, { tenant: account.tenant }, { enabled: !isPast });
+  if (isPast) return <OnlyNow what="The list of postings" />;
   if (!data) return null;
   const columns: readonly Column<Posting>[] = [
     { name: "No.", width: "48px", cell: ({ number }) => String(number) },

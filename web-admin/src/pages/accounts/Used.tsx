@@ -1,15 +1,20 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { useContext } from "react";
 import { LedgerService, type Usage } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { Then } from "../../api/then";
 import { month } from "../../format/money";
 import { dimension, dimensions, measure } from "../../format/quantity";
 import { capital } from "../../format/text";
 import { Plain } from "../../ui/Plain";
 import { Section } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 
 /** What a tenant used, month by month. */
 export function Used({ tenant }: { tenant: string }) {
-  const { data } = useQuery(LedgerService.method.getUsage, { tenant });
+  const isPast = useContext(Then) !== undefined;
+  const { data } = useQuery(LedgerService.method.getUsage, { tenant }, { enabled: !isPast });
+  if (isPast) return <OnlyNow what="What was used" />;
   if (!data) return null;
   const used = dimensions(data.usage.flatMap(({ quantities }) => Object.keys(quantities)));
   const columns: readonly Column<Usage>[] = [

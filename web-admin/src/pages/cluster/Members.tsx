@@ -1,5 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { useContext } from "react";
 import { type Cluster, type ClusterMember, ClusterRole, ClusterService } from "../../api/gen/takt/admin/v1/cluster_pb";
+import { Then } from "../../api/then";
 import { count, several } from "../../format/quantity";
 import { Act } from "../../ui/Act";
 import { Id, State } from "../../ui/controls";
@@ -8,6 +10,7 @@ import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
 import { Facts, Sections } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 import { Backup } from "./Backup";
 import { AddMember, MemberActs } from "./ChangeMember";
 
@@ -15,7 +18,8 @@ const { getCluster } = ClusterService.method;
 
 /** The nodes that keep the control log, and how far each of them is. */
 export function Members() {
-  const { data, error } = useQuery(getCluster, {}, { refetchInterval: 2_000 });
+  const isPast = useContext(Then) !== undefined;
+  const { data, error } = useQuery(getCluster, {}, { refetchInterval: 2_000, enabled: !isPast });
   const it = data?.cluster;
   return (
     <div className={page.page}>
@@ -26,6 +30,11 @@ export function Members() {
           <Act form={(close) => <AddMember onClose={close} />}>Add member</Act>
         </span>
       </header>
+      {isPast && (
+        <Sections>
+          <OnlyNow what="Who votes and who leads" />
+        </Sections>
+      )}
       {error && <Refusal error={error} />}
       {it && (
         <Sections>

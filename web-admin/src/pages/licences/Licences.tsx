@@ -1,11 +1,16 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { useContext } from "react";
+import { AttentionService } from "../../api/gen/takt/admin/v1/attention_pb";
 import {
   type GetLicenceStatusResponse,
   type Licence,
   LicenceService,
   LicenceState,
 } from "../../api/gen/takt/admin/v1/licences_pb";
+import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import { Then } from "../../api/then";
 import { count } from "../../format/quantity";
+import { capital } from "../../format/text";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";
 import { State } from "../../ui/controls";
@@ -15,6 +20,7 @@ import { Plain } from "../../ui/Plain";
 import { Refusal } from "../../ui/Refusal";
 import { Facts, Section, Sections } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 import { AddLicence, AddRevocations, RemoveLicence } from "./AddLicence";
 import { standings, states } from "./words";
 
@@ -60,7 +66,8 @@ const columns: readonly Column<Licence>[] = [
 ];
 
 export function Licences() {
-  const { data: status, error } = useQuery(getLicenceStatus, {});
+  const isPast = useContext(Then) !== undefined;
+  const { data: status, error } = useQuery(getLicenceStatus, {}, { enabled: !isPast });
   const { data } = useQuery(listLicences, {});
   return (
     <div className={page.page}>
@@ -74,23 +81,48 @@ export function Licences() {
         </span>
       </header>
       {error && <Refusal error={error} />}
-      {status && data && (
+      {data && (
         <Sections>
-          {data.licences.length ? (
-            <p>{states[status.state]}</p>
-          ) : (
-            <Empty>
-              <b>{states[status.state]}</b>
-            </Empty>
-          )}
-          {status.state !== LicenceState.UNLICENSED && <Allowed status={status} />}
-          {data.licences.length > 0 && (
+          {isPast && <OnlyNow what="What licences allow together" />}
+          {status &&
+            (data.licences.length ? (
+              <Together status={status} />
+            ) : (
+              <Empty>
+                <b>{states[status.state]}</b>
+              </Empty>
+            ))}
+          {status && status.state !== LicenceState.UNLICENSED && <Allowed status={status} />}
+          {(isPast || data.licences.length > 0) && (
             <Section title="What each allows">
-              <Plain label="Licences" columns={columns} rows={data.licences} id={({ licence }) => licence} empty="" />
+              <Plain
+                label="Licences"
+                columns={columns}
+                rows={data.licences}
+                id={({ licence }) => licence}
+                empty="There was none."
+              />
             </Section>
           )}
         </Sections>
       )}
+    </div>
+  );
+}
+
+/** How they stand, and which of their limits are passed: those needs are about no licence in particular. */
+function Together({ status }: { status: GetLicenceStatusResponse }) {
+  const needs = useQuery(AttentionService.method.getAttention, {}).data?.needs ?? [];
+  const passed = needs.filter(({ subject }) => subject?.resource === Resource.LICENCE && !subject.name);
+  return (
+    <div>
+      <p>{states[status.state]}</p>
+      {passed.map(({ why }) => (
+        <p key={why} role="alert">
+          <State tone="warn">A limit needs a look</State>
+          {capital(why)}
+        </p>
+      ))}
     </div>
   );
 }

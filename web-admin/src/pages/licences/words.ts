@@ -5,7 +5,7 @@ import { LicenceStanding } from "../../api/gen/takt/control/log/v1/licences_pb";
 export const states: Record<LicenceState, string> = {
   [LicenceState.UNSPECIFIED]: "Nothing is known of licences.",
   [LicenceState.UNLICENSED]: "There is no licence, and nothing is restricted.",
-  [LicenceState.VALID]: "Everything below is allowed.",
+  [LicenceState.VALID]: "A licence is valid.",
   [LicenceState.EXPIRING]: "The best licence ends within 30 days. Add the next one before.",
   [LicenceState.GRACE]: "The best licence is over, and everything still works. Add the next one.",
   [LicenceState.DEGRADED]: "All licences are over: no new tenants or policies. Ingest and queries go on.",

@@ -3,6 +3,7 @@ import { Link } from "@tanstack/react-router";
 import { useMemo } from "react";
 import { BillingService, type DatedPrices, LedgerService, type RateCard } from "../../api/gen/takt/admin/v1/ledger_pb";
 import type { Price } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { useShownDate } from "../../api/then";
 import { useWhole } from "../../api/useWhole";
 import { money, month } from "../../format/money";
 import { lastMonths } from "../../format/period";
@@ -65,7 +66,7 @@ export function RateCards() {
 }
 
 function Card({ card, users }: { card: RateCard; users: number }) {
-  const today = new Date().toISOString().slice(0, 10);
+  const today = useShownDate().toISOString().slice(0, 10);
   const coming = card.prices.filter(({ from }) => from > today);
   const [now, ...before] = card.prices.filter(({ from }) => from <= today).toReversed();
   const act = (
@@ -126,13 +127,13 @@ const Delete = ({ card, onClose }: { card: RateCard; onClose: () => void }) => (
 /** How many tenants pay by each card this month. */
 function useUsers(): ReadonlyMap<string, number> {
   const { pages } = useWhole(LedgerService.method.listAccounts, {});
+  const [now = ""] = lastMonths(1, useShownDate());
   return useMemo(() => {
-    const [now = ""] = lastMonths(1);
     const users = new Map<string, number>();
     for (const { terms } of pages?.flatMap((one) => one.accounts) ?? []) {
       const card = terms.findLast(({ from }) => from <= now)?.terms?.card;
       if (card) users.set(card, (users.get(card) ?? 0) + 1);
     }
     return users;
-  }, [pages]);
+  }, [pages, now]);
 }

@@ -1,8 +1,9 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { useMemo, useRef } from "react";
+import { useContext, useMemo, useRef } from "react";
 import { useBills } from "../../api/bills";
 import { BillingService, type Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
+import { Then, useShownDate } from "../../api/then";
 import { money, month } from "../../format/money";
 import { lastMonths } from "../../format/period";
 import { count } from "../../format/quantity";
@@ -13,6 +14,7 @@ import { Refusal } from "../../ui/Refusal";
 import { type Column, Table } from "../../ui/Table";
 import { percent } from "../invoices/compare";
 import { TenantName } from "../money/TenantName";
+import { OnlyNow } from "../OnlyNow";
 import { charges } from "./bills";
 import { type Tried as Answer, useTried } from "./useTried";
 
@@ -39,6 +41,7 @@ const columns: readonly Column<Row>[] = [
     cell: ({ was, tried }) => tried && "amount" in tried && percent(tried.amount, was),
   },
 ];
+const untried = columns.slice(0, -2);
 const to = ({ invoice: { tenant, invoice } }: Row) =>
   ({ to: "/invoices/$tenant/$invoice", params: { tenant, invoice } }) as const;
 
@@ -46,13 +49,14 @@ const to = ({ invoice: { tenant, invoice } }: Row) =>
 export function Tried() {
   const { card } = route.useParams();
   const scroller = useRef<HTMLDivElement>(null);
+  const isPast = useContext(Then) !== undefined;
   const names = useNames();
-  const [, last = ""] = lastMonths(2);
+  const [, last = ""] = lastMonths(2, useShownDate());
   const { data, error } = useQuery(BillingService.method.getRateCard, { card });
   const currency = data?.card?.currency;
   const bills = useBills(last);
   const invoices = useMemo(() => bills?.filter((one) => one.currency === currency), [bills, currency]);
-  const tried = useTried(card, invoices);
+  const tried = useTried(card, isPast ? undefined : invoices);
   const rows = useMemo(
     () =>
       invoices
@@ -79,14 +83,18 @@ export function Tried() {
         <span className={page.faint}>
           What usage came to, without credits, tax and prices of their own. Nothing is written.
         </span>
-        <span role="status">{rows && currency && <Sum rows={rows} currency={currency} />}</span>
+        {isPast ? (
+          <OnlyNow what="What this card makes of it" />
+        ) : (
+          <span role="status">{!!rows?.length && currency && <Sum rows={rows} currency={currency} />}</span>
+        )}
       </div>
       <div ref={scroller} className={page.body}>
         {error && <Refusal error={error} />}
         {rows && (
           <Table
             label="Bills"
-            columns={columns}
+            columns={isPast ? untried : columns}
             rows={rows}
             id={({ invoice }) => invoice.invoice}
             to={to}
@@ -110,6 +118,7 @@ function Sum({ rows, currency }: { rows: Row[]; currency: string }) {
   const done = rows.filter(({ tried }) => tried !== undefined);
   if (done.length < rows.length) return `${count(done.length)} of ${count(rows.length)} are tried`;
   const known = done.flatMap(({ was, tried }) => (tried && "amount" in tried ? [[was, tried.amount] as const] : []));
+  if (known.length === 0) return "None could be tried";
   const [was, now] = known.reduce(([was, now], one) => [was + one[0], now + one[1]] as const, [0n, 0n] as const);
   return `${money(was, currency)} would be ${money(now, currency)}${known.length < rows.length ? `, ${count(rows.length - known.length)} could not be tried` : ""}`;
 }

@@ -1,25 +1,28 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { useRef } from "react";
+import { useContext, useRef } from "react";
 import { AttentionService } from "../../api/gen/takt/admin/v1/attention_pb";
 import { type PolicyFinding, PolicyOddity, type PolicySet } from "../../api/gen/takt/admin/v1/policies_pb";
 import { useNames } from "../../api/names";
 import { usePolicySets } from "../../api/policySets";
+import { Then } from "../../api/then";
 import { count, several } from "../../format/quantity";
 import { capital } from "../../format/text";
 import { State } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { type Column, Table } from "../../ui/Table";
+import { OnlyNow } from "../OnlyNow";
 
 type Row = { set: PolicySet; name: string; findings: PolicyFinding[] };
 
 /** Whose traces are sampled, those with something odd about their policies first. */
 export function SamplingOverview() {
   const scroller = useRef<HTMLDivElement>(null);
+  const isPast = useContext(Then) !== undefined;
   const names = useNames();
   const { data, error } = usePolicySets();
   const sets = data?.filter(({ policies }) => policies.length > 0) ?? [];
-  const odd = useQuery(AttentionService.method.getAttention, {}).data?.oddPolicySets;
+  const odd = useQuery(AttentionService.method.getAttention, {}, { enabled: !isPast }).data?.oddPolicySets;
   const findings = new Map(odd?.map((one) => [one.tenant, one.findings]));
   const rows = sets
     .map((set): Row => ({ set, findings: findings.get(set.tenant) ?? [], name: names.get(set.tenant) ?? set.tenant }))
@@ -32,12 +35,18 @@ export function SamplingOverview() {
           {rows.length > 0 && `${several(rows.length, "tenant")} with policies. Every trace of the others is kept.`}
         </span>
       </header>
+      {isPast && (
+        <div className={page.bar}>
+          <OnlyNow what="The list of findings" />
+          <span className={page.faint}>The page of a tenant has those of then.</span>
+        </div>
+      )}
       <div ref={scroller} className={page.body}>
         {error && <Refusal error={error} />}
         {data && (
           <Table
             label="Sampling"
-            columns={columns}
+            columns={isPast ? counts : columns}
             rows={rows}
             id={({ set }) => set.tenant}
             to={to}
@@ -94,3 +103,5 @@ const columns: readonly Column<Row>[] = [
     },
   },
 ];
+
+const counts = columns.slice(0, -1);

@@ -1,8 +1,9 @@
 import { Link, useNavigate } from "@tanstack/react-router";
-import { useCallback, useMemo, useRef } from "react";
+import { useCallback, useContext, useMemo, useRef } from "react";
 import { useCosts } from "../../api/costs";
 import { LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
+import { Then } from "../../api/then";
 import { useWhole } from "../../api/useWhole";
 import { month, totals } from "../../format/money";
 import { lastMonths } from "../../format/period";
@@ -14,6 +15,7 @@ import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { Table } from "../../ui/Table";
 import { NOBODY, nameOf } from "../money/labels";
+import { OnlyNow } from "../OnlyNow";
 import { columnsBy, type Row, rowsOf } from "./rows";
 import { labelsOf, shares } from "./shares";
 import css from "./Usage.module.css";
@@ -22,14 +24,16 @@ const [now = "", last = ""] = lastMonths(2);
 
 /** What this month comes to beside the last one: by tenant, or by what tells costs apart. */
 export function Usage() {
-  const { q = "", by, of } = route.useSearch();
+  const isPast = useContext(Then) !== undefined;
+  const { q = "", ...apart } = route.useSearch();
+  const { by, of }: UsageSearch = isPast ? {} : apart;
   const navigate = useNavigate({ from: "/usage" });
   const look = (change: UsageSearch) => navigate({ search: { q, by, of, ...change }, replace: true });
   const scroller = useRef<HTMLDivElement>(null);
   const names = useNames();
   const accounts = useWhole(LedgerService.method.listAccounts, {}, by === undefined);
-  const { costs, more, error } = useCosts({ period: now, parts: true });
-  const before = useCosts({ period: last, parts: true }).costs;
+  const { costs, more, error } = useCosts({ period: now, parts: true }, !isPast);
+  const before = useCosts({ period: last, parts: true }, !isPast).costs;
   const labels = useMemo(() => labelsOf([...(costs ?? []), ...(before ?? [])]), [costs, before]);
   const ofTenants = by === undefined || of !== undefined;
   const rows = useMemo(() => {
@@ -38,7 +42,10 @@ export function Usage() {
     const called = ofTenants ? (id: string) => names.get(id) ?? id : nameOf;
     return rowsOf({ now: shares(costs ?? [], by, of), last: shares(before ?? [], by, of), called, owing }, q);
   }, [costs, before, accounts.pages, names, q, by, of, ofTenants]);
-  const columns = useMemo(() => columnsBy({ now, last, by: ofTenants ? undefined : by, owing: !by }), [by, ofTenants]);
+  const columns = useMemo(
+    () => columnsBy({ now, last, by: ofTenants ? undefined : by, owing: !by, isPast }),
+    [by, ofTenants, isPast],
+  );
   const to = useCallback(
     ({ id }: Row) =>
       ofTenants
@@ -82,8 +89,10 @@ export function Usage() {
             Tell costs apart by team or service
           </Link>
         )}
+        {isPast && <OnlyNow what="What was used and what it costs" />}
         <span className={page.faint} role="status">
-          {rows &&
+          {!isPast &&
+            rows &&
             rows.length > 0 &&
             `${more ? `${count(rows.length)}+ tenants` : counted(rows, ofTenants ? "tenant" : by)}, ${billed(rows)}`}
           {by && " before credits and tax"}

@@ -48,19 +48,28 @@ const sum = (share: Share | undefined) =>
 const cost = (share: Share | undefined) => share && totals(share.amounts);
 
 /** `by` is the label whose values the rows are; without it they are tenants. */
-export function columnsBy(of: { now: string; last: string; by: string | undefined; owing: boolean }): Column<Row>[] {
+export function columnsBy(of: {
+  now: string;
+  last: string;
+  by: string | undefined;
+  owing: boolean;
+  isPast: boolean;
+}): Column<Row>[] {
   const called = (period: string) => month(period).split(" ")[0];
   const { by } = of;
   // A tenant pays in one currency; a team may be of several tenants.
   const sums = by === undefined ? "124px" : "minmax(116px, 2fr)";
-  return [
+  const who: Column<Row> =
     by === undefined
       ? {
           name: "Tenant",
           width: "minmax(160px, 3fr)",
           cell: ({ id, name }) => <TenantName id={id} name={name} />,
         }
-      : { name: capital(by), width: "minmax(140px, 1fr)", cell: ({ name }) => <b className={page.name}>{name}</b> },
+      : { name: capital(by), width: "minmax(140px, 1fr)", cell: ({ name }) => <b className={page.name}>{name}</b> };
+  if (of.isPast) return [who, owes];
+  return [
+    who,
     {
       name: "Received so far",
       width: "100px",
