@@ -1,10 +1,16 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext, useRef } from "react";
 import { AttentionService } from "../../api/gen/takt/admin/v1/attention_pb";
-import { type PolicyFinding, PolicyOddity, type PolicySet } from "../../api/gen/takt/admin/v1/policies_pb";
+import {
+  type PolicyFinding,
+  PolicyOddity,
+  PolicyService,
+  type PolicySet,
+} from "../../api/gen/takt/admin/v1/policies_pb";
+import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
 import { useNames } from "../../api/names";
-import { usePolicySets } from "../../api/policySets";
 import { Then } from "../../api/then";
+import { useThings } from "../../api/things";
 import { count, several } from "../../format/quantity";
 import { capital } from "../../format/text";
 import { State } from "../../ui/controls";
@@ -20,8 +26,11 @@ export function SamplingOverview() {
   const scroller = useRef<HTMLDivElement>(null);
   const isPast = useContext(Then) !== undefined;
   const names = useNames();
-  const { data, error } = usePolicySets();
-  const sets = data?.filter(({ policies }) => policies.length > 0) ?? [];
+  const { data, error } = useThings(Resource.POLICY_SET, PolicyService);
+  const sets =
+    data?.flatMap(({ row }) =>
+      row?.row.case === "policySet" && row.row.value.policies.length > 0 ? [row.row.value] : [],
+    ) ?? [];
   const odd = useQuery(AttentionService.method.getAttention, {}, { enabled: !isPast }).data?.oddPolicySets;
   const findings = new Map(odd?.map((one) => [one.tenant, one.findings]));
   const rows = sets

@@ -1,0 +1,44 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { type Budget, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { money } from "../../format/money";
+import { measure } from "../../format/quantity";
+import { State } from "../../ui/controls";
+import { Plain } from "../../ui/Plain";
+import { Section } from "../../ui/Section";
+import type { Column } from "../../ui/Table";
+
+const BYTES = "received_bytes";
+
+function against({ of, budget }: Budget, value: bigint) {
+  const text = of === BYTES ? measure(value, of) : money(value, of);
+  return value > budget ? <State tone="warn">{text}, over</State> : text;
+}
+
+const columns: readonly Column<Budget>[] = [
+  { name: "For", width: "auto", cell: ({ of }) => (of === BYTES ? "Spans received" : "Cost before credits and tax") },
+  { name: "Budget", width: "160px", number: true, cell: (one) => against(one, one.budget) },
+  { name: "So far", width: "180px", number: true, cell: (one) => against(one, one.used) },
+  {
+    name: "Forecast",
+    width: "180px",
+    number: true,
+    cell: (one) => (one.forecast === undefined ? "After three days" : against(one, one.forecast)),
+  },
+];
+
+/** What this month is expected to bring, and what it comes to if it goes on like this. */
+export function Budgets({ tenant }: { tenant: string }) {
+  const { data } = useQuery(LedgerService.method.getUsage, { tenant });
+  if (!data) return null;
+  return (
+    <Section title="Budgets of this month">
+      <Plain
+        label="Budgets"
+        columns={columns}
+        rows={data.budgets}
+        id={({ of }) => of}
+        empty="None. With the limit budget.amount or budget.received_bytes, the month has a forecast here."
+      />
+    </Section>
+  );
+}

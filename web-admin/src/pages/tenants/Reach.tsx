@@ -1,0 +1,30 @@
+import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
+import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import { TenantService, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { useThings } from "../../api/things";
+import { useWhole } from "../../api/useWhole";
+import { count, several } from "../../format/quantity";
+
+/** How many tenants a change of a default reaches: those that have no value of their own. */
+export function Reach({ limit }: { limit: string }) {
+  const { data: layers } = useThings(Resource.OVERRIDES, OverridesService);
+  const { pages, more } = useWhole(TenantService.method.listTenants, {});
+  if (!layers || !pages || more) return null;
+  const own = new Set(
+    layers
+      .filter(({ row }) => row?.row.case === "overrides" && limit in row.row.value.values)
+      .map(({ subject }) => subject?.tenant),
+  );
+  const all = pages
+    .flatMap((one) => one.tenants)
+    .filter(({ state }) => state === TenantState.ACTIVE || state === TenantState.SUSPENDED);
+  const reached = all.filter(({ tenant }) => !own.has(tenant)).length;
+  return (
+    all.length > 0 && (
+      <p>
+        It reaches {count(reached)} of {several(all.length, "tenant")}.
+        {reached < all.length && " The others have a value of their own."}
+      </p>
+    )
+  );
+}
