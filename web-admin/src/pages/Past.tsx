@@ -45,7 +45,7 @@ export function Past({ at, children }: { at: number; children: ReactNode }) {
       ) : (
         data && (
           <TransportProvider transport={transport}>
-            <Closed value="This is how it was. Go back to now to change it">
+            <Closed value={() => "This is how it was. Go back to now to change it"}>
               <Then value={data?.decidedAt}>{children}</Then>
             </Closed>
           </TransportProvider>

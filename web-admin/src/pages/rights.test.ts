@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { closed, offered } from "./rights";
+import { closed, offered, toChange } from "./rights";
 
 const tenants = (may: string[]) => [{ $typeName: "takt.admin.v1.TenantRights" as const, tenant: "shop", may }];
 
@@ -14,7 +14,11 @@ test("pages are offered to who may see something on them", () => {
   expect(["/tenants", "/invoices"].filter((page) => offered(page, owner))).toEqual(["/tenants"]);
 });
 
-test("who may write nothing is told so", () => {
-  expect(closed({ may: ["tenant:read"], tenants: [] })).toBeDefined();
-  expect(closed({ may: [], tenants: tenants(["sampling:write"]) })).toBeUndefined();
+test("a right opens the changes that take it, and no others", () => {
+  const clerk = { may: ["tenant:read", "ledger:write"], tenants: [] };
+  const pages = ["/", "/tenants/$tenant", "/licences", "/accounts/$tenant", "/invoices"];
+  expect(pages.filter((page) => !closed(toChange(page), clerk))).toEqual(["/accounts/$tenant", "/invoices"]);
+  const owner = { may: [], tenants: tenants(["sampling:write", "overrides:write"]) };
+  expect(["shop", "bank"].filter((tenant) => !closed("sampling:write", owner, tenant))).toEqual(["shop"]);
+  expect(closed("overrides:write", owner, "shop")).toContain("overrides:write");
 });

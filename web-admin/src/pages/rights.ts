@@ -12,6 +12,7 @@ const needs: Record<string, { right: string; each?: true }> = {
   "/history": { right: "audit:read" },
   "/access": { right: "access:read" },
   "/usage": { right: "ledger:read" },
+  "/accounts": { right: "ledger:read" },
   "/invoices": { right: "ledger:read" },
   "/rate-cards": { right: "ledger:read" },
   "/licences": { right: "licence:read" },
@@ -29,8 +30,16 @@ export function offered(page: string, who: Who): boolean {
 export const maySomewhere = (right: string, { may, tenants }: Who) =>
   may.includes(right) || tenants.some((one) => one.may.includes(right));
 
-/** Why somebody can change nothing at all, if so. What may not be changed by who may change other things, the server says. */
-export const closed = ({ may, tenants }: Who): string | undefined =>
-  [may, ...tenants.map((one) => one.may)].flat().some((right) => right.endsWith(":write"))
+/** What it takes to change what a page is about, by its path. The first page retries jobs. */
+export function toChange(path: string): string {
+  const page = `/${path.split("/")[1]}`;
+  return needs[page]?.right.replace(":read", ":write") ?? "job:write";
+}
+
+/** Why somebody may not do what takes a right, if so. Of what is changed here, only sampling is left to a tenant's own people. */
+export function closed(right: string, { may, tenants }: Who, tenant?: string): string | undefined {
+  const own = tenants.filter((one) => right === "sampling:write" && (!one.tenant || one.tenant === tenant));
+  return maySomewhere(right, { may, tenants: own })
     ? undefined
-    : "You may look, and change nothing";
+    : `This takes the right ${right}, which you do not have`;
+}

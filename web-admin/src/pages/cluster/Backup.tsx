@@ -1,9 +1,10 @@
 import { createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
-import { useState } from "react";
+import { useContext, useState } from "react";
 import { LogService } from "../../api/gen/takt/admin/v1/log_pb";
 import { count } from "../../format/quantity";
 import { asDay } from "../../format/time";
+import { Closed } from "../../ui/Act";
 import { Button } from "../../ui/controls";
 import { Refusal } from "../../ui/Refusal";
 import { saveAs } from "../../ui/save";
@@ -13,6 +14,7 @@ export function Backup() {
   const transport = useTransport();
   const [bytes, say] = useState<number>();
   const [error, fail] = useState<unknown>();
+  const why = useContext(Closed)();
   const load = async () => {
     const pieces: Uint8Array<ArrayBuffer>[] = [];
     fail(undefined);
@@ -32,7 +34,7 @@ export function Backup() {
   return (
     <>
       {error !== undefined && <Refusal error={error} />}
-      <Button disabled={bytes !== undefined} onClick={load}>
+      <Button disabled={bytes !== undefined || why !== undefined} title={why} onClick={load}>
         {bytes === undefined ? "Download backup" : `${count(Math.round(bytes / 1000))} kB`}
       </Button>
     </>

@@ -31,7 +31,9 @@ export function History() {
   const navigate = route.useNavigate();
   const back = ({ revision }: AuditEntry) => (
     <span className={page.offer}>
-      <Act form={(close) => <RollBack tenant={tenant} revision={revision} onClose={close} />}>Back to these limits</Act>
+      <Act needs="overrides:write" form={(close) => <RollBack tenant={tenant} revision={revision} onClose={close} />}>
+        Back to these limits
+      </Act>
     </span>
   );
   const look = (next: keyof typeof kinds): HistorySearch => (next === "all" ? {} : { about: next });

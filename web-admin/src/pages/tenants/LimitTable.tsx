@@ -85,7 +85,10 @@ export function LimitTable({ layers, layer, whose, search: { q = "", only }, onS
           <tbody>
             {shown.map((row) => (
               <Row key={row.field.name} row={row}>
-                <Act form={(close) => <ChangeLimit layer={layer} whose={whose} row={row} onClose={close} />}>
+                <Act
+                  needs="overrides:write"
+                  form={(close) => <ChangeLimit layer={layer} whose={whose} row={row} onClose={close} />}
+                >
                   Change
                 </Act>
               </Row>

@@ -10,6 +10,8 @@ import { asMoment } from "../../format/time";
 import { tenant as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import { Label } from "../../ui/controls";
+import page from "../../ui/Page.module.css";
+import { Prose } from "../../ui/Prose";
 import { Delete } from "./Delete";
 import { Deletion } from "./Deletion";
 import { writeLabels } from "./labels";
@@ -76,10 +78,16 @@ const shown = [
 /** What it may send, and what of it was refused. */
 function Allowed({ tenant }: { tenant: string }) {
   const then = useContext(Then);
-  const { data } = useQuery(OverridesService.method.getOverrides, {
+  const { data, error } = useQuery(OverridesService.method.getOverrides, {
     scope: { scope: { case: "tenant", value: tenant } },
   });
   const known = useQuery(OverridesService.method.listOverrideFields, {}).data;
+  if (error)
+    return (
+      <p className={page.faint}>
+        Its limits are not shown: <Prose>{error.rawMessage}</Prose>
+      </p>
+    );
   const holds = new Map(data?.effective.map((one) => [one.name, one.value]));
   const fields = new Map(known?.fields.map((one) => [one.name, one]));
   return (

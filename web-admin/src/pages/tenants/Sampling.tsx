@@ -40,7 +40,11 @@ export function Sampling() {
             ? "A trace is kept if any policy keeps it, unless one drops it."
             : "Every trace is kept. From the first policy on, only those that a policy keeps."}
         </p>
-        <Act main form={(close) => <EditPolicy tenant={tenant} version={version} onClose={close} />}>
+        <Act
+          needs="sampling:write"
+          main
+          form={(close) => <EditPolicy tenant={tenant} version={version} onClose={close} />}
+        >
           Add policy
         </Act>
       </header>
@@ -110,10 +114,15 @@ const columns = (findings: PolicyFinding[]): Column<Policy>[] => [
     number: true,
     cell: (policy) => (
       <span className={`${page.offer} ${css.acts}`}>
-        <Act form={(close) => <EditPolicy tenant={policy.tenant} policy={policy} version={0n} onClose={close} />}>
+        <Act
+          needs="sampling:write"
+          form={(close) => <EditPolicy tenant={policy.tenant} policy={policy} version={0n} onClose={close} />}
+        >
           Edit
         </Act>
-        <Act form={(close) => <DeletePolicy policy={policy} onClose={close} />}>Delete</Act>
+        <Act needs="sampling:write" form={(close) => <DeletePolicy policy={policy} onClose={close} />}>
+          Delete
+        </Act>
       </span>
     ),
   },
