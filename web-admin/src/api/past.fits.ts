@@ -14,8 +14,10 @@ const empty = (value: unknown) =>
 export const strictly = (request: Row) => (row: Row) => said(request).every(([key, wanted]) => row[key] === wanted);
 
 /** Whether a row is among those that a list is asked for; what the request leaves empty does not matter. */
-export const fits = (request: Row) => (row: Row) =>
-  said(request).every(([key, wanted]) => empty(wanted) || holds(key, wanted, row));
+export function fits(request: Row) {
+  const asked = said(request).filter(([, wanted]) => !empty(wanted));
+  return (row: Row) => asked.every(([key, wanted]) => holds(key, wanted, row));
+}
 
 function holds(key: string, wanted: unknown, row: Row): boolean {
   const text = String(wanted);

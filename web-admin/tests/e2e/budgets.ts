@@ -27,7 +27,7 @@ async function worked(browser: CDPSession): Promise<number> {
 
 async function watch(page: Page) {
   const browser = await page.context().newCDPSession(page);
-  await browser.send("Performance.enable");
+  await browser.send("Performance.enable", { timeDomain: "threadTicks" });
   await browser.send("Network.enable");
   let bytes = 0;
   browser.on("Network.loadingFinished", ({ encodedDataLength }) => {
