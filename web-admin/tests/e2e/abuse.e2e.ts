@@ -115,7 +115,11 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   });
 });
 
-test("one click without a server leaves the navigation, and the page comes once there is one", async ({ page }) => {
+test("one click without a server leaves the navigation, and the page comes once there is one", async ({
+  page,
+  expected,
+}) => {
+  expected.push("ERR_INTERNET_DISCONNECTED", "the server does not answer");
   await page.goto("tenants");
   await page.getByRole("heading", { name: "Tenants", level: 1 }).waitFor();
   await page.context().setOffline(true);

@@ -1,3 +1,6 @@
+import { createClient } from "@connectrpc/connect";
+import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
+import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { seed } from "./seed";
 import { expect, test } from "./server";
@@ -6,8 +9,6 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
   test.setTimeout(300_000);
   const takt = await start("multitenancy: { enabled: true }\ncontrol: { node: takt-1, auth: { anonymous: admin } }");
   await seed(takt.url, takt.token, 8);
-  const errors: string[] = [];
-  page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
   const pages = {
     "invoices?tab=paid": "Paid",
     "accounts/baltic-logistics": "outage of 14 October",
@@ -38,7 +39,31 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
       await expect(page.getByText(says).first()).toBeVisible();
       expect(await faults(page)).toEqual([]);
     });
-  expect(errors).toEqual([]);
+
+  const overrides = createClient(OverridesService, adminOf(takt.url, takt.token));
+  const scope = { scope: { case: "tenant", value: "alder-bank" } } as const;
+  const { outcome } = await overrides.changeOverrides({ scope, set: { "budget.amount": "1000000" } });
+  await test.step("a tenant has a budget of its own, which a default does not reach", async () => {
+    await page.goto(`${takt.console}tenants/alder-bank/usage`);
+    await expect(page.getByRole("row", { name: /EUR 1.00 .*over/ })).toBeVisible();
+    await page.goto(`${takt.console}defaults?q=budget.amount`);
+    await page.getByRole("button", { name: "Change", exact: true }).click();
+    await expect(page.getByText("It reaches 7 of 8 tenants.")).toBeVisible();
+  });
+
+  await test.step("at a revision, what exists only for now is no error", async () => {
+    await page.goto(`${takt.console}rate-cards/standard-eu?at=${outcome?.revision}`);
+    await expect(page.getByRole("row", { name: /Alder Bank/ })).toBeVisible();
+    await expect(page.getByText("would be")).toBeHidden();
+    for (const name of ["Control plane", "Licences", "Sampling", "Usage"]) {
+      await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name }).click();
+      await expect(page.getByRole("heading", { name, level: 1 })).toBeVisible();
+      await expect(page.getByText("is known only for now")).toBeVisible();
+      await expect(page.getByRole("alert")).toHaveCount(0);
+    }
+    await page.getByRole("link", { name: /Alder Bank/ }).click();
+    await expect(page.getByText("is known only for now")).toHaveCount(2);
+  });
 });
 
 test("a token is shown once, opens what its policy allows, and no more once it is revoked", async ({ page, start }) => {
@@ -67,6 +92,10 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   await page.getByRole("button", { name: "Sign in" }).click();
   await expect(page.getByText("token:ada")).toBeVisible();
   await expect(page.getByRole("button", { name: "Create token" })).toBeDisabled();
+
+  expect(await page.context().cookies()).toEqual([]);
+  const { headers } = await fetch(`${takt.url}/console/`);
+  expect(headers.get("content-security-policy")).toMatch(/^default-src 'self';.*frame-ancestors 'none'/);
 
   const admin = await page.context().newPage();
   await admin.goto(`${takt.console}access?tab=tokens`);

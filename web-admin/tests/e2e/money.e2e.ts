@@ -1,9 +1,10 @@
+import { createClient } from "@connectrpc/connect";
 import type { Locator, Page } from "@playwright/test";
+import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { seed } from "./seed";
 import { expect, test } from "./server";
-
-const MULTITENANT = "multitenancy: { enabled: true }\ncontrol: { auth: { anonymous: admin } }";
 
 /** Tab by tab to what has this name, as somebody without a mouse goes there, and onto it. */
 async function press(page: Page, name: string, within: Page | Locator = page) {
@@ -20,13 +21,21 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   start,
 }) => {
   test.setTimeout(600_000);
-  const takt = await start(MULTITENANT);
+  const takt = await start("multitenancy: { enabled: true }");
   await seed(takt.url, takt.token, 300);
+  const admin = adminOf(takt.url, takt.token);
+  const spec = { scopes: ["billing:admin"], realms: [{ tenant: "*" }] };
+  await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "clerks", spec });
+  const { secret } = await createClient(TokenService, admin).createToken({ name: "ada", policy: "clerks" });
+  const dialog = page.getByRole("dialog");
   const { keyboard } = page;
   const invoices = page.getByRole("table", { name: "Invoices" });
   const all = (count: number) => expect(invoices).toHaveAttribute("aria-rowcount", String(count + 1));
-  await page.goto(takt.console);
-  await page.getByRole("heading", { level: 1 }).waitFor();
+  await page.goto(`${takt.console}tenants/alder-bank`);
+  await page.getByLabel("Token", { exact: true }).fill(secret);
+  await keyboard.press("Enter");
+  await expect(page.getByRole("button", { name: "Suspend" })).toBeDisabled();
+  await expect(page.getByText("Its limits are not shown")).toBeVisible();
   await keyboard.press("g");
   await keyboard.press("i");
   await all(300);
@@ -51,6 +60,18 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     expect(await faults(page)).toEqual([]);
   });
 
+  await test.step("its tax is corrected, and the page goes on to the new draft", async () => {
+    const tax = page.getByRole("row", { name: /^Tax EUR [\d,.]+ before tax/ });
+    const [address, was] = [page.url(), await tax.textContent()];
+    await press(page, "Correct terms");
+    await dialog.getByLabel("Tax, %").fill("7,5");
+    await expect(dialog.getByRole("alert")).toContainText("with a point");
+    await dialog.getByLabel("Tax, %").fill("7.5");
+    await press(page, "Set terms", dialog);
+    await expect(page).not.toHaveURL(address);
+    await expect(tax).not.toHaveText(was ?? "");
+  });
+
   await test.step("an invoice that is final is taken back and drafted anew", async () => {
     await keyboard.press("g");
     await keyboard.press("i");
@@ -66,10 +87,10 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await press(page, "Take back");
     await keyboard.type("it was for somebody else");
     // Nothing is made that was not shown.
-    await expect(page.getByRole("dialog").getByRole("button", { name: "Take back" })).toBeEnabled();
+    await expect(dialog.getByRole("button", { name: "Take back" })).toBeEnabled();
     await keyboard.press("Enter");
     await press(page, "Draft anew");
-    await press(page, "Draft anew", page.getByRole("dialog"));
+    await press(page, "Draft anew", dialog);
     await expect(page.getByRole("button", { name: "Finalise invoice" })).toBeVisible();
   });
 
@@ -78,9 +99,24 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.press("i");
     await all(301);
     await press(page, "Finalise 301 invoices");
-    await press(page, "Finalise 301 invoices", page.getByRole("dialog"));
+    await press(page, "Finalise 301 invoices", dialog);
     await expect(page.getByText("301 of 301 are final.")).toBeVisible({ timeout: 120_000 });
     await press(page, "Close");
     await expect(page.getByText("No drafts.")).toBeVisible();
+  });
+
+  await test.step("a payment is booked, and a credit granted", async () => {
+    await page.getByRole("button", { name: "To be paid" }).press("Enter");
+    await invoices.getByRole("link").first().press("Enter");
+    await press(page, "Book payment");
+    await keyboard.type("transfer of today");
+    await press(page, "Book payment", dialog);
+    await page.getByRole("link", { name: "Open the account" }).press("Enter");
+    await press(page, "Grant credit");
+    await keyboard.type("2.50");
+    await keyboard.press("Tab");
+    await keyboard.type("a day away");
+    await press(page, "Grant credit", dialog);
+    await expect(page.getByRole("row", { name: /^a day away .* 2\.50/ })).toBeVisible();
   });
 });

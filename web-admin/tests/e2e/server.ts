@@ -4,6 +4,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test as base } from "@playwright/test";
+import { mishaps } from "./mishaps";
 
 const READY_WITHIN = 60_000;
 
@@ -100,7 +101,11 @@ async function develop(url: string) {
 }
 
 type Shared = { takt: Takt };
-type Own = { start: typeof serve };
+type Own = {
+  start: typeof serve;
+  /** Any mishap fails a test, unless it contains a text that the test has put here. */
+  expected: string[];
+};
 
 /** Tests share `takt`, a server without authentication, and find its pages by their path; `start` gives a test one of its own. */
 export const test = base.extend<Own, Shared>({
@@ -113,15 +118,25 @@ export const test = base.extend<Own, Shared>({
     },
     { scope: "worker", timeout: 2 * READY_WITHIN },
   ],
+  expected: [
+    async ({ context }, use) => {
+      const found = mishaps(context);
+      const expected: string[] = [];
+      await use(expected);
+      base.expect(found.filter((one) => !expected.some((text) => one.includes(text)))).toEqual([]);
+    },
+    { auto: true },
+  ],
   baseURL: ({ takt }, use) => use(takt.console),
-  // biome-ignore lint/correctness/noEmptyPattern: as above
-  start: async ({}, use) => {
+  start: async ({ context }, use) => {
     const started: Takt[] = [];
     await use(async (more) => {
       const takt = await serve(more);
       started.push(takt);
       return takt;
     });
+    // Pages would miss their server.
+    for (const page of context.pages()) await page.close();
     for (const takt of started) await takt.stop();
   },
 });

@@ -39,10 +39,11 @@ async function trust({ url, token }: Takt, issuer: string) {
   });
 }
 
-test("people sign in with a provider, and are where they wanted to go", async ({ page, start }) => {
+test("people sign in with a provider, and are where they wanted to go", async ({ page, start, expected }) => {
   const takt = await start('control: { auth: { sign_in: "corp=takt-console" } }');
   const port = await freePort();
   const issuer = await provider(port, `${takt.console}signed-in`);
+  expected.push(`asked: ${issuer.url}/`);
   await trust(takt, issuer.url);
 
   await page.goto(`${takt.console}history?about=access`);
