@@ -205,7 +205,10 @@ impl Server<'_> {
             })
             .checking_policies(takt_sampling::check)
             .with_presence(presence)
-            .with_cells(settings.routing.names())
+            .with_cells(
+                settings.routing.name.clone(),
+                settings.routing.others.keys().cloned(),
+            )
             .trusting(settings.control.trust.clone())
             .named(&settings.control.cluster_name)
             .multitenant(settings.multitenancy.enabled)

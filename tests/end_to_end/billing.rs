@@ -379,15 +379,8 @@ async fn whoever_distributes_takt_signs_licences_of_their_own() {
         .expect("the binary runs");
     let misspelt = String::from_utf8_lossy(&misspelt.stderr).into_owned();
     assert!(misspelt.contains("nearest are `tenants`"), "{misspelt}");
-    let add = |envelope: &str| {
-        let told = Command::new(env!("CARGO_BIN_EXE_takt"))
-            .args(["ctl", "--endpoint", server.client().base(), "--token-file"])
-            .arg(server.data("control/admin.token"))
-            .args(["licence", "add", "--envelope", envelope])
-            .output()
-            .expect("the binary runs");
-        String::from_utf8_lossy(&told.stderr).into_owned()
-    };
+    let add =
+        |envelope: &str| super::complaint(&server, &["licence", "add", "--envelope", envelope]);
     assert!(add(&issue("other", "else", "365")).contains("PRODUCT"));
     let licence = issue("shop-1", "takt", "365");
     let tampered = licence.replacen('A', "B", 1);
@@ -396,7 +389,6 @@ async fn whoever_distributes_takt_signs_licences_of_their_own() {
     let status = ctl(&server, &["licence", "get-licence-status"]);
     assert!(status.contains("tenants=1"), "{status}");
     ctl(&server, &["tenant", "create", "shop"]);
-    send(&server, &shop(), 0..2).await;
 
     let to_renew = async |count: u32| {
         let metric = eventually(SOON, || async {
@@ -411,4 +403,11 @@ async fn whoever_distributes_takt_signs_licences_of_their_own() {
     let told = add(&issue("shop-2", "takt", "3"));
     assert_eq!(told, "licences: licence shop-2 ends within 7 days\n");
     to_renew(1).await;
+
+    let create = |name| super::complaint(&server, &["tenant", "create", name]);
+    let [.., last] = ["a", "b", "c"].map(create);
+    assert!(last.contains("LICENCE_LIMIT_PASSED"), "{last}");
+    send(&server, &shop(), 0..2).await;
+    let found = server.client().search("{ }", 5, 1).await;
+    assert_eq!(found.expect("reads go on").len(), 5);
 }

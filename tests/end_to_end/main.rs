@@ -43,14 +43,23 @@ async fn start(dir: &TempDir, options: &str) -> Server {
         .expect("the server starts")
 }
 
-/// What `takt ctl` prints.
-fn ctl(server: &Server, arguments: &[&str]) -> String {
-    let told = Command::new(env!("CARGO_BIN_EXE_takt"))
+fn try_ctl(server: &Server, arguments: &[&str]) -> std::process::Output {
+    Command::new(env!("CARGO_BIN_EXE_takt"))
         .args(["ctl", "--endpoint", server.client().base(), "--token-file"])
         .arg(server.data("control/admin.token"))
         .args(arguments)
         .output()
-        .expect("the binary runs");
+        .expect("the binary runs")
+}
+
+/// What `takt ctl` complains or warns of.
+fn complaint(server: &Server, arguments: &[&str]) -> String {
+    String::from_utf8_lossy(&try_ctl(server, arguments).stderr).into_owned()
+}
+
+/// What `takt ctl` prints.
+fn ctl(server: &Server, arguments: &[&str]) -> String {
+    let told = try_ctl(server, arguments);
     let text = String::from_utf8_lossy(&told.stdout).into_owned();
     let error = String::from_utf8_lossy(&told.stderr);
     assert!(told.status.success(), "{arguments:?}: {text}{error}");

@@ -259,3 +259,36 @@ async fn a_second_cell_gets_copies_and_a_route_can_be_switched_off() {
     let names = here.get("/api/v2/search/tags").await.expect("an answer");
     assert_eq!(names.status, 200, "others are on");
 }
+
+#[tokio::test]
+async fn what_does_not_reach_another_cell_says_so() {
+    let (first, _second, _dirs) = cells().await;
+    ctl(&first, &["tenant", "create", "away", "--cell", "second"]);
+    let redact = [
+        "job",
+        "redact-traces",
+        "--tenant",
+        "away",
+        "--trace-ids",
+        "1",
+    ];
+    let delete = ["tenant", "delete", "away"];
+    for command in [&redact[..], &delete] {
+        let told = super::complaint(&first, command);
+        assert!(told.contains("spans in cell `second`"), "{told}");
+    }
+    let explained = eventually(SOON, || async {
+        let told = first
+            .client()
+            .tenant("away")
+            .get("/api/sampling/explain/1")
+            .await?
+            .text();
+        ensure!(told.contains("spans in cell `second`"), "{told}");
+        Ok(())
+    });
+    explained.await.expect("the cell is named");
+    ctl(&first, &[&redact[..], &["--here-only"]].concat());
+    ctl(&first, &["tenant", "update", "away", "--cell", "here"]);
+    ctl(&first, &delete);
+}

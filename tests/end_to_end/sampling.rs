@@ -316,21 +316,9 @@ async fn a_query_that_samplers_cannot_ask_is_refused_when_it_is_written() {
     let dir = directory();
     let server = start(&dir, "").await;
     ctl(&server, &["tenant", "create", "single-tenant"]);
-    let told = Command::new(env!("CARGO_BIN_EXE_takt"))
-        .args([
-            "ctl",
-            "policy",
-            "create",
-            "single-tenant",
-            "--name",
-            "below",
-        ])
-        .args(["--rule", "{traceql: {query: '{ } >> { }'}}"])
-        .env("TAKT_ENDPOINT", server.client().base())
-        .env("TAKT_TOKEN_FILE", server.data("control/admin.token"))
-        .output()
-        .expect("the binary runs");
-    let error = String::from_utf8_lossy(&told.stderr);
+    let create = ["policy", "create", "single-tenant", "--name", "below"];
+    let rule = ["--rule", "{traceql: {query: '{ } >> { }'}}"];
+    let error = super::complaint(&server, &[&create[..], &rule].concat());
     assert!(
         error.contains("policy `below`: a policy asks each span"),
         "{error}"

@@ -397,8 +397,9 @@ impl Display for ledger::Event {
                 terms,
             } => write!(
                 f,
-                "{tenant} pays by rate card {} from {from} on",
-                terms.card
+                "{tenant} pays by rate card {} from {from} on{}",
+                terms.card,
+                taxed(terms.tax_ppm)
             ),
             Self::CreditGranted { tenant, grant, .. } => write!(
                 f,
@@ -529,4 +530,11 @@ impl Display for cluster::Event {
             Self::TimeNoted => write!(f, "Time has passed"),
         }
     }
+}
+
+fn taxed(ppm: u32) -> String {
+    let tax =
+        takt_policy::sampling::Share::of_billion(ppm.saturating_mul(1000)).filter(|_| ppm > 0);
+    tax.map(|tax| format!(", with {tax} tax"))
+        .unwrap_or_default()
 }

@@ -42,10 +42,16 @@ pub(crate) struct Shared {
     pub(crate) left_out: LeftOut,
     pub(crate) queries: CheckQuery,
     pub(crate) policies: CheckPolicy,
-    /// The cells that can serve tenants; none where they are not told apart.
-    pub(crate) cells: Arc<BTreeSet<String>>,
+    pub(crate) cells: Arc<Cells>,
     /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
     pub(crate) multitenancy: bool,
+}
+
+/// The cells that can serve tenants, by name; without others they are not told apart.
+#[derive(Debug, Default)]
+pub(crate) struct Cells {
+    pub(crate) own: Option<String>,
+    pub(crate) others: BTreeSet<String>,
 }
 
 /// Says what is wrong with a query that should select traces. The control plane knows no TraceQL.

@@ -49,6 +49,7 @@ impl BackendScheduler for Scheduler {
         let hex = |id: Vec<u8>| id.iter().map(|byte| format!("{byte:02x}")).collect();
         let redact = wire::RedactTracesRequest {
             change: None,
+            here_only: false,
             tenant: self.tenant(&metadata)?,
             count_only: mode == RedactionMode::DryRun,
             start: bound(asked.start_time_unix_nano)?,

@@ -18,7 +18,7 @@ use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 
 use crate::auth::Guard;
-use crate::call::{CheckPolicy, CheckQuery, Methods, Shared};
+use crate::call::{Cells, CheckPolicy, CheckQuery, Methods, Shared};
 use crate::forward::Forward;
 use crate::left_out::LeftOut;
 use crate::licences::warning::Warning;
@@ -113,8 +113,15 @@ impl Services {
 
     /// Tenants go to no other cells than these.
     #[must_use]
-    pub fn with_cells(mut self, cells: impl IntoIterator<Item = String>) -> Self {
-        self.shared.cells = Arc::new(cells.into_iter().collect());
+    pub fn with_cells(
+        mut self,
+        own: Option<String>,
+        others: impl IntoIterator<Item = String>,
+    ) -> Self {
+        self.shared.cells = Arc::new(Cells {
+            own,
+            others: others.into_iter().collect(),
+        });
         self
     }
 

@@ -8,7 +8,7 @@ use takt_model::TenantId;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use crate::call::{Call, Methods};
+use crate::call::{Call, Cells, Methods};
 use crate::page::Page;
 use crate::refusal::{found, invalid};
 use crate::request::tenant;
@@ -77,18 +77,38 @@ pub(crate) fn methods(methods: &mut Methods) {
 
 /// A tenant in a cell that nobody knows could not write.
 pub(crate) fn known_cell(call: &Call, name: String) -> Result<String, Status> {
-    let cells = &call.shared.cells;
-    // As overrides call it.
+    let Cells { own, others } = &*call.shared.cells;
+    let names: Vec<_> = others.iter().chain(own).map(String::as_str).collect();
     if name == "here" {
         return Ok(String::new());
     }
-    if name.is_empty() || cells.is_empty() || cells.contains(&name) {
+    if name.is_empty() || others.is_empty() || names.contains(&name.as_str()) {
         return Ok(name);
     }
-    let names: Vec<_> = cells.iter().map(String::as_str).collect();
     let names = names.join(", ");
     let text = format!("cell `{name}` is none of `routing`, which has: {names}");
     Err(invalid("CELL_UNKNOWN", text))
+}
+
+/// Jobs reach the spans of this cell only, and nobody is to believe that the others are gone.
+pub(crate) async fn all_here(call: &Call, id: &TenantId, instead: &str) -> Result<(), Status> {
+    let others = &call.shared.cells.others;
+    if others.is_empty() {
+        return Ok(());
+    }
+    let state = call.read().await?;
+    let limits = takt_domain::overrides::limits(&state, &call.shared.base, id);
+    let home = find(&state, id).unwrap_or_default().cell;
+    match [home, limits.read_also, limits.mirror_cell]
+        .iter()
+        .find(|cell| others.contains(*cell))
+    {
+        Some(cell) => Err(invalid(
+            "TENANT_IN_OTHER_CELL",
+            format!("`{id}` has spans in cell `{cell}`, which this does not reach: {instead}"),
+        )),
+        None => Ok(()),
+    }
 }
 
 fn standing(methods: &mut Methods) {
@@ -113,6 +133,9 @@ fn standing(methods: &mut Methods) {
     });
     methods.on(|call, request: wire::DeleteTenantRequest| async move {
         let id = tenant(&request.tenant)?;
+        let instead =
+            "delete it there, then put it into the cell `here` and clear its `routing` overrides";
+        all_here(&call, &id, instead).await?;
         let command = Command::Delete {
             tenant: id.clone(),
             if_match: call.if_match(),

@@ -442,7 +442,7 @@ impl Node {
         };
         Self {
             routes: Services::new(log, views, clock, base)
-                .with_cells(["eu-1".to_owned()])
+                .with_cells(None, ["eu-1".to_owned()])
                 .routes(&guard),
             tasks,
             _dir: dir,

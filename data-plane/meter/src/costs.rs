@@ -99,16 +99,19 @@ impl Costs {
         );
         self.forget(now);
         for (tenant, of) in &self.0 {
-            let mut series: Vec<_> = of.series.iter().collect();
-            series.sort_unstable_by_key(|(values, _)| *values);
-            for (values, series) in series {
-                let values = values.iter().map(|value| value.as_deref());
-                let values = values.map(|value| value.unwrap_or(MISSING));
-                line(&mut text, tenant, &of.labels, values, series.bytes);
-            }
+            // Spans can have the values that stand for none and for too many, and no series may be there twice.
+            let mut sums: BTreeMap<Vec<&str>, u64> = BTreeMap::new();
             if of.overflow > 0 {
-                let values = of.labels.iter().map(|_| OVERFLOW);
-                line(&mut text, tenant, &of.labels, values, of.overflow);
+                sums.insert(vec![OVERFLOW; of.labels.len()], of.overflow);
+            }
+            for (values, series) in &of.series {
+                let values = values
+                    .iter()
+                    .map(|value| value.as_deref().unwrap_or(MISSING));
+                *sums.entry(values.collect()).or_default() += series.bytes;
+            }
+            for (values, bytes) in sums {
+                line(&mut text, tenant, &of.labels, values.into_iter(), bytes);
             }
         }
         text

@@ -94,7 +94,7 @@ impl Meter {
             tracing::error!(%error, path = %path.display(), is_aside, "what tenants used and was not reported cannot be read, and is not billed");
             None
         });
-        let is_new = saved.is_none();
+        let is_new = saved.as_ref().is_none_or(|saved| saved.log != log.0);
         let mut counts = saved.unwrap_or_else(|| Counts {
             source: takt_kit::ids::random(),
             log: log.0,
@@ -130,11 +130,17 @@ impl Meter {
             writing: Mutex::new(()),
             metrics,
         }));
-        // Or what comes now would count as billed after a crash.
-        if is_new && let Err(error) = meter.save() {
-            tracing::warn!(%error, "what tenants use cannot be written down");
+        if is_new {
+            meter.begin_log();
         }
         meter
+    }
+
+    /// Writes down where the count of a log begins, or what comes now would count as billed after a crash.
+    fn begin_log(&self) {
+        if let Err(error) = self.save() {
+            tracing::warn!(%error, "what tenants use cannot be written down");
+        }
     }
 
     /// Counts another log, too: one of arrivals, that ends at `end` now. It goes on where it was.
@@ -142,6 +148,8 @@ impl Meter {
         let mut counts = self.0.counts.lock();
         if counts.arrivals.is_none_or(|(known, _)| known != log.0) {
             counts.arrivals = Some((log.0, end.0));
+            drop(counts);
+            self.begin_log();
         }
     }
 
@@ -309,7 +317,7 @@ mod tests {
             body: body.clone(),
         };
         meter.record(log, &record, 1, &view);
-        let (_, ranges) = meter.0.counts.lock().next.first(10);
+        let (_, ranges) = meter.0.counts.lock().next.first();
         let received = ranges
             .iter()
             .filter(|range| range.dimension == "received_bytes");
@@ -327,6 +335,22 @@ mod tests {
                 .iter()
                 .all(|range| range.labels["service"] != "__missing__")
         );
+    }
+
+    #[test]
+    fn where_the_count_of_arrivals_begins_outlasts_a_crash() {
+        let dir = tempfile::tempdir().unwrap();
+        let [spans, arrivals] = [1, 2].map(|number| LogId(Uuid::from_u128(number)));
+        for end in [0, 7] {
+            let meter = Meter::open(
+                &dir.path().join("usage"),
+                spans,
+                Offset(0),
+                &mut Registry::default(),
+            );
+            meter.follow(arrivals, Offset(end));
+            assert_eq!(meter.0.counts.lock().counted_to(arrivals), Some(&mut 0));
+        }
     }
 
     #[test]
@@ -367,7 +391,7 @@ mod tests {
                 };
                 meter.record(LogId(Uuid::from_u128(log)), &record, 1, &View::default());
             }
-            let (_, ranges) = meter.0.counts.lock().next.first(10);
+            let (_, ranges) = meter.0.counts.lock().next.first();
             let quantities: Vec<u64> = ranges.iter().map(|range| range.quantity).collect();
             quantities
         };

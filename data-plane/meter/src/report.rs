@@ -8,12 +8,10 @@ use takt_follower::{Replicas, Source};
 use takt_kit::{Clock, Tasks};
 use takt_wire::takt::control::v1::PostUsageRequest;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::Meter;
 
-/// The ledger takes no longer reports.
-const MOST_RANGES: usize = 1000;
 const RETRY: Duration = Duration::from_secs(10);
 
 impl Meter {
@@ -68,9 +66,9 @@ impl Meter {
             return Err(Status::unavailable("it cannot be written down"));
         }
         loop {
-            let (tenants, request) = {
+            let (tenants, mut request) = {
                 let counts = self.0.counts.lock();
-                let (tenants, ranges) = counts.reported.first(MOST_RANGES);
+                let (tenants, ranges) = counts.reported.first();
                 let request = PostUsageRequest {
                     command_id: String::new(),
                     source: counts.source.to_string(),
@@ -83,8 +81,18 @@ impl Meter {
                 break;
             }
             let mut client = UsageServiceClient::new(replicas.source());
-            let answer = client.post_usage(request);
-            let answer = replicas.heard(answer.await)?;
+            let mut answer = client.post_usage(request.clone()).await;
+            if answer
+                .as_ref()
+                .is_err_and(|status| status.code() == Code::InvalidArgument)
+            {
+                // What was counted while the clock was ahead would hold up all reports until that day. The ranges stay the same ones.
+                for range in &mut request.ranges {
+                    range.used_at = range.used_at.min(clock.now().0);
+                }
+                answer = client.post_usage(request).await;
+            }
+            let answer = replicas.heard(answer)?;
             let mut counts = self.0.counts.lock();
             for tenant in tenants {
                 let Some(days) = counts.reported.remove(&tenant) else {

@@ -20,6 +20,8 @@ const MOST_QUANTITIES: usize = 100;
 const BYTES_A_REPORT: usize = 800;
 /// but with one of so many reports.
 const MOST_REPORTS: usize = 24;
+/// The ledger takes no longer requests. Each kilobyte counts as a range, so that messages stay small as well.
+const MOST_RANGES: usize = 1000;
 /// Usage that the ledger has not taken for so long belongs to nobody.
 const KEPT_DAYS: u64 = 90;
 
@@ -103,7 +105,8 @@ impl TryFrom<String> for Counted {
 #[serde(transparent)]
 pub(crate) struct Usage(BTreeMap<String, Days>);
 
-type Days = BTreeMap<u64, BTreeMap<Counted, u64>>;
+type Days = BTreeMap<u64, Day>;
+type Day = BTreeMap<Counted, u64>;
 
 impl Usage {
     /// Counts more. False if there is no room for another tenant that nobody knows.
@@ -135,11 +138,8 @@ impl Usage {
         }
         if let Some(days) = self.0.get_mut(tenant) {
             let quantities = days.entry(day).or_default();
-            for (mut counted, more) in used {
-                if quantities.len() >= MOST_QUANTITIES && !quantities.contains_key(&counted) {
-                    let values = counted.labels.values_mut();
-                    values.for_each(|value| OVERFLOW.clone_into(value));
-                }
+            for (counted, more) in used {
+                let counted = fitted(counted, quantities);
                 let quantity = quantities.entry(counted).or_default();
                 *quantity = quantity.saturating_add(more);
             }
@@ -147,14 +147,23 @@ impl Usage {
         true
     }
 
-    /// Takes out what belongs into the report of this number: tenants that fill several kilobytes come in every so many.
+    /// Takes out what belongs into the report of this number: tenants that fill several kilobytes come in every so many, and each with
+    /// as many of its oldest days as one request holds.
     pub(crate) fn due(&mut self, report: usize) -> Self {
-        let due = |_: &String, days: &mut Days| {
-            let counted = days.values().flat_map(BTreeMap::keys);
-            let bytes: usize = counted.map(Counted::logged_bytes).sum();
-            report.is_multiple_of(bytes.div_ceil(BYTES_A_REPORT).clamp(1, MOST_REPORTS))
-        };
-        Self(self.0.extract_if(.., due).collect())
+        let mut due = Self::default();
+        self.0.retain(|tenant, days| {
+            let bytes: usize = days.values().map(logged_bytes).sum();
+            if report.is_multiple_of(bytes.div_ceil(BYTES_A_REPORT).clamp(1, MOST_REPORTS)) {
+                let mut taken = 0;
+                let oldest = days.extract_if(.., |_, day| {
+                    taken += room(day);
+                    taken <= MOST_RANGES
+                });
+                due.0.insert(tenant.clone(), oldest.collect());
+            }
+            !days.is_empty()
+        });
+        due
     }
 
     /// Counts what was another's, but for what is too old.
@@ -181,20 +190,48 @@ impl Usage {
         self.0.remove(tenant)
     }
 
-    /// The first tenants and what to report of them, at most `most` ranges unless one tenant has more. Offsets are the
-    /// quantities themselves: each epoch of a dimension begins at 0.
-    pub(crate) fn first(&self, most: usize) -> (Vec<String>, Vec<UsageRange>) {
-        let (mut tenants, mut ranges) = (Vec::new(), Vec::new());
+    /// The first tenants and what to report of them in one request. Offsets are the quantities themselves: each epoch of a dimension
+    /// begins at 0.
+    pub(crate) fn first(&self) -> (Vec<String>, Vec<UsageRange>) {
+        let (mut tenants, mut ranges, mut taken) = (Vec::new(), Vec::new(), 0);
         for (tenant, days) in &self.0 {
-            let more = of_tenant(tenant, days);
-            if !ranges.is_empty() && ranges.len() + more.len() > most {
+            taken += days.values().map(room).sum::<usize>();
+            if !ranges.is_empty() && taken > MOST_RANGES {
                 break;
             }
-            ranges.extend(more);
+            ranges.extend(of_tenant(tenant, days));
             tenants.push(tenant.clone());
         }
         (tenants, ranges)
     }
+}
+
+/// Under what something counts in a day: its labels while there is room, then [`OVERFLOW`], at last none.
+fn fitted(mut counted: Counted, day: &Day) -> Counted {
+    let of_a_day = BYTES_A_REPORT * MOST_REPORTS;
+    let fits = |counted: &Counted, quantities, bytes| {
+        day.contains_key(counted)
+            || day.len() < quantities && logged_bytes(day) + counted.logged_bytes() <= bytes
+    };
+    if !fits(&counted, MOST_QUANTITIES, of_a_day * 3 / 4) {
+        counted
+            .labels
+            .values_mut()
+            .for_each(|value| OVERFLOW.clone_into(value));
+        if !fits(&counted, 2 * MOST_QUANTITIES, of_a_day) {
+            counted.labels.clear();
+        }
+    }
+    counted
+}
+
+fn logged_bytes(day: &Day) -> usize {
+    day.keys().map(Counted::logged_bytes).sum()
+}
+
+/// What a day takes of [`MOST_RANGES`].
+fn room(day: &Day) -> usize {
+    day.len() + logged_bytes(day) / 1024
 }
 
 fn of_tenant(tenant: &str, days: &Days) -> Vec<UsageRange> {
@@ -239,7 +276,7 @@ mod tests {
             ];
             assert!(usage.add(&tenant, false, UnixNano::from_secs(day * DAY + 7), used));
         }
-        let (tenants, ranges) = usage.first(1);
+        let (tenants, ranges) = usage.first();
         assert_eq!(tenants, ["a"]);
         let ranges: Vec<_> = ranges
             .iter()
@@ -282,7 +319,7 @@ mod tests {
                 (counted, 1_000_000_000 + service * 1_234_567)
             });
             assert!(usage.add(&tenant, true, now, used));
-            let (_, ranges) = usage.due(usize::try_from(hour).unwrap()).first(1);
+            let (_, ranges) = usage.due(usize::try_from(hour).unwrap()).first();
             let ranges = ranges.into_iter().map(|range| Range {
                 tenant: tenant.clone(),
                 dimension: ledger::Dimension::new(&range.dimension).unwrap(),
@@ -311,6 +348,33 @@ mod tests {
     }
 
     #[test]
+    fn every_request_fits_the_ledger_however_many_days_and_labels_there_are() {
+        let mut usage = Usage::default();
+        for (tenant, length) in [("a", 1), ("b", 3000), ("c", 3000)] {
+            for number in 0..9000 {
+                let counted = Counted {
+                    dimension: Dimension::ReceivedBytes,
+                    labels: [(format!("{number:length$}"), String::new())].into(),
+                };
+                let at = UnixNano::from_secs(number / 100 * DAY);
+                usage.add(&TenantId::new(tenant).unwrap(), true, at, [(counted, 1)]);
+            }
+        }
+        let mut reported = 0;
+        while !usage.is_empty() {
+            let mut due = usage.due(0);
+            while !due.is_empty() {
+                let (tenants, ranges) = due.first();
+                assert!(ranges.len() <= ledger::usage::MAX_RANGES);
+                assert!(ranges.iter().map(Message::encoded_len).sum::<usize>() < 2 << 20);
+                reported += ranges.iter().map(|range| range.quantity).sum::<u64>();
+                due.0.retain(|tenant, _| !tenants.contains(tenant));
+            }
+        }
+        assert_eq!(reported, 27_000);
+    }
+
+    #[test]
     fn what_nobody_takes_is_kept_for_a_season() {
         let mut usage = Usage::default();
         let now = UnixNano::from_secs(100 * DAY);
@@ -336,7 +400,7 @@ mod tests {
         let written = serde_json::to_string(&usage).unwrap();
         let read: Usage = serde_json::from_str(&written).unwrap();
         assert_eq!(read, usage);
-        let (_, ranges) = read.first(1);
+        let (_, ranges) = read.first();
         assert_eq!(ranges.len(), MOST_QUANTITIES + 2);
         let of_others = ranges.iter().find(|range| range.quantity > 5).unwrap();
         assert_eq!(of_others.labels["service"], OVERFLOW);

@@ -158,6 +158,9 @@ impl Frontend {
             }
         }
         let Some(columns) = found else {
+            if explained.outcome == Outcome::Unknown {
+                self.all_here(tenants)?;
+            }
             return Ok(explained);
         };
         if let Some(told) = told(&columns) {
@@ -196,7 +199,7 @@ impl Frontend {
             return Ok(Restored::default());
         }
         let Some(mut columns) = dropped.spans_of(tenant, id).await? else {
-            return Ok(Restored::default());
+            return self.all_here(tenants).map(|()| Restored::default());
         };
         mark_restored(&mut columns);
         let restored = Restored {
@@ -219,6 +222,7 @@ impl Frontend {
     /// When the caller sees a part of the spans only.
     pub(crate) fn anomalies(&self, tenants: &[TenantId]) -> Result<Vec<Found>, Failure> {
         let (tenant, view) = (self.one(tenants)?, self.view());
+        self.all_here(tenants)?;
         let found = self
             .arrivals()
             .into_iter()
@@ -245,6 +249,18 @@ impl Frontend {
             .into());
         }
         Ok(tenant)
+    }
+
+    /// Each cell samples by itself, so that nothing is here says nothing of a tenant in another.
+    pub(crate) fn all_here(&self, tenants: &[TenantId]) -> Result<(), Failure> {
+        match self.cells().reads(tenants)?.elsewhere.first() {
+            Some((cell, _)) => Err(Invalid::rule(format!(
+                "the tenant has spans in cell `{}`, which samples by itself: ask there",
+                cell.name()
+            ))
+            .into()),
+            None => Ok(()),
+        }
     }
 
     /// The spans of a trace that this process can read, each once.

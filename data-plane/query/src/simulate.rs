@@ -144,6 +144,7 @@ impl Frontend {
         set: Bytes,
     ) -> Result<Simulated, Failure> {
         let tenant = self.one(tenants)?;
+        self.all_here(tenants)?;
         let (tried, names) = takt_kit::blocking(move || read(&set)).await?;
         let mut trial = Trial {
             tried: tried.map(Arc::new).map(Backtest::new),

@@ -5070,6 +5070,9 @@ pub struct RedactTracesRequest {
     /// See `start`.
     #[prost(fixed64, tag = "7")]
     pub end: u64,
+    /// Of a tenant with spans in other cells, those of this one; without it such a tenant is refused.
+    #[prost(bool, tag = "8")]
+    pub here_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RedactTracesResponse {

@@ -164,30 +164,32 @@ pub(crate) fn serve_until(
     tenant: &TenantId,
     undeleted: Option<UnixNano>,
     facts: &Facts,
-) -> Option<crate::Event> {
+) -> Vec<crate::Event> {
     let now = Period::of(facts.at);
     let book = state.ledger.book(tenant);
-    let (from, terms) = book.terms(now)?;
-    let until = match undeleted {
-        Some(deleted) => terms.until.filter(|until| *until != deleted),
-        None => Some(terms.until.map_or(facts.at, |until| until.min(facts.at))),
-    };
-    let is_full = from != now && book.terms.len() >= card::MAX_TERMS;
-    if terms.until == until || is_full {
-        return None;
-    }
-    let terms = Terms {
-        since: terms.since.filter(|_| from == now),
-        until,
-        ..terms.clone()
-    };
-    let (tenant, from) = (tenant.clone(), now);
-    Some(
-        Event::TermsSet {
-            tenant,
-            from,
-            terms,
-        }
-        .into(),
-    )
+    let later = book
+        .terms
+        .range(now.next()..)
+        .map(|(from, terms)| (*from, &**terms));
+    let changed = book
+        .terms(now)
+        .into_iter()
+        .chain(later)
+        .filter_map(|(from, terms)| {
+            let until = match undeleted {
+                Some(deleted) => terms.until.filter(|until| *until != deleted),
+                None => Some(terms.until.map_or(facts.at, |until| until.min(facts.at))),
+            };
+            let is_full = from < now && book.terms.len() >= card::MAX_TERMS;
+            (terms.until != until && !is_full).then(|| Event::TermsSet {
+                tenant: tenant.clone(),
+                from: from.max(now),
+                terms: Terms {
+                    since: terms.since.filter(|_| from >= now),
+                    until,
+                    ..terms.clone()
+                },
+            })
+        });
+    changed.map(Into::into).collect()
 }

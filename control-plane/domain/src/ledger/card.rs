@@ -116,6 +116,13 @@ impl Terms {
         if self.since.is_some_and(|since| Period::of(since) != from) {
             return Err(Rejection::SinceOutsidePeriod(from));
         }
+        if self
+            .since
+            .zip(self.until)
+            .is_some_and(|(since, until)| until < since)
+        {
+            return Err(Rejection::UntilBeforeSince);
+        }
         check(&self.overrides)
     }
 

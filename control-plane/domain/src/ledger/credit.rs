@@ -177,6 +177,10 @@ pub(super) fn grant(
         grant: grant.clone(),
     });
     events.push(book.post(tenant, facts.at, entry)?);
+    // A draft is what its month comes to now, and not what it did before somebody asks again.
+    events.extend(book.discard(tenant, |draft| {
+        draft.bill.currency == grant.currency && draft.bill.total > 0
+    }));
     Ok(events)
 }
 

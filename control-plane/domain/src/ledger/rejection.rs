@@ -117,6 +117,8 @@ rejections! {
     TaxTooHigh(u32) => Invalid.at("tax_ppm", "TAX_TOO_HIGH"),
     #[error("service must begin within `{0}`, the first period of the terms")]
     SinceOutsidePeriod(Period) => Invalid.at("since", "TERMS_SINCE_OUTSIDE_PERIOD"),
+    #[error("service would end before it begins; put `since` or `until` right")]
+    UntilBeforeSince => Invalid.at("until", "TERMS_UNTIL_BEFORE_SINCE"),
     #[error(
         "invoice `{invoice}` of tenant `{tenant}` for `{period}` is final and comes of what holds now; void it first, or \
          begin with a later period"

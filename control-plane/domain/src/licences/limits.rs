@@ -31,8 +31,6 @@ named! {
 /// Something that a licence might be asked about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    Ingest,
-    Read,
     CreateTenant,
     CreatePolicy,
 }
@@ -90,16 +88,12 @@ fn tolerated(limit: u64) -> u64 {
     limit.saturating_add((limit / 100 * SOFT_PERCENT + limit % 100 * SOFT_PERCENT / 100).max(1))
 }
 
-/// Whether licences let something happen. What brings data in or shows it always happens.
+/// Whether licences let something happen. What brings data in or shows it asks nobody.
 ///
 /// # Errors
 /// When there were licences and none counts any more, or there would be more than a limit tolerates.
 pub fn permits(state: &State, clock: UnixNano, action: Action) -> Result<(), Rejection> {
-    let adds_tenant = match action {
-        Action::Ingest | Action::Read => return Ok(()),
-        Action::CreateTenant => true,
-        Action::CreatePolicy => false,
-    };
+    let adds_tenant = action == Action::CreateTenant;
     let merged = merged(state, clock);
     if merged.standing == Overall::Degraded {
         return Err(Rejection::Degraded);

@@ -51,7 +51,7 @@ pub(crate) fn decide(
                 Some(Standing::Deleting(purge)) => {
                     ledger::serve_until(state, tenant, Some(purge.deleted_at), facts)
                 }
-                _ => None,
+                _ => Vec::new(),
             };
             return Ok(undeleted
                 .into_iter()

@@ -639,12 +639,7 @@ fn revoked_licences_and_keys_count_no_longer() {
 #[test]
 fn without_any_licence_nothing_is_restricted() {
     let state = State::default();
-    for action in [
-        Action::Ingest,
-        Action::Read,
-        Action::CreateTenant,
-        Action::CreatePolicy,
-    ] {
+    for action in [Action::CreateTenant, Action::CreatePolicy] {
         assert_eq!(permits(&state, day(1), action), Ok(()));
     }
 }
@@ -731,9 +726,6 @@ fn over(state: &State, at: UnixNano, warning: &str, is_refused: bool) {
         };
         assert_eq!(reason, expected);
     }
-    for action in [Action::Ingest, Action::Read] {
-        assert_eq!(permits(state, at, action), Ok(()));
-    }
 }
 
 #[test]
@@ -808,7 +800,7 @@ fn ingest_is_held_against_its_limit_by_the_mean_day_of_a_month() {
 proptest! {
     /// Whatever licences are held, however they stand, whatever the clock says.
     #[test]
-    fn ingest_and_reads_never_stop(
+    fn no_clock_brings_back_what_is_revoked(
         licences in prop::collection::vec((0_u64..200, prop::option::of(0_u64..3)), 0..6),
         minimum in 0_u64..3, revoke_all in any::<bool>(), at in any::<u64>(), clock in any::<u64>(),
     ) {
@@ -826,9 +818,8 @@ proptest! {
         let events = decided(&state, revoke(revocations("root-b", 1, &list)));
         apply(&mut state, 900, events);
         state.at = UnixNano(at);
-        for action in [Action::Ingest, Action::Read] {
-            prop_assert_eq!(permits(&state, UnixNano(clock), action), Ok(()));
-        }
+        let is_permitted = permits(&state, UnixNano(clock), Action::CreatePolicy).is_ok();
+        prop_assert!(!(is_permitted && revoke_all && !licences.is_empty()));
     }
 
     /// Opening foreign bytes never panics.

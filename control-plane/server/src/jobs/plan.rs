@@ -38,6 +38,14 @@ pub(crate) fn methods(methods: &mut Methods) {
             end: UnixNano(end),
         };
         let tenant = tenant(&request.tenant)?;
+        if !request.here_only {
+            crate::tenants::all_here(
+                &call,
+                &tenant,
+                "take the traces out there, and here with `here_only`",
+            )
+            .await?;
+        }
         let (changed, job) = plan(&call, tenant, payload, URGENT, PATIENT).await?;
         Ok(admin::RedactTracesResponse {
             job: job.and_then(|id| find(&changed.state, id)),

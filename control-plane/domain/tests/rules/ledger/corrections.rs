@@ -189,3 +189,16 @@ fn what_a_tenant_has_in_one_currency_is_not_lost_to_another() {
     });
     office.ask(to_dollars);
 }
+
+#[test]
+fn a_draft_takes_a_credit_that_comes_after_it() {
+    let mut office = december();
+    assert_eq!(total(&mut office), 700);
+    office.ask(grant(gift(100)));
+    assert_eq!(total(&mut office), 600);
+}
+
+#[test]
+fn a_commitment_may_be_for_one_month() {
+    Office::with_terms().ask(promise(100, "2026-12", "2026-12"));
+}

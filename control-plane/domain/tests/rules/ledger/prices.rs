@@ -199,6 +199,13 @@ fn terms_that_make_no_sense_are_refused() {
         ..agreed()
     };
     office.refused(terms("2026-12", outside), "TERMS_SINCE_OUTSIDE_PERIOD");
+    let start = period("2026-12").start();
+    let backwards = Terms {
+        since: Some(UnixNano(start.0 + 1)),
+        until: Some(start),
+        ..agreed()
+    };
+    office.refused(terms("2026-12", backwards), "TERMS_UNTIL_BEFORE_SINCE");
     let nameless = Terms {
         card: CardName::new("none").unwrap(),
         ..agreed()
