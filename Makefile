@@ -160,7 +160,7 @@ $(NODE_BIN)/azurite-blob: tests/services/package.json tests/services/package-loc
 	touch $@
 
 # A gateway that speaks S3 over a directory.
-$(VERSITYGW): $(PYTHON)
+$(VERSITYGW): | $(PYTHON)
 	GOBIN=$(@D) GOPATH=$(TOOLS)/build GOCACHE=$(TOOLS)/build/cache GOFLAGS=-modcacherw GOTOOLCHAIN=local \
 		$(TOOLS)/python/bin/go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
 	rm -rf $(TOOLS)/build

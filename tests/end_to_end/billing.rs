@@ -228,8 +228,10 @@ fn charges_sum_to_the_invoice(server: &Server) {
     let billed = charges.headers().expect("a header").iter();
     let billed = billed.into_iter().position(|name| name == "BilledCost");
     let billed = billed.expect("the column");
-    let costs = charges.records().map(|row| {
-        let cost: f64 = row.expect("a charge")[billed].parse().expect("a number");
+    let all = charges.records().map(|row| row.expect("a charge"));
+    let own = all.filter(|row| row.iter().any(|field| field == "single-tenant"));
+    let costs = own.map(|row| {
+        let cost: f64 = row[billed].parse().expect("a number");
         cost
     });
     let (billed, owed) = (costs.sum::<f64>(), total as f64 / 1e6);

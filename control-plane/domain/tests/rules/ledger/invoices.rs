@@ -565,11 +565,11 @@ fn a_period_is_closed_before_it_is_invoiced_and_needs_terms() {
 fn a_draft_is_drafted_anew_when_something_changed() {
     let mut office = december();
     let old = drafted(&mut office);
-    office.ask(grant(gift(100)));
-    let events = office.ask(draft("2026-11"));
+    let events = office.ask(grant(gift(100)));
+    office.ask(draft("2026-11"));
     let new = office.last();
     assert_eq!(
-        events[0],
+        *events.last().unwrap(),
         Event::InvoiceDiscarded {
             tenant: tenant("a"),
             invoice: old

@@ -520,6 +520,8 @@ fn commands() -> Vec<Command> {
             source: source(),
             epoch: 2,
         },
+        // The last credit took its draft away.
+        draft("2026-11"),
     ]
 }
 
