@@ -69,9 +69,9 @@ bench-control: ## the control plane's figures: long histories, large logs, a clu
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
 
-bench-sampling: ## what deciding costs; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
-	cargo build --locked --release --workspace --example sampling
-	$(CARGO_TARGET_DIR)/release/examples/sampling $(NEZHA)
+bench-sampling: ## what deciding and explaining cost; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
+	cargo build --locked --release --workspace --bin takt --example sampling
+	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(NEZHA)
 
 bench-blocks: ## finding something among 100,000 blocks of 1,000 tenants, behind a store that takes 20 ms a request
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)

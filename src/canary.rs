@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// Another tenant, who must not see what is sent.
     #[arg(long, value_name = "TENANT")]
     stranger: Option<String>,
+    /// Check that the tenant's usage at `/usage_metrics` grows by what is sent; it needs `cost_attribution.dimensions`, and no other sender.
+    #[arg(long, requires = "tenant")]
+    metered: bool,
     /// How long a check may take to pass.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     patience: u32,
@@ -56,6 +59,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let canary = Canary {
         clients: [client()?, client()?],
         stranger: args.stranger,
+        metered: args.server.tenant.clone().filter(|_| args.metered),
         patience: Duration::from_secs(args.patience.into()),
     };
     if let Some(address) = args.listen {

@@ -59,10 +59,26 @@ pub(crate) fn policy_set(file: &str) -> Result<Vec<u8>> {
     if let Some(set) = document.get_mut("set") {
         document = set.take();
     }
-    let schema = Schema::built_in()?;
-    let set = schema.pool.get_message_by_name("takt.admin.v1.PolicySet");
-    let set = set.context("the built-in description of the API has no policies")?;
-    Ok(flags::message(set, document)?.encode_to_vec())
+    Ok(flags::message(policy_set_type()?, document)?.encode_to_vec())
+}
+
+/// The other way round.
+pub(crate) fn policy_set_as_yaml(set: &[u8]) -> Result<String> {
+    let options = prost_reflect::SerializeOptions::new()
+        .use_proto_field_name(true)
+        .stringify_64_bit_integers(false);
+    let set = DynamicMessage::decode(policy_set_type()?, set)?;
+    Ok(serde_saphyr::to_string(&set.serialize_with_options(
+        serde_json::value::Serializer,
+        &options,
+    )?)?)
+}
+
+fn policy_set_type() -> Result<prost_reflect::MessageDescriptor> {
+    let set = Schema::built_in()?
+        .pool
+        .get_message_by_name("takt.admin.v1.PolicySet");
+    set.context("the built-in description of the API has no policies")
 }
 
 /// The arguments, matched against the contract.

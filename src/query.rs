@@ -77,7 +77,7 @@ pub(crate) struct Server {
     endpoint: String,
     /// Tenant to ask for (several with `|` between); needed where multi-tenancy is on.
     #[arg(long, global = true)]
-    tenant: Option<String>,
+    pub(crate) tenant: Option<String>,
     /// Another header of every request, `name: value`; may be given several times.
     #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     headers: Vec<(String, String)>,

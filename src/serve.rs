@@ -20,7 +20,7 @@ use takt_cells::Cells;
 use takt_follower::{Replicas, ViewHandle};
 use takt_gateway::Gateway;
 use takt_ingest::sampler::{self, Arrivals, Sampler};
-use takt_ingest::{Distributor, Lane, builder, lane};
+use takt_ingest::{Distributor, Lane, Refusals, builder, lane};
 use takt_journal::{Logs as _, Topic};
 use takt_kit::{Clock, SystemClock};
 use takt_log::Dial;
@@ -165,6 +165,7 @@ struct Storage {
     arrivals: Arrivals,
     catalogue: Catalogue,
     meter: Meter,
+    refusals: Refusals,
 }
 
 impl Server<'_> {
@@ -329,6 +330,7 @@ impl Server<'_> {
             arrivals,
             catalogue,
             meter,
+            refusals: Refusals::default(),
         })
     }
 
@@ -358,7 +360,7 @@ impl Server<'_> {
         let Lane { intake, live, .. } = storage.lane.clone();
         let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
         let distributor = Distributor::new(intake, view, live, clock, &mut self.registry);
-        let distributor = distributor.metered(storage.meter.clone());
+        let distributor = distributor.metered(storage.meter.clone(), storage.refusals.clone());
         let distributor = distributor.sampling(Arc::clone(&storage.arrivals.intake));
         let mut settings = wire::receive(self.settings);
         let tls = self.settings.receivers.tls.as_ref();
@@ -383,12 +385,16 @@ impl Server<'_> {
                 live: storage.dropped.lane.live,
                 catalogue: storage.dropped.catalogue,
                 arrivals: storage.arrivals,
+                refusals: storage.refusals,
             }),
             view: storage.view,
             clock: Arc::clone(&self.clock),
             metrics: takt_query::Metrics::register(&mut self.registry),
         });
-        frontend.map_err(|problem| anyhow!("`query.queriers`: {problem}"))
+        let frontend = frontend.map_err(|problem| anyhow!("`query.queriers`: {problem}"))?;
+        let tasks = &self.stages.sample;
+        tasks.spawn("reviver", frontend.clone().revive(tasks.clone()));
+        Ok(frontend)
     }
 
     /// Evaluates rules where that is enabled. The pages that show them.

@@ -28,6 +28,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
         &[
             "takt-model",
             "takt-policy",
+            "takt-dialects",
             "takt-oidc",
             "takt-http",
             "takt-kit",

@@ -148,6 +148,7 @@ async fn invoice(client: &Client, tenant: &str, month: &str) -> Result<Found> {
         return Ok(Found::Invoice(answer.into_inner().invoice.context(EMPTY)?));
     }
     let request = wire::PreviewInvoiceRequest {
+        usage: [].into(),
         tenant: tenant.to_owned(),
         period: month.to_owned(),
         card: String::new(),

@@ -24,6 +24,7 @@ pub(crate) struct Answer {
     pub(crate) body: Value,
     /// What is to be said about the answer beside it, a line each.
     pub(crate) remarks: Vec<String>,
+    pub(crate) next_page: Option<String>,
 }
 
 impl Client {
@@ -89,13 +90,19 @@ impl Client {
             .with_context(|| format!("{} does not answer", self.base))?;
         let status = response.status();
         let mut remarks = remarks(response.headers());
+        let next_page = response.headers().get(takt_query::NEXT_PAGE_HEADER);
+        let next_page = next_page.and_then(|page| Some(page.to_str().ok()?.to_owned()));
         let body = response.text().await?;
         if !status.is_success() {
             bail!("{status}: {}", body.trim());
         }
         let body: Value = serde_json::from_str(&body).context("the answer is not JSON")?;
         remarks.extend(message(&body));
-        Ok(Answer { body, remarks })
+        Ok(Answer {
+            body,
+            remarks,
+            next_page,
+        })
     }
 }
 

@@ -191,7 +191,8 @@ pub(super) fn router(
         .register_encoded_file_descriptor_set(takt_server::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
-    let grpc = match admin {
+    let admin = admin.map(|admin| advised(admin.clone(), frontend.clone()));
+    let grpc = match &admin {
         Some(Admin {
             services, guard, ..
         }) => {
@@ -238,12 +239,25 @@ pub(super) fn router(
     }))
 }
 
+fn advised(admin: Admin, frontend: Frontend) -> Admin {
+    let advisor = takt_server::Advisor::new(move |set| frontend.clone().recommend(set));
+    Admin {
+        services: admin.services.advised_by(advisor),
+        ..admin
+    }
+}
+
 /// What is decided is in force in this process when the answer comes: a new token opens the door, and a revoked one does not.
 async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let decides = match AdminMethod::of_path(path) {
         Some(method) => method.mutates(),
-        None => path.starts_with("/admin/") && !request.method().is_safe(),
+        None => {
+            ["/admin/", "/adaptive-traces/"]
+                .iter()
+                .any(|base| path.starts_with(base))
+                && !request.method().is_safe()
+        }
     };
     let response = next.run(request).await;
     if decides {

@@ -1,14 +1,17 @@
 //! Tenants whose traces are sampled.
 
 mod canary;
+mod craft;
 mod head;
+mod timing;
 
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
-use takt_testkit::{Corpus, Replay, Server, eventually};
+use serde_json::Value;
+use takt_testkit::{Corpus, Replay, Server, Signal, eventually};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 
@@ -18,7 +21,7 @@ use super::{ctl, directory, shop, start};
 /// Traces are decided, and in blocks, within seconds; those are left as they are, so that their spans can be counted.
 const QUICK: &str = "ingest: { decision_wait: 2s, max_block_age: 500ms, trace_idle: 100ms }\nmetering: { report_every: 300ms }\ncompaction: { enabled: false }\n";
 const REQUESTS: usize = 5;
-const KILLS: u64 = 12;
+const KILLS: u64 = 50;
 const SOON: Duration = Duration::from_secs(30);
 
 /// A trace as it was sent, and what becomes of it when errors are kept, and half of the rest.
@@ -83,6 +86,26 @@ async fn sample_by(server: &Server, policies: &[(&str, &str)]) {
     tokio::time::sleep(Duration::from_secs(1)).await;
 }
 
+async fn get(server: &Server, path: &str) -> Value {
+    server
+        .client()
+        .get(path)
+        .await
+        .expect("an answer")
+        .json()
+        .expect("a document")
+}
+
+/// What the sampler has received is kept, dropped, or waits.
+async fn is_conserved(server: &Server) -> anyhow::Result<()> {
+    let mut parts = 0;
+    for part in ["kept_total", "dropped_total", "waiting"] {
+        parts += metric(server, &format!("takt_sampler_spans_{part}")).await?;
+    }
+    ensure!(parts == metric(server, "takt_sampler_spans_received_total").await?);
+    Ok(())
+}
+
 /// A number of `/metrics`, summed over its labels.
 async fn metric(server: &Server, name: &str) -> anyhow::Result<usize> {
     let page = server.client().get("/metrics").await?.text();
@@ -114,7 +137,17 @@ async fn what_is_kept_is_the_same_however_often_the_process_dies() {
     for kill in 0..KILLS {
         send(&server, &corpus, kill + 1, &mut sent).await;
         // At different moments between an arrival and its block.
-        tokio::time::sleep(Duration::from_millis(173 * (kill % 7))).await;
+        tokio::time::sleep(Duration::from_millis(7 * (kill % 10).pow(2))).await;
+        if kill == KILLS / 2 {
+            server.signal(Signal::Stop).expect("the server runs");
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            server.signal(Signal::Continue).expect("the server runs");
+        }
+        if kill % 10 == 9 {
+            eventually(SOON, || is_conserved(&server))
+                .await
+                .expect("no span is lost");
+        }
         server.kill().expect("the server runs");
         server.run().await.expect("the server starts again");
     }
@@ -184,7 +217,9 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     let count = server.client().get_with("/api/metrics/query", &count).await;
     let count = count.expect("an answer").json().expect("series");
     assert!(
-        count["message"].to_string().contains("estimates"),
+        count["message"]
+            .to_string()
+            .contains("with a confidence of 95 %"),
         "{count}"
     );
     let counted = count["series"][0]["value"].as_f64();
@@ -192,6 +227,29 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     let least = stand_for.sum::<usize>() as f64;
     let counted = counted.expect("one value");
     assert!((least..least * 1.01).contains(&counted), "{least}: {count}");
+    for (bound, side) in [("lower", -1.0), ("upper", 1.0)] {
+        let told = get(
+            &server,
+            &format!(
+                "/api/metrics/query?since=87600h&q={{}}|count_over_time() with (bound=\"{bound}\")"
+            ),
+        )
+        .await;
+        let bound = told["series"][0]["value"].as_f64().expect("one value");
+        assert!(
+            (bound - counted) * side > 0.0 && (bound - all as f64) * side > 0.0,
+            "{all}: {told}"
+        );
+    }
+    let hits = server
+        .client()
+        .search("{ }", sent.len(), 1)
+        .await
+        .expect("an answer");
+    assert!(
+        hits.iter()
+            .any(|hit| hit["spanSet"]["attributes"][0]["value"]["doubleValue"] == 0.5)
+    );
     for (id, trace) in sent.iter().filter(|(_, trace)| trace.kept() > 0) {
         let answer = server.client().get(&format!("/api/traces/{id}")).await;
         let answer = answer.expect("an answer").text();
@@ -220,7 +278,10 @@ async fn dropped_traces_stay_for_a_while() {
         let told = client.get(&path).await.expect("an answer");
         told.json().expect("a document")
     };
-    let (first, _) = sent.first_key_value().expect("some were sent");
+    let (first, _) = sent
+        .iter()
+        .find(|(_, trace)| !trace.has_error)
+        .expect("some were sent");
     assert_eq!(explain(first).await["outcome"], "waiting");
     let settled = eventually(SOON, || async {
         for (id, trace) in &sent {
@@ -287,6 +348,11 @@ async fn dropped_traces_stay_for_a_while() {
         traces.expect("a number")
     });
     assert_eq!(rows, [kept; 2], "{told}");
+    let rest = ctl_sampling(&server, &["restore", "--query", "{ }", "--since", "87600h"]);
+    assert!(
+        rest.ends_with(&format!(" {} spans\n", all_dropped - of.spans)),
+        "{rest}"
+    );
 }
 
 /// One trace of each kind in a window is kept, and not one more because the server was restarted.

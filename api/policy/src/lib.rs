@@ -7,6 +7,7 @@ pub mod carried_out;
 pub mod credentials;
 pub mod head;
 pub mod network;
+pub mod recommendation;
 pub mod sampling;
 pub mod schedule;
 pub mod scope;

@@ -10,7 +10,7 @@ const MAX_MEMBERS: usize = 32;
 /// And OpenTelemetry so many bytes of its own.
 const MAX_BYTES: usize = 256;
 
-/// What a sampler decided about the trace of a span: `takt=at:1766480000;th:8;p:3`.
+/// What a sampler decided about the trace of a span: `takt=at:1766480000;th:8;p:3;v:17`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Told {
     /// In seconds since the Unix epoch.
@@ -18,8 +18,20 @@ pub struct Told {
     /// The policy that decided; none if no policy keeps such traces.
     pub by: Option<PolicyId>,
     pub threshold: Threshold,
-    /// It was dropped, and somebody brought it back: it stands for no other.
-    pub is_restored: bool,
+    /// Of the set of policies; 0 if it is not known.
+    pub version: u64,
+    /// The span came after its trace was decided.
+    pub is_late: bool,
+    /// It was dropped, and is here all the same.
+    pub back: Option<Back>,
+}
+
+/// Why a dropped trace was brought back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Back {
+    Asked,
+    /// A late span showed that a policy keeps it.
+    Revived,
 }
 
 impl Told {
@@ -34,8 +46,25 @@ impl Told {
             at: field("at")?.parse().ok()?,
             by: field("p").and_then(|id| id.parse().ok()).map(PolicyId),
             threshold: field("th").map_or(Some(Threshold::NEVER), Threshold::parse)?,
-            is_restored: field("back").is_some(),
+            version: field("v")
+                .and_then(|version| version.parse().ok())
+                .unwrap_or(0),
+            is_late: field("late").is_some(),
+            back: field("back").map(|why| {
+                if why == "late" {
+                    Back::Revived
+                } else {
+                    Back::Asked
+                }
+            }),
         })
+    }
+
+    /// Whether the span must not count: somebody picked it, or others like it were kept by chance and stand for it.
+    #[must_use]
+    pub fn is_weightless(&self) -> bool {
+        self.back
+            .is_some_and(|back| back == Back::Asked || self.threshold != Threshold::NEVER)
     }
 
     /// A trace state that tells it, and nothing of what was told before.
@@ -48,9 +77,15 @@ impl Told {
         if let Some(PolicyId(by)) = self.by {
             own += &format!(";p:{by}");
         }
-        if self.is_restored {
-            own += ";back:1";
+        if self.version > 0 {
+            own += &format!(";v:{}", self.version);
         }
+        own += if self.is_late { ";late:1" } else { "" };
+        own += match self.back {
+            None => "",
+            Some(Back::Asked) => ";back:1",
+            Some(Back::Revived) => ";back:late",
+        };
         with_first(Some(own), OWN, state)
     }
 }
@@ -145,12 +180,16 @@ mod tests {
             at: 1_766_480_000,
             by: Some(PolicyId(3)),
             threshold: Threshold::one_in(2),
-            is_restored: false,
+            version: 0,
+            is_late: false,
+            back: None,
         };
         let dropped = Told {
             by: None,
             threshold: Threshold::NEVER,
-            is_restored: true,
+            version: 17,
+            is_late: true,
+            back: Some(Back::Revived),
             ..kept
         };
         let state = kept.within("takt=1,taktik=2,ot=th:8");

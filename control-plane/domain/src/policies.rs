@@ -6,44 +6,46 @@
 //! Policies are counted from 1 within their tenant and no number is given twice, so that a short number names
 //! a policy for ever: in metrics, in decision segments, in the history.
 
+mod budget;
 mod check;
 mod covers;
+mod decide;
 mod lint;
 mod read;
 mod replace;
 mod rule;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::OrdSet;
 use takt_model::{Revision, TenantId, UnixNano};
+use takt_policy::recommendation::Recommendation;
 use takt_policy::sampling::Share;
 use takt_stored::PolicyField;
 
 use crate::Kind::{Conflict, Invalid, NotFound};
 use crate::details::rejections;
-use crate::precondition::{known, matches, present};
-use crate::{Facts, Map, Resource, State, Subject, licences};
+use crate::{Map, Resource, State, Subject};
 
 pub use check::{
     Fault, MAX_DEPTH, MAX_EXPRESSION_BYTES, MAX_ITEMS, MAX_NAME_BYTES, MAX_RULES, MAX_TEXT_BYTES,
     Wrong, check,
 };
+pub use decide::{bounded, due};
+pub(crate) use decide::{decide, farewell};
 pub use lint::{Finding, Oddity, lint};
 pub use read::read;
 pub use replace::Wanted;
 pub use rule::{Rule, kind};
 pub use takt_policy::sampling::PolicyId;
-use takt_policy::size;
 pub use takt_policy::size::{MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
 /// Everything about a policy that can be written. It has been through [`read()`].
 pub use takt_stored::PolicySpec as Spec;
 
 const WHOLE: u32 = Share::WHOLE.parts();
-/// How many tenants one sweep asks about; the next one asks about the rest.
-const DUE_MAX: usize = 1000;
 
 /// The part of the state that is this aggregate's.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -59,6 +61,8 @@ pub struct Set {
     pub policies: Map<PolicyId, Arc<Policy>>,
     /// The number given out last; stays when its policy goes.
     pub last: u32,
+    /// The kinds of recommendations that nobody wants to hear of.
+    pub dismissed: BTreeSet<String>,
     /// The revision after the last change of any of them.
     pub version: Revision,
 }
@@ -108,6 +112,19 @@ pub enum Command {
         wanted: Vec<Wanted>,
         if_match: Option<Revision>,
     },
+    /// Adds the policies of a recommendation. `if_match` is the version of the set, also of the next.
+    Apply {
+        tenant: TenantId,
+        recommendation: Recommendation,
+        if_match: Option<Revision>,
+    },
+    Dismiss {
+        tenant: TenantId,
+        recommendation: Recommendation,
+        if_match: Option<Revision>,
+    },
+    /// Has budgets in money follow the prices of now.
+    Reprice { tenant: TenantId },
     /// Removes what is over by the leader's clock.
     Expire { tenant: TenantId },
 }
@@ -137,7 +154,13 @@ pub enum Event {
         name: String,
     },
     /// The tenant goes, and with it the set and its numbers.
-    Cleared { tenant: TenantId },
+    Cleared {
+        tenant: TenantId,
+    },
+    Dismissed {
+        tenant: TenantId,
+        kind: String,
+    },
 }
 
 rejections! {
@@ -157,6 +180,10 @@ rejections! {
         "policy `{0}` would have expired before it begins; choose a later time or leave it out"
     )]
     ExpiresInThePast(String) => Invalid.at("spec.expires_at", "POLICY_EXPIRES_IN_THE_PAST"),
+    #[error("policy `{0}` has a budget in money, and `kept_bytes` cost the tenant nothing; agree on such a price, or give a budget in bytes")]
+    NoPrice(String) => Conflict.at("spec.max_amount_per_month", "POLICY_WITHOUT_PRICE"),
+    #[error("recommendation `{0}` does not suit the policies of now: `start` is for who keeps every trace, and the others for who does not")]
+    Stale(String) => Conflict.at("recommendation", "RECOMMENDATION_STALE"),
     #[error("policy `{policy}`: {wrong}")]
     Invalid { policy: String, wrong: Wrong } as Self::Invalid { wrong, .. } => Invalid.at("spec", wrong.fault.reason()),
 }
@@ -176,6 +203,7 @@ impl Event {
             | Self::Changed { tenant, .. }
             | Self::Deleted { tenant, .. }
             | Self::Expired { tenant, .. }
+            | Self::Dismissed { tenant, .. }
             | Self::Cleared { tenant } => tenant,
         }
     }
@@ -260,251 +288,6 @@ impl fmt::Display for Which {
     }
 }
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
-    let empty = Set::default();
-    let set = |tenant| -> Result<&Set, crate::Rejection> {
-        present(state, tenant, None)?;
-        Ok(state.policies.set(tenant).unwrap_or(&empty))
-    };
-    let events = match command {
-        Command::Create {
-            tenant,
-            spec,
-            if_match,
-        } => {
-            let set = set(tenant)?;
-            matches(*if_match, set.version)?;
-            create(set, tenant, spec, facts)?
-        }
-        Command::Update {
-            tenant,
-            policy,
-            spec,
-            if_match,
-        } => {
-            let set = set(tenant)?;
-            let (id, found) = find(set, tenant, policy)?;
-            matches(*if_match, found.version)?;
-            update(set, tenant, (id, found), spec, facts)?
-        }
-        Command::Delete {
-            tenant,
-            policy,
-            if_match,
-        } => {
-            let (id, found) = find(set(tenant)?, tenant, policy)?;
-            matches(*if_match, found.version)?;
-            vec![deleted(tenant, id, found)]
-        }
-        Command::Replace {
-            tenant,
-            wanted,
-            if_match,
-        } => {
-            let set = set(tenant)?;
-            matches(*if_match, set.version)?;
-            replace::replace(set, tenant, wanted, facts)?
-        }
-        Command::Expire { tenant } => {
-            // It may be being deleted.
-            known(state, tenant)?;
-            expire(
-                state.policies.set(tenant).unwrap_or(&empty),
-                tenant,
-                facts.at,
-            )
-        }
-    };
-    let new = |event: &Event| matches!(event, Event::Created { .. });
-    if events.iter().any(new) {
-        licences::permits(state, facts.at, licences::Action::CreatePolicy)?;
-    }
-    Ok(events.into_iter().map(Into::into).collect())
-}
-
-/// What the leader should sweep now.
-#[must_use]
-pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
-    let mut tenants: Vec<&TenantId> = Vec::new();
-    for (expires, tenant, _) in &state.policies.expiring {
-        if *expires > now || tenants.len() == DUE_MAX {
-            break;
-        }
-        tenants.push(tenant);
-    }
-    tenants.sort_unstable();
-    tenants.dedup();
-    let expire = |tenant: &TenantId| Command::Expire {
-        tenant: tenant.clone(),
-    };
-    tenants.into_iter().map(expire).collect()
-}
-
-/// What follows for the policies of a tenant that is deleted.
-pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
-    let set = state.policies.set(tenant);
-    let cleared = |_| {
-        let tenant = tenant.clone();
-        Event::Cleared { tenant }.into()
-    };
-    set.map(cleared).into_iter().collect()
-}
-
-fn find<'a>(
-    set: &'a Set,
-    tenant: &TenantId,
-    which: &Which,
-) -> Result<(PolicyId, &'a Policy), Rejection> {
-    set.find(which).ok_or_else(|| Rejection::PolicyUnknown {
-        tenant: tenant.clone(),
-        policy: which.to_string(),
-    })
-}
-
-fn create(
-    set: &Set,
-    tenant: &TenantId,
-    spec: &Spec,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    bounded(set.specs().chain([spec]))?;
-    sound(spec, facts.at)?;
-    if let Some((by, _)) = set.named(&spec.name) {
-        let name = spec.name.clone();
-        return Err(Rejection::NameTaken { name, by });
-    }
-    Ok(vec![Event::Created {
-        tenant: tenant.clone(),
-        policy: PolicyId(set.last.saturating_add(1)),
-        spec: Box::new(spec.clone()),
-    }])
-}
-
-fn update(
-    set: &Set,
-    tenant: &TenantId,
-    (id, found): (PolicyId, &Policy),
-    spec: &Spec,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    let Some(event) = changed(tenant, id, found, spec) else {
-        return Ok(Vec::new());
-    };
-    let others = set.policies.iter().filter(|(other, _)| **other != id);
-    bounded(others.map(|(_, policy)| &policy.spec).chain([spec]))?;
-    sound(spec, facts.at)?;
-    if let Some((by, _)) = set.named(&spec.name)
-        && by != id
-    {
-        let name = spec.name.clone();
-        return Err(Rejection::NameTaken { name, by });
-    }
-    Ok(vec![event])
-}
-
-fn expire(set: &Set, tenant: &TenantId, now: UnixNano) -> Vec<Event> {
-    let over = |policy: &Policy| {
-        policy
-            .spec
-            .expires_at
-            .is_some_and(|expires| expires <= now.0)
-    };
-    let all = set.policies.iter();
-    all.filter(|(_, policy)| over(policy))
-        .map(|(id, policy)| Event::Expired {
-            tenant: tenant.clone(),
-            policy: *id,
-            name: policy.spec.name.clone(),
-        })
-        .collect()
-}
-
-fn deleted(tenant: &TenantId, id: PolicyId, found: &Policy) -> Event {
-    Event::Deleted {
-        tenant: tenant.clone(),
-        policy: id,
-        name: found.spec.name.clone(),
-    }
-}
-
-/// Nothing if it is so already.
-fn changed(tenant: &TenantId, id: PolicyId, found: &Policy, spec: &Spec) -> Option<Event> {
-    let fields = differences(&found.spec, spec);
-    (!fields.is_empty()).then(|| Event::Changed {
-        tenant: tenant.clone(),
-        policy: id,
-        spec: Box::new(spec.clone()),
-        fields,
-    })
-}
-
-fn differences(before: &Spec, after: &Spec) -> Vec<PolicyField> {
-    use PolicyField as Field;
-    let (a, b) = (before, after);
-    let fields = [
-        (Field::Name, a.name != b.name),
-        (Field::Description, a.description != b.description),
-        (Field::Owner, a.owner != b.owner),
-        (Field::Labels, a.labels != b.labels),
-        (Field::Shadow, a.shadow != b.shadow),
-        (Field::Stage, a.stage != b.stage),
-        (Field::StartsAt, a.starts_at != b.starts_at),
-        (Field::ExpiresAt, a.expires_at != b.expires_at),
-        (Field::Windows, a.windows != b.windows),
-        (
-            Field::MaxSpansPerSecond,
-            a.max_spans_per_second != b.max_spans_per_second,
-        ),
-        (
-            Field::MaxBytesPerSecond,
-            a.max_bytes_per_second != b.max_bytes_per_second,
-        ),
-        (Field::Recommendation, a.recommendation != b.recommendation),
-        (Field::Rule, a.rule != b.rule),
-    ];
-    let differing = fields.into_iter().filter(|(_, differs)| *differs);
-    differing.map(|(field, _)| field).collect()
-}
-
-/// Does it make sense by itself, today?
-fn sound(spec: &Spec, now: UnixNano) -> Result<(), Rejection> {
-    check(spec).map_err(|wrong| Rejection::Invalid {
-        policy: spec.name.chars().take(64).collect(),
-        wrong,
-    })?;
-    if spec.expires_at.is_some_and(|expires| expires <= now.0) {
-        return Err(Rejection::ExpiresInThePast(spec.name.clone()));
-    }
-    Ok(())
-}
-
-/// Does a set of these keep its bounds? Cheap: nothing is compiled.
-///
-/// # Errors
-/// The bound that it breaks.
-pub fn bounded<'a>(specs: impl IntoIterator<Item = &'a Spec>) -> Result<(), Rejection> {
-    let (mut count, mut bytes, mut patterns) = (0, 0, 0);
-    for spec in specs {
-        count += 1;
-        bytes += size::weight(spec);
-        patterns += size::patterns(spec);
-    }
-    if count > MAX_POLICIES {
-        return Err(Rejection::TooMany(count));
-    }
-    if bytes > MAX_SET_BYTES {
-        return Err(Rejection::SetTooLarge(bytes));
-    }
-    if patterns > MAX_PATTERNS {
-        return Err(Rejection::TooManyPatterns(patterns));
-    }
-    Ok(())
-}
-
 /// Folds one event; `version` is the revision after it.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let policies = &mut state.policies;
@@ -540,6 +323,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Re
         Event::Deleted { policy, .. } | Event::Expired { policy, .. } => {
             let gone = within.policies.remove(policy);
             forget_expiry(policies, tenant, *policy, gone.as_ref());
+        }
+        Event::Dismissed { kind, .. } => {
+            within.dismissed.insert(kind.clone());
         }
         Event::Cleared { .. } => {}
     }

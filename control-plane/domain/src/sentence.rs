@@ -242,6 +242,9 @@ impl Display for policies::Event {
                 )
             }
             Self::Cleared { tenant } => write!(f, "{tenant} has no sampling policies"),
+            Self::Dismissed { tenant, kind } => {
+                write!(f, "“{kind}” is not recommended to {tenant} any more")
+            }
         }
     }
 }

@@ -2,17 +2,20 @@
 
 mod to_wire;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
 
+use takt_domain::ledger::budget::supposing;
 use takt_domain::ledger::credit::Promise;
 use takt_domain::ledger::invoice::compose;
 use takt_domain::ledger::{
-    Book, CardName, Command, Currency, Rejection, Start, StartError, to_bill,
+    Book, CardName, Command, Currency, Dimension, Rejection, Start, StartError, to_bill,
 };
 use takt_domain::{Map, State};
-use takt_kit::{Code, Reject};
+use takt_kit::{Code, Reject, blocking};
+use takt_log::Stored as _;
 use takt_model::TenantId;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -182,23 +185,8 @@ fn credits(methods: &mut Methods) {
 
 fn invoices(methods: &mut Methods) {
     methods.on(|call, request: wire::ListInvoicesRequest| async move {
-        let page = Page::asked(request.page_size, &request.page_token, str::parse)?;
         let state = call.read().await?;
-        let rows = of_books(&state, &request.tenant, &page, |book| &book.invoices)?;
-        let rows = rows.filter_map(|place| {
-            let invoice = invoice(&state, &place.tenant, place.id)?;
-            Some((place, invoice))
-        });
-        let wanted = |invoice: &wire::Invoice| {
-            (request.period.is_empty() || request.period == invoice.period)
-                && (request.standings.is_empty() || request.standings.contains(&invoice.standing))
-        };
-        let rows = rows.filter(|(_, invoice)| wanted(invoice));
-        let (invoices, next_page_token) = page.cut(rows);
-        Ok(wire::ListInvoicesResponse {
-            invoices,
-            next_page_token,
-        })
+        blocking(move || list_invoices(&state, &request)).await
     });
     methods.on(|call, request: wire::GetInvoiceRequest| async move {
         let tenant = tenant(&request.tenant)?;
@@ -221,10 +209,14 @@ fn invoices(methods: &mut Methods) {
         };
         let state = call.read().await?;
         known(&state, &tenant)?;
-        let composed = compose(&state.ledger, &tenant, period, instead.as_ref());
+        let ledger = match usage(request.usage)? {
+            usage if usage.is_empty() => state.ledger.clone(),
+            usage => supposing(&state.ledger, &tenant, period, usage),
+        };
+        let composed = compose(&ledger, &tenant, period, instead.as_ref());
         let composed = composed.map_err(|rejection| rejected(&rejection.into()))?;
         let mut invoice = bill(&tenant, &composed);
-        tell_apart(&mut invoice, state.ledger.book(&tenant), &composed);
+        tell_apart(&mut invoice, ledger.book(&tenant), &composed);
         let invoice = Some(invoice);
         Ok(wire::PreviewInvoiceResponse { invoice })
     });
@@ -352,6 +344,45 @@ fn of_books<'a, T: Clone + 'a>(
             id: *id,
         })
     }))
+}
+
+fn list_invoices(
+    state: &State,
+    request: &wire::ListInvoicesRequest,
+) -> Result<wire::ListInvoicesResponse, Status> {
+    let wanted = |place: &Place| {
+        let invoice = state.ledger.book(&place.tenant).invoices.get(&place.id)?;
+        let fits = (request.period.is_empty() || request.period == invoice.bill.period.to_string())
+            && (request.standings.is_empty()
+                || request.standings.contains(&invoice.standing.to_stored()));
+        fits.then_some(&invoice.bill)
+    };
+    let mut page = Page::asked(request.page_size, &request.page_token, str::parse)?;
+    let rows = of_books(state, &request.tenant, &page, |book| &book.invoices)?;
+    let rows = rows.filter(|place| wanted(place).is_some());
+    let rows = rows.filter_map(|place| {
+        invoice(state, &place.tenant, place.id).map(|invoice| (place, invoice))
+    });
+    let mut list = wire::ListInvoicesResponse::default();
+    (list.invoices, list.next_page_token) = page.cut(rows);
+    page.after = None;
+    let all = of_books(state, &request.tenant, &page, |book| &book.invoices)?;
+    for bill in all.filter_map(|place| wanted(&place)) {
+        list.total += 1;
+        let sum = list.sums.entry(bill.currency.to_string()).or_default();
+        *sum = sum.saturating_add(bill.total);
+    }
+    Ok(list)
+}
+
+fn usage(quantities: BTreeMap<String, u64>) -> Result<BTreeMap<Dimension, u64>, Status> {
+    let usage = quantities.into_iter().map(|(name, quantity)| {
+        Ok((
+            Dimension::new(&name).map_err(|error| named("usage", &error))?,
+            quantity,
+        ))
+    });
+    usage.collect()
 }
 
 fn card_name(text: &str) -> Result<CardName, Status> {

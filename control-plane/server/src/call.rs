@@ -24,6 +24,7 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 use uuid::Uuid;
 
+use crate::Advisor;
 use crate::auth::Caller;
 use crate::left_out::LeftOut;
 use crate::refusal::{gone_since, invalid, proposing, reading};
@@ -42,6 +43,7 @@ pub(crate) struct Shared {
     pub(crate) left_out: LeftOut,
     pub(crate) queries: CheckQuery,
     pub(crate) policies: CheckPolicy,
+    pub(crate) advisor: Advisor,
     pub(crate) cells: Arc<Cells>,
     /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
     pub(crate) multitenancy: bool,

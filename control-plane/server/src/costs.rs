@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use takt_domain::ledger::budget::RECEIVED_BYTES;
+use takt_domain::ledger::budget::{RECEIVED_BYTES, forecast};
 use takt_domain::ledger::invoice::{Line, Standing, compose, parts};
 use takt_domain::ledger::{Bill, Book, Dimension, Labels, Ledger, Period};
 use takt_kit::blocking;
@@ -29,7 +29,11 @@ pub(crate) fn methods(methods: &mut Methods) {
             let seen = books.filter(|(tenant, _)| call.sees.tenant(tenant));
             let rows = seen.filter_map(|(tenant, book)| {
                 let costs = Costs::of(&state.ledger, tenant, book, month, &received);
-                let told = costs.to_wire(tenant, request.parts)?;
+                let mut told = costs.to_wire(tenant, request.parts)?;
+                if month == Period::of(call.now()) {
+                    told.forecast =
+                        forecast(&state.ledger, tenant, call.now()).map(u64::cast_signed);
+                }
                 Some((tenant.clone(), told))
             });
             page.cut(rows)
@@ -91,6 +95,7 @@ impl<'a> Costs<'a> {
             total: bill.map_or(0, |bill| bill.total),
             usage: usage.map(Line::amount).fold(0, i64::saturating_add),
             parts: if apart { self.parts() } else { Vec::new() },
+            forecast: None,
         })
     }
 

@@ -46,6 +46,7 @@ mod v3;
 mod voters;
 
 pub use call::{CheckPolicy, CheckQuery};
+pub use policies::recommendations::Advisor;
 pub use scheduler::Scheduler;
 pub use services::{CLUSTER_NAME, ControlServer, Services};
 pub use takt_wire::DESCRIPTORS;

@@ -1,5 +1,6 @@
 //! Sampling policies over the wire.
 
+pub(crate) mod recommendations;
 pub(crate) mod show;
 mod types;
 
@@ -21,6 +22,7 @@ static TYPES: LazyLock<Vec<wire::PolicyType>> = LazyLock::new(types::types);
 pub(crate) fn methods(methods: &mut Methods) {
     sets(methods);
     changes(methods);
+    recommendations::methods(methods);
     methods.on(|call, request: wire::ListPoliciesRequest| async move {
         let tenant = tenant(&request.tenant)?;
         let id = |token: &str| token.parse().map(PolicyId);

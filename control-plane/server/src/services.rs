@@ -17,6 +17,7 @@ use takt_wire::tempopb::backend_scheduler_server::BackendSchedulerServer;
 use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 
+use crate::Advisor;
 use crate::auth::Guard;
 use crate::call::{Cells, CheckPolicy, CheckQuery, Methods, Shared};
 use crate::forward::Forward;
@@ -63,6 +64,7 @@ impl Services {
             left_out: LeftOut::default(),
             queries: |_| Ok(()),
             policies: |_| Ok(()),
+            advisor: Advisor::default(),
             cells: Arc::default(),
             multitenancy: false,
         };
@@ -111,6 +113,13 @@ impl Services {
         self
     }
 
+    /// Recommendations come from there.
+    #[must_use]
+    pub fn advised_by(mut self, advisor: Advisor) -> Self {
+        self.shared.advisor = advisor;
+        self
+    }
+
     /// Tenants go to no other cells than these.
     #[must_use]
     pub fn with_cells(
@@ -153,7 +162,7 @@ impl Services {
         self.guarded(guard).layer(GrpcWebLayer::new()).into()
     }
 
-    /// The admin API in the shapes of Grafana's enterprise products, HTTP and JSON, under `/admin/api/v3`.
+    /// The admin API in the shapes of Grafana's enterprise products, HTTP and JSON, under `/admin/api/v3` and `/adaptive-traces/api/v1`.
     /// Its calls are those of [`Services::routes`], past the same guard.
     pub fn v3(&self, guard: &Guard) -> Router {
         let api = V3::new(V3Parts {
@@ -162,6 +171,7 @@ impl Services {
             clock: Arc::clone(&self.shared.clock),
             licences: self.licences(),
             cluster: Arc::clone(&self.name),
+            multitenancy: self.shared.multitenancy,
         });
         api.router()
     }

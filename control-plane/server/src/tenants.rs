@@ -1,9 +1,10 @@
 //! Tenants over the wire.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use takt_domain::tenants::{BlockFormat, Command, Profile};
 use takt_domain::{Rejection, Standing, State, Tenant};
+use takt_kit::blocking;
 use takt_model::TenantId;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -21,21 +22,8 @@ pub(crate) fn methods(methods: &mut Methods) {
         Ok(wire::GetTenantResponse { tenant })
     });
     methods.on(|call, request: wire::ListTenantsRequest| async move {
-        let page = Page::asked(request.page_size, &request.page_token, str::parse)?;
         let state = call.read().await?;
-        let wanted = Wanted::of(&request);
-        let fits = |(id, tenant): &(&TenantId, &Arc<Tenant>)| {
-            call.sees.tenant(id) && wanted.fits(id, tenant)
-        };
-        let total = state.tenants.iter().filter(fits).count();
-        let rows = state.tenants.range(page.range()).filter(fits);
-        let rows = rows.map(|(id, tenant)| (id.clone(), to_wire(id, tenant)));
-        let (tenants, next_page_token) = page.cut(rows);
-        Ok(wire::ListTenantsResponse {
-            tenants,
-            next_page_token,
-            total: u64::try_from(total).unwrap_or(u64::MAX),
-        })
+        blocking(move || list(&call, &state, &request)).await
     });
     methods.on(|call, request: wire::CreateTenantRequest| async move {
         let id = tenant(&request.tenant)?;
@@ -73,6 +61,49 @@ pub(crate) fn methods(methods: &mut Methods) {
         Ok(wire::UpdateTenantResponse { outcome, tenant })
     });
     standing(methods);
+}
+
+fn list(
+    call: &Call,
+    state: &State,
+    request: &wire::ListTenantsRequest,
+) -> Result<wire::ListTenantsResponse, Status> {
+    // A token is what tenants are ordered by and, behind the last blank, an id.
+    let key = |token: &str| {
+        token
+            .rsplit(' ')
+            .next()
+            .unwrap_or(token)
+            .parse()
+            .map(|_: TenantId| token.to_owned())
+    };
+    let page = Page::asked(request.page_size, &request.page_token, key)?;
+    let wanted = Wanted::of(request);
+    let rows = state
+        .tenants
+        .iter()
+        .filter(|(id, tenant)| call.sees.tenant(id) && wanted.fits(id, tenant));
+    let rows = rows.map(|(id, tenant)| {
+        let key = match request.order() {
+            wire::TenantOrder::Unspecified => id.to_string(),
+            wire::TenantOrder::Name if tenant.display_name.is_empty() => {
+                format!("{}  {id}", id.as_str().to_lowercase())
+            }
+            wire::TenantOrder::Name => format!("{}  {id}", tenant.display_name.to_lowercase()),
+            wire::TenantOrder::Newest => format!("{:016x} {id}", !tenant.created_at.0),
+        };
+        (key, (id, tenant))
+    });
+    let rows: BTreeMap<_, _> = rows.collect();
+    let (tenants, next_page_token) = page.cut(
+        rows.range(page.range())
+            .map(|(key, (id, tenant))| (key.clone(), to_wire(id, tenant))),
+    );
+    Ok(wire::ListTenantsResponse {
+        tenants,
+        next_page_token,
+        total: rows.len() as u64,
+    })
 }
 
 /// A tenant in a cell that nobody knows could not write.

@@ -1,9 +1,10 @@
-//! The admin API in the shapes of Grafana's enterprise products: HTTP and JSON under `/admin/api/v3`.
+//! The admin API in the shapes of Grafana's enterprise products: HTTP and JSON under `/admin/api/v3`, and for sampling under `/adaptive-traces/api/v1`.
 //!
 //! A translation and nothing else. What comes in becomes a message of the contract and goes through the
 //! guard, and to the leader, as if it had come in by gRPC; what comes back is shown. Every [`Route`] names the
 //! method whose rule it falls under. The guard knows the caller before a byte of the body is read.
 
+mod adaptive;
 mod answer;
 mod ask;
 mod clusters;
@@ -28,9 +29,7 @@ use tonic::Status;
 use crate::auth::Guard;
 use crate::licences::warning::Warning;
 use ask::Ask;
-use route::{ROUTES, Route};
-
-const BASE: &str = "/admin/api/v3";
+use route::{APIS, Route};
 
 /// Cheap to clone.
 #[derive(Debug, Clone)]
@@ -45,6 +44,7 @@ pub(crate) struct V3Parts {
     pub(crate) licences: Warning,
     /// What this installation is called.
     pub(crate) cluster: Arc<str>,
+    pub(crate) multitenancy: bool,
 }
 
 impl V3 {
@@ -53,13 +53,16 @@ impl V3 {
     }
 
     pub(crate) fn router(self) -> Router {
-        let nothing = any(|| async { answer::refusal(&nothing_there()) });
-        let mut router = Router::new().route(&format!("{BASE}/{{*rest}}"), nothing);
-        for &route in ROUTES {
-            let api = self.clone();
-            let serve = move |request| api.serve(route, request);
-            let path = format!("{BASE}{}", route.path);
-            router = router.route(&path, on(route.verb, serve));
+        let mut router = Router::new();
+        for (base, routes) in APIS {
+            let nothing = any(|| async { answer::refusal(&nothing_there()) });
+            router = router.route(&format!("{base}/{{*rest}}"), nothing);
+            for &route in *routes {
+                let api = self.clone();
+                let serve = move |request| api.serve(route, request);
+                let path = format!("{base}{}", route.path);
+                router = router.route(&path, on(route.verb, serve));
+            }
         }
         router
     }

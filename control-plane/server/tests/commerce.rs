@@ -129,7 +129,14 @@ async fn listed_with_those_of_all(node: &Node) {
             ..wire::ListInvoicesRequest::default()
         };
         let list = node.billing().list_invoices(request).await;
-        assert_eq!(list.unwrap().into_inner().invoices.len(), found, "{period}");
+        let list = list.unwrap().into_inner();
+        assert_eq!(
+            (list.invoices.len(), list.total),
+            (found, found as u64),
+            "{period}"
+        );
+        let sum: i64 = list.invoices.iter().map(|invoice| invoice.total).sum();
+        assert_eq!(list.sums.values().sum::<i64>(), sum);
     }
 }
 
@@ -173,7 +180,53 @@ async fn a_month_costs_what_its_invoice_says_and_labels_say_whose_it_was() {
         [],
         "nothing was used in December"
     );
+    let usage = [("bytes".to_owned(), 700)].into();
+    let supposed = node
+        .billing()
+        .preview_invoice(wire::PreviewInvoiceRequest {
+            usage,
+            ..preview("")
+        })
+        .await;
+    let line = &supposed.unwrap().into_inner().invoice.unwrap().lines[0];
+    assert_eq!((line.quantity, line.amount), (700, 1_400));
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenants_are_listed_by_name_through_pages() {
+    let node = Node::start().await;
+    let mut tenants = wire::tenant_service_client::TenantServiceClient::new(node.routes.clone());
+    for (tenant, name) in [
+        ("t1", "Zeta"),
+        ("t2", ""),
+        ("t3", "acme corp"),
+        ("t4", "Acme"),
+        ("t5", "Acme"),
+    ] {
+        let request = wire::CreateTenantRequest {
+            tenant: tenant.into(),
+            display_name: name.into(),
+            ..Default::default()
+        };
+        tenants.create_tenant(request).await.unwrap();
+    }
+    let mut request = wire::ListTenantsRequest {
+        page_size: 1,
+        prefix: "t".into(),
+        order: wire::TenantOrder::Name.into(),
+        ..Default::default()
+    };
+    for expected in ["t4", "t5", "t3", "t2", "t1"] {
+        let page = tenants
+            .list_tenants(request.clone())
+            .await
+            .unwrap()
+            .into_inner();
+        assert_eq!((page.tenants[0].tenant.as_str(), page.total), (expected, 5));
+        request.page_token = page.next_page_token;
+    }
+    assert_eq!(request.page_token, "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -517,6 +570,7 @@ fn preview(card: &str) -> wire::PreviewInvoiceRequest {
         tenant: "a".into(),
         period: "2026-11".into(),
         card: card.into(),
+        usage: [].into(),
     }
 }
 

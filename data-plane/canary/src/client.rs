@@ -112,6 +112,25 @@ impl Client {
         }
     }
 
+    /// Bytes that a tenant has sent, by `/usage_metrics`.
+    pub(crate) async fn metered(&self, tenant: &str) -> Result<u64, String> {
+        let page = body(ask(self.http.get(format!("{}/usage_metrics", self.api))).await?).await?;
+        let (page, label) = (
+            String::from_utf8_lossy(&page),
+            format!("tenant=\"{tenant}\""),
+        );
+        let own = page
+            .lines()
+            .filter(|line| line.split(['{', ',', '}']).any(|part| part == label));
+        let bytes = own
+            .filter_map(|line| line.rsplit(' ').next()?.parse().ok())
+            .reduce(u64::saturating_add);
+        bytes.ok_or_else(|| {
+            "`/usage_metrics` has nothing of the tenant: give it `cost_attribution.dimensions`"
+                .to_owned()
+        })
+    }
+
     fn about(&self, path: &str, probe: &Probe) -> RequestBuilder {
         self.http
             .get(format!("{}/api/{path}/{}", self.api, probe.hex()))

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use prost::Message as _;
 use takt_model::{UnixNano, named};
 use takt_policy::trace_state;
 use tokio::time::Instant;
@@ -38,6 +39,8 @@ named! {
         Metrics => "metrics",
         /// Another tenant does not see it.
         Isolation => "isolation",
+        /// The tenant's usage grows by the bytes that were sent.
+        Metering => "metering",
     }
 }
 
@@ -57,6 +60,8 @@ pub struct Canary {
     pub clients: [Client; 2],
     /// A tenant who must see nothing of it.
     pub stranger: Option<String>,
+    /// The tenant's own name, if its usage is to be checked; nobody else may send in it then.
+    pub metered: Option<String>,
     /// How long a check may take to pass.
     pub patience: Duration,
 }
@@ -74,16 +79,43 @@ impl Canary {
     pub async fn round(&self, seed: u64, now: UnixNano) -> Vec<Finding> {
         let probes = Kind::ALL.iter().map(async |kind| {
             let probe = Probe::new(*kind, seed, now);
-            let mut checks = Checks {
-                probe: &probe,
-                began: Instant::now(),
-                patience: self.patience,
-                findings: Vec::new(),
-            };
+            let mut checks = self.checks(&probe);
             self.follow(&probe, &mut checks).await;
             checks.findings
         });
-        join_all(probes).await.concat()
+        let mut findings = join_all(probes).await.concat();
+        if let Some(tenant) = &self.metered {
+            // Alone, and one that is dropped: that is billed, too.
+            let probe = Probe::new(Kind::Unlikely, !seed, now);
+            let mut checks = self.checks(&probe);
+            self.meter(tenant, &mut checks).await;
+            findings.extend(checks.findings);
+        }
+        findings
+    }
+
+    fn checks<'a>(&self, probe: &'a Probe) -> Checks<'a> {
+        Checks {
+            probe,
+            began: Instant::now(),
+            patience: self.patience,
+            findings: Vec::new(),
+        }
+    }
+
+    async fn meter(&self, tenant: &str, checks: &mut Checks<'_>) -> Option<()> {
+        let (client, request) = (&self.clients[0], probe::request(&checks.probe.spans));
+        let sent = request.encoded_len() as u64;
+        let before = match client.metered(tenant).await {
+            Ok(before) => before,
+            Err(why) => return checks.note(Check::Metering, Err(why)),
+        };
+        checks.note(Check::Write, client.send(request).await)?;
+        let grown = async || match client.metered(tenant).await?.saturating_sub(before) {
+            grown if grown == sent => Ok(()),
+            grown => Err(format!("{grown} bytes are metered, of {sent}")),
+        };
+        checks.until(Check::Metering, grown).await
     }
 
     /// Ends early where what follows would fail for the same reason.

@@ -66,6 +66,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
         max_groups: 10_000,
         extrapolate: false,
         sample: None,
+        bound: None,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| {

@@ -41,7 +41,7 @@ pub use bitmap::Bitmap;
 pub use guard::{Scope, Stopped};
 pub use hit::{NEWEST_FIRST, SearchOptions, SetHit, SpanHit, TraceHit};
 pub use metrics::{
-    Candidate, Cells, Exemplar, Group, Interval, Mean, MetricsOptions, MetricsPlan, Partial,
+    Bound, Candidate, Cells, Exemplar, Group, Interval, Mean, MetricsOptions, MetricsPlan, Partial,
     Sampling, Series, Sum, accumulate, evaluate,
 };
 pub use projection::{predicate_columns, tag_columns, tag_search_columns};

@@ -15,6 +15,7 @@ mod batch;
 mod cells;
 mod codes;
 mod compare;
+mod confidence;
 mod evaluate;
 mod exemplar;
 mod first;
@@ -32,9 +33,10 @@ mod sum;
 mod tally;
 mod told;
 mod touched;
-mod weight;
+pub(crate) mod weight;
 
 pub use accumulate::accumulate;
+pub use confidence::Bound;
 pub use evaluate::evaluate;
 pub use interval::Interval;
 pub use partial::{Bounds, Candidate, Cells, Group, Mean, Partial};
@@ -67,6 +69,8 @@ pub struct MetricsOptions {
     pub extrapolate: bool,
     /// Which part of the traces to look at, if not all; counts and sums are scaled up.
     pub sample: Option<f64>,
+    /// With `extrapolate`: one end of the confidence interval of each sample, instead of its estimate.
+    pub bound: Option<Bound>,
 }
 
 /// Why a metrics query is not run.
@@ -76,6 +80,10 @@ pub enum Refusal {
     GroupBy(usize),
     #[error("the interval must end after its start and have at least one step and at most 2^24")]
     Interval,
+    #[error(
+        "`bound` is known of `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and not together with `sample`"
+    )]
+    Bound,
     #[error(transparent)]
     Pipeline(#[from] crate::search::Refusal),
 }
@@ -85,7 +93,7 @@ const SAMPLE: f64 = 0.1;
 
 impl MetricsOptions {
     /// With what a query's hints ask for: `exemplars` as a number (not more than before) or a bool,
-    /// `sample` as a ratio or a bool, `extrapolate` as a bool. Hints of other types mean nothing.
+    /// `sample` as a ratio or a bool, `extrapolate` as a bool, `bound` as a string. Hints of other types mean nothing.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {
@@ -95,6 +103,7 @@ impl MetricsOptions {
                     let most = usize::try_from(*most).unwrap_or(0);
                     self.exemplars = self.exemplars.min(most);
                 }
+                ("bound", Static::String(name)) => self.bound = Bound::named(name),
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
                 ("sample", Static::Bool(flag)) => self.sample = flag.then_some(SAMPLE),
                 ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
@@ -119,6 +128,16 @@ impl MetricsPlan {
             return Err(Refusal::GroupBy(query.by.len()));
         }
         matching::check(&query.pipeline)?;
+        let counts = matches!(
+            query.function,
+            Function::Rate
+                | Function::CountOverTime
+                | Function::HistogramOverTime(_)
+                | Function::QuantileOverTime(..)
+        );
+        if options.bound.is_some() && (!counts || options.sample.is_some()) {
+            return Err(Refusal::Bound);
+        }
         if !interval.is_usable() {
             return Err(Refusal::Interval);
         }

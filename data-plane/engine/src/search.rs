@@ -2,17 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use takt_trace::{Projection, SpanColumns};
+use takt_trace::{Column, Projection, SpanColumns, Value};
 use takt_traceql::{Filter, Order, Pipeline};
 
 use crate::bitmap::Bitmap;
 use crate::find::Search;
 use crate::guard::{Scope, Stopped};
 use crate::hit::{SearchOptions, SetHit, SpanHit, TraceHit, place, place_of_key};
+use crate::metrics::weight::weight;
 use crate::pipeline::{self, Step, relate_split_sides, steps};
 use crate::projection;
 use crate::shown::Shown;
 use crate::spansets::Spansets;
+
+/// Of a spanset whose trace was kept by chance; 0 if it was dropped and brought back.
+const PROBABILITY: &str = "sampling.probability";
 
 /// A pipeline, ready to run over any columns.
 #[derive(Debug, Clone)]
@@ -21,6 +25,7 @@ pub struct SearchPlan {
     shown: Shown,
     predicate_columns: Projection,
     result_columns: Projection,
+    shows_probability: bool,
 }
 
 /// Why a query that is TraceQL has no answer.
@@ -44,6 +49,17 @@ impl SearchPlan {
             shown,
             predicate_columns,
             result_columns,
+            shows_probability: false,
+        }
+    }
+
+    /// The same, and spansets tell how likely their trace was to be kept.
+    #[must_use]
+    pub fn with_probability(self) -> Self {
+        Self {
+            result_columns: self.result_columns.union(Projection::only([Column::Rest])),
+            shows_probability: true,
+            ..self
         }
     }
 
@@ -123,7 +139,7 @@ pub fn search(
     cut(columns, &mut traces, options.limit, options.order);
     let answer = Answer {
         search: &search,
-        shown: &plan.shown,
+        plan,
         sets: &sets,
         spans_per_set: match options.spans_per_set {
             0 => usize::MAX,
@@ -186,7 +202,7 @@ fn head(columns: &SpanColumns, trace: u32) -> TraceHit {
 
 struct Answer<'s, 'a> {
     search: &'s Search<'a>,
-    shown: &'s Shown,
+    plan: &'s SearchPlan,
     sets: &'s Spansets<'a>,
     spans_per_set: usize,
 }
@@ -237,10 +253,19 @@ impl Answer<'_, '_> {
                     .map(|value| (attribute.key.clone(), value)),
             );
         }
+        if self.plan.shows_probability
+            && let Some(state) = columns.trace_state.get(rows[0])
+        {
+            let weight = weight(columns.trace_states.text(state));
+            let probability = if weight > 0.0 { weight.recip() } else { 0.0 };
+            hit.attributes.extend(
+                (probability < 1.0).then(|| (PROBABILITY.to_owned(), Value::Float(probability))),
+            );
+        }
         let guard = &self.search.guard;
         guard.hold_many::<SpanHit>(shown)?;
         guard.try_each(rows[..shown].iter(), |row| {
-            let span = self.shown.span(self.search, *row);
+            let span = self.plan.shown.span(self.search, *row);
             guard.hold(span.memory())?;
             hit.spans.push(span);
             Ok(())

@@ -21,6 +21,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     max_groups: 10_000,
     extrapolate: false,
     sample: None,
+    bound: None,
 };
 
 /// Traces and a query that the engine can run.

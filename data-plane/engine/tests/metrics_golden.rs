@@ -38,6 +38,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     max_groups: 10_000,
     extrapolate: false,
     sample: None,
+    bound: None,
 };
 
 /// The answer over all of the sources, each with the whole of its traces.

@@ -32,6 +32,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     max_groups: 10_000,
     extrapolate: false,
     sample: None,
+    bound: None,
 };
 
 fn query(text: &str) -> Query {

@@ -50,7 +50,8 @@ impl Sampling {
             ) {
                 self.head.insert(tenant.clone(), Arc::new(head));
             }
-            if let Some(policies) = read(&tenant, &set) {
+            if let Some(mut policies) = read(&tenant, &set) {
+                policies.version = set.version;
                 self.tail.insert(tenant, Arc::new(policies));
             }
         }

@@ -41,7 +41,11 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/sampling/explain/*", READS),
     ("/api/sampling/simulate", READS),
     ("/api/sampling/anomalies", READS),
+    ("/api/sampling/days", READS),
+    ("/api/sampling/explain", READS),
+    ("/api/sampling/restore", WRITES),
     ("/api/sampling/restore/*", WRITES),
+    ("/api/refusals", READS),
     // SDKs ask what to sample with the token that they send with.
     ("/sampling", WRITES),
     ("/api/sampling", WRITES),
@@ -55,6 +59,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/status", OPERATES),
     ("/status/*", OPERATES),
     ("/admin/api/v3/*", Rule::Guarded),
+    ("/adaptive-traces/api/v1/*", Rule::Guarded),
 ];
 
 /// The rule of a path; `None` if there is no such page or method.

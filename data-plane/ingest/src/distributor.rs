@@ -20,6 +20,7 @@ use takt_model::{Limits, TenantId};
 use takt_trace::scan::{Scan, room, scan};
 use tokio::time::Instant;
 
+use crate::Refusals;
 use crate::metrics::DistributorMetrics;
 use verdict::Verdict;
 
@@ -78,6 +79,7 @@ pub struct Distributor {
     span_rates: RateLimiter<TenantId>,
     metrics: DistributorMetrics,
     meter: Option<Meter>,
+    refusals: Refusals,
 }
 
 impl Distributor {
@@ -98,14 +100,16 @@ impl Distributor {
             span_rates: RateLimiter::default(),
             metrics: DistributorMetrics::register(registry),
             meter: None,
+            refusals: Refusals::default(),
         }
     }
 
-    /// Has what is refused told to the ledger, too.
+    /// Has what is refused told to the ledger, and to those who ask.
     #[must_use]
-    pub fn metered(self, meter: Meter) -> Self {
+    pub fn metered(self, meter: Meter, refusals: Refusals) -> Self {
         Self {
             meter: Some(meter),
+            refusals,
             ..self
         }
     }
@@ -117,6 +121,8 @@ impl Distributor {
         let reason = reason.to_ascii_lowercase();
         // Of what nobody has read, nobody knows how many there were.
         self.metrics.refused(tenant, &reason, (spans.max(1), bytes));
+        self.refusals
+            .count(tenant, self.clock.now(), &reason, (spans.max(1), bytes));
         if let Some(meter) = &self.meter {
             meter.refused(tenant, &self.view.load(), self.clock.now(), (reason, bytes));
         }
@@ -168,23 +174,34 @@ impl Distributor {
         view.admit_write(tenant)
             .map_err(|reject| Refused { reject, spans: 0 })?;
         let bytes = request.len() as u64;
-        let examined = self.examine(tenant, request).await?;
+        let mut examined = self.examine(tenant, request).await?;
         self.metrics.tenant(tenant).ingress_bytes.inc_by(bytes);
         let spans = examined.found.spans;
         if spans == 0 {
             return Ok(Accepted::default());
         }
-        self.admit_traces(tenant, view.limits(tenant))
-            .map_err(|reject| Refused { reject, spans })?;
-        let charged = bytes.max((bytes + examined.found.overhead() as u64) / FREE_GROWTH);
-        self.admit_rate(tenant, &view, (charged, spans), started)
-            .map_err(|reject| Refused { reject, spans })?;
-        let sampler = self.arrivals.as_ref();
-        let sampler = sampler.filter(|_| view.sampling.of(tenant).is_some());
-        let intake = sampler.unwrap_or(&self.intake);
-        self.append(&**intake, tenant, examined, bytes)
-            .await
-            .map_err(|reject| Refused { reject, spans })
+        let traces = std::mem::take(&mut examined.verdict.traces);
+        let accepted = async {
+            self.admit_traces(tenant, view.limits(tenant))?;
+            let charged = bytes.max((bytes + examined.found.overhead() as u64) / FREE_GROWTH);
+            self.admit_rate(tenant, &view, (charged, spans), started)?;
+            let sampler = self.arrivals.as_ref();
+            let sampler = sampler.filter(|_| view.sampling.of(tenant).is_some());
+            self.append(&**sampler.unwrap_or(&self.intake), tenant, examined, bytes)
+                .await
+        };
+        let accepted = accepted.await;
+        if !accepted
+            .as_ref()
+            .is_ok_and(|accepted| accepted.rejected_spans == 0)
+        {
+            let of_all = accepted.as_ref().err().map(|reject| reject.reason);
+            let refused = traces
+                .into_iter()
+                .filter_map(|(trace, own)| Some((trace, own.or(of_all)?)));
+            self.refusals.note(tenant, self.clock.now(), refused);
+        }
+        accepted.map_err(|reject| Refused { reject, spans })
     }
 
     /// Looks at every span. A long request is not looked at by a thread that serves connections.

@@ -9,10 +9,12 @@ pub mod builder;
 mod distributor;
 pub mod lane;
 mod metrics;
+mod refusals;
 pub mod sampler;
 pub mod set_aside;
 
 pub use builder::BlockBuilder;
 pub use distributor::{Accepted, Distributor, RETRY_AFTER, Refused};
 pub use lane::Lane;
+pub use refusals::Refusals;
 pub use sampler::Sampler;

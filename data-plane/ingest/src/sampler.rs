@@ -4,8 +4,11 @@
 //! arrivals ──read──► Window ──decisions──► decisions ──then──► arrivals, read again ──kept spans──► spans
 //! ```
 //! Decisions are written down before anything is copied because of them, and each copy says which arrival it is of. So a
-//! restart goes on behind the last copy and decides nothing twice (ADR 49). What is decided, and when, is [`takt_sampling`]'s.
+//! restart goes on behind the last copy and decides nothing twice (ADR 49). Spans that are sure to be kept are copied when they are first read (ADR 53).
+//! What is decided, and when, is [`takt_sampling`]'s.
 
+mod arrivals;
+mod copy;
 mod learned;
 mod metrics;
 
@@ -15,22 +18,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_follower::{View, ViewHandle};
-use takt_journal::{
-    Append, AppendError, Batch, Intake, Log, LogId, Offset, Origin, ReadError, Record, Taken,
-};
+use takt_follower::ViewHandle;
+use takt_journal::{Append, AppendError, Batch, Intake, LogId, Offset, ReadError, Record, Taken};
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
-use takt_model::{TenantId, TraceId, UnixNano};
-use takt_policy::sampling::PolicyId;
-use takt_sampling::{Anomaly, Arrival, Traffic, Window};
+use takt_sampling::{Arrival, Window};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::pick::{Choice, Picked, note_size, pick};
 use takt_trace::scan::room;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use arrivals::Arrivals;
+use copy::{Copier, Copies, ahead_of};
 pub use metrics::Metrics;
 
 /// How much is read in one go.
@@ -65,23 +65,13 @@ pub struct Parts {
     pub metrics: Metrics,
 }
 
-/// Who waits for a sampler. Clones are the same.
-#[derive(Debug, Clone)]
-pub struct Arrivals {
-    /// What comes in here is sampled.
-    pub intake: Arc<dyn Intake>,
-    log: Arc<dyn Log>,
-    copied: watch::Receiver<Offset>,
-    window: Arc<Mutex<Window>>,
-}
-
 /// One for each log of arrivals.
 #[derive(Debug)]
 pub struct Sampler {
     parts: Parts,
     window: Arc<Mutex<Window>>,
     /// One past the last arrival that was read, and one past the last of which all that is kept is in the log of spans.
-    read: Offset,
+    read: watch::Sender<Offset>,
     copied: watch::Sender<Offset>,
     /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
     unsettled: VecDeque<(Offset, usize)>,
@@ -97,38 +87,6 @@ pub enum SampleError {
     Thread(#[from] tokio::task::JoinError),
 }
 
-impl Arrivals {
-    /// Waits until everything that was acknowledged before this call is decided, and what is kept of it in the log of spans.
-    pub async fn settled(&self) {
-        let end = *self.log.watch().borrow();
-        let mut copied = self.copied.clone();
-        // It only ends with the sampler, which is when nobody waits any more.
-        let _ended = copied.wait_for(|copied| *copied >= end).await;
-    }
-
-    /// Whether a trace is not decided yet.
-    #[must_use]
-    pub fn has(&self, tenant: &TenantId, trace: TraceId) -> bool {
-        self.window.lock().is_waiting(tenant, trace)
-    }
-
-    /// What a tenant's policies found to be unusual, the newest first.
-    #[must_use]
-    pub fn anomalies(&self, tenant: &TenantId) -> Vec<(PolicyId, Anomaly)> {
-        let mut window = self.window.lock();
-        window
-            .learned()
-            .get(tenant)
-            .map(Traffic::anomalies)
-            .unwrap_or_default()
-    }
-
-    /// Writes what waits for the log and refuses everything after.
-    pub async fn close(&self) {
-        self.log.close().await;
-    }
-}
-
 impl Sampler {
     #[must_use]
     pub fn new(settings: takt_sampling::Settings, parts: Parts) -> (Self, Arrivals) {
@@ -138,12 +96,11 @@ impl Sampler {
         if let Some(meter) = &parts.meter {
             meter.follow(arrivals.log.id(), *arrivals.log.watch().borrow());
         }
+        let ahead = parts.spans.cuts.copied(ahead_of(arrivals.log.id()));
+        let window = Window::new(settings, learned::load(&parts.learned)).ahead_from(ahead.0);
         let sampler = Self {
-            window: Arc::new(Mutex::new(Window::new(
-                settings,
-                learned::load(&parts.learned),
-            ))),
-            read: from,
+            window: Arc::new(Mutex::new(window)),
+            read: watch::Sender::new(from),
             copied: watch::Sender::new(from),
             unsettled: VecDeque::new(),
             forgotten: from,
@@ -152,6 +109,7 @@ impl Sampler {
         let arrivals = Arrivals {
             intake: Arc::clone(&sampler.parts.arrivals.intake),
             log: Arc::clone(&sampler.parts.arrivals.log),
+            read: sampler.read.subscribe(),
             copied: sampler.copied.subscribe(),
             window: Arc::clone(&sampler.window),
         };
@@ -169,19 +127,23 @@ impl Sampler {
         let mut forget_at = Instant::now() + FORGET_EVERY;
         let mut save_at = Instant::now() + SAVE_EVERY;
         while !tasks.is_stopped() {
-            if *end.borrow_and_update() > self.read {
-                self.read_on().await?;
+            let (read, mut ahead) = (*self.read.borrow(), Vec::new());
+            if *end.borrow_and_update() > read {
+                ahead = self.read_on().await?;
             } else {
                 tokio::select! {
                     () = &mut stopped => break,
                     _ = end.changed() => {}
                     () = tokio::time::sleep(TICK) => {}
                 }
-                if *end.borrow() <= self.read {
+                if *end.borrow() <= read {
                     self.window.lock().pass(self.parts.clock.now());
                 }
             }
-            if !self.write_decisions(&tasks).await || !self.copy(&tasks).await? {
+            if !self.write_decisions(&tasks).await
+                || !append(&*self.parts.spans.intake, ahead, &tasks).await
+                || !self.copy(&tasks).await?
+            {
                 break;
             }
             self.parts.metrics.observe(&mut self.window.lock());
@@ -229,13 +191,13 @@ impl Sampler {
         Ok(())
     }
 
-    /// Takes in the next arrivals.
-    async fn read_on(&mut self) -> Result<(), SampleError> {
+    /// Takes in the next arrivals. Returns what goes ahead of them, once the decisions are written down.
+    async fn read_on(&mut self) -> Result<Vec<Append>, SampleError> {
         let log = &self.parts.arrivals.log;
-        let batch = log.read(self.read, BATCH_BYTES).await?;
-        self.read = batch.next;
+        let from = *self.read.borrow();
+        let Batch { records, next } = log.read(from, BATCH_BYTES).await?;
         let size = |record: &Record| (record.offset, record.size());
-        self.unsettled.extend(batch.records.iter().map(size));
+        self.unsettled.extend(records.iter().map(size));
         let arriving = Arriving {
             window: Arc::clone(&self.window),
             view: self.parts.view.clone(),
@@ -243,16 +205,28 @@ impl Sampler {
             metrics: self.parts.metrics.clone(),
             max_record_bytes: self.parts.arrivals.intake.max_record_bytes(),
         };
-        tokio::task::spawn_blocking(move || arriving.take(&batch)).await?;
-        Ok(())
+        let copier = self.copier();
+        let ahead =
+            tokio::task::spawn_blocking(move || copier.ahead(&arriving.take(records))).await?;
+        self.read.send_replace(next);
+        Ok(ahead)
+    }
+
+    fn copier(&self) -> Copier {
+        let source = self.parts.arrivals.log.id();
+        Copier {
+            window: Arc::clone(&self.window),
+            metrics: self.parts.metrics.clone(),
+            view: self.parts.view.load(),
+            source,
+            dropped_from: self.parts.dropped.cuts.copied(source),
+            now: self.parts.clock.now(),
+        }
     }
 
     /// Writes down what was decided. False when the process stops before that.
     async fn write_decisions(&self, tasks: &Tasks) -> bool {
         let made = self.window.lock().take_made();
-        if made.is_empty() {
-            return true;
-        }
         let now = self.parts.clock.now();
         let records = made.iter().map(|(tenant, decisions)| Append {
             tenant: tenant.clone(),
@@ -282,18 +256,11 @@ impl Sampler {
             }
             let Batch { mut records, next } = log.read(from, bytes).await?;
             records.retain(|record| record.offset < settled);
-            let copier = Copier {
-                window: Arc::clone(&self.window),
-                metrics: self.parts.metrics.clone(),
-                view: self.parts.view.load(),
-                source: log.id(),
-                dropped_from: self.parts.dropped.cuts.copied(log.id()),
-                now: self.parts.clock.now(),
-            };
-            let copies = tokio::task::spawn_blocking(move || copier.copy(records));
+            let copier = self.copier();
+            let copies = tokio::task::spawn_blocking(move || copier.due(&records));
             let Copies { kept, dropped } = copies.await?;
             self.keep_dropped(dropped).await;
-            if !kept.is_empty() && !append(&*self.parts.spans.intake, kept, tasks).await {
+            if !append(&*self.parts.spans.intake, kept, tasks).await {
                 return Ok(false);
             }
             self.copied.send_replace(next.min(settled));
@@ -349,7 +316,9 @@ impl Sampler {
 /// Appends until it is done, or the process stops.
 async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> bool {
     let mut pause = RETRY_FIRST;
-    while let Err(error) = intake.append_all(records.clone()).await {
+    while !records.is_empty()
+        && let Err(error) = intake.append_all(records.clone()).await
+    {
         if error != AppendError::Busy {
             tracing::warn!(%error, retry_in = ?pause, "the sampler waits for the journal; what arrives waits, too");
         }
@@ -362,74 +331,6 @@ async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> boo
     true
 }
 
-/// What arrivals are copied with.
-struct Copier {
-    window: Arc<Mutex<Window>>,
-    metrics: Metrics,
-    view: Arc<View>,
-    source: LogId,
-    /// What was dropped of earlier records has its copy already.
-    dropped_from: Offset,
-    now: UnixNano,
-}
-
-#[derive(Default)]
-struct Copies {
-    kept: Vec<Append>,
-    dropped: Vec<Append>,
-}
-
-impl Copier {
-    fn copy(&self, records: Vec<Record>) -> Copies {
-        let (window, mut copies) = (self.window.lock(), Copies::default());
-        for record in records {
-            let decided = window.decided(&record.tenant);
-            let append = |body| Append {
-                tenant: record.tenant.clone(),
-                received: self.now,
-                origin: Some(Origin {
-                    log: self.source,
-                    offset: record.offset,
-                }),
-                body,
-            };
-            let picked = pick(&record.body, |trace, state| match decided.of(trace) {
-                Some(decision) => decision.choice(trace, state, self.now),
-                None => Choice::AsItIs,
-            });
-            // The distributor has scanned every record that it acknowledged; one by other hands is the live store's to tell of.
-            let Ok(Picked {
-                mut request,
-                kept,
-                left_out,
-                left_out_bytes,
-            }) = picked
-            else {
-                copies.kept.push(append(record.body.clone()));
-                continue;
-            };
-            self.metrics.sampled(&record.tenant, kept, left_out);
-            if kept > 0 {
-                note_size(&mut request, record.body.len() - left_out_bytes);
-                copies.kept.push(append(request.into()));
-            }
-            let retention = self.view.limits(&record.tenant).dropped_retention;
-            if left_out == 0 || retention.is_zero() || record.offset < self.dropped_from {
-                continue;
-            }
-            let dropped = pick(&record.body, |trace, state| {
-                let decided = decided.of(trace);
-                decided.map_or(Choice::LeaveOut, |it| it.dropped(state, self.now))
-            });
-            let dropped = dropped.into_iter();
-            copies
-                .dropped
-                .extend(dropped.map(|it| append(it.request.into())));
-        }
-        copies
-    }
-}
-
 /// What arrivals are taken in with.
 struct Arriving {
     window: Arc<Mutex<Window>>,
@@ -440,13 +341,10 @@ struct Arriving {
 }
 
 impl Arriving {
-    /// Takes the decoder's time.
-    fn take(&self, batch: &Batch) {
-        let view = self.view.load();
-        for records in batch
-            .records
-            .chunk_by(|one, next| one.tenant == next.tenant)
-        {
+    /// Takes the decoder's time. Returns the records with spans that go ahead.
+    fn take(&self, mut records: Vec<Record>) -> Vec<Record> {
+        let (view, mut ahead) = (self.view.load(), Vec::new());
+        for records in records.chunk_by(|one, next| one.tenant == next.tenant) {
             let Some(tenant) = records.first().map(|record| &record.tenant) else {
                 continue;
             };
@@ -477,10 +375,14 @@ impl Arriving {
                     meter.record(*log, record, count, &view);
                 }
             }
-            self.window
-                .lock()
-                .arrive(tenant, policies, &columns, &arrivals);
+            ahead.extend(
+                self.window
+                    .lock()
+                    .arrive(tenant, policies, &columns, &arrivals),
+            );
         }
+        records.retain(|record| ahead.binary_search(&record.offset.0).is_ok());
+        records
     }
 }
 

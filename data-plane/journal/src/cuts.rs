@@ -50,7 +50,8 @@ pub enum Note {
 pub struct Cuts {
     tenants: BTreeMap<TenantId, Vec<Cut>>,
     mark: Offset,
-    copied: Option<Origin>,
+    /// The last copy from each source.
+    copied: Vec<Origin>,
 }
 
 impl Cuts {
@@ -63,7 +64,7 @@ impl Cuts {
     /// One past the last record of `log` that has a copy here.
     #[must_use]
     pub fn copied(&self, log: LogId) -> Offset {
-        let last = self.copied.filter(|origin| origin.log == log);
+        let last = self.copied.iter().find(|origin| origin.log == log);
         last.map_or(Offset(0), |origin| Offset(origin.offset.0 + 1))
     }
 
@@ -92,7 +93,10 @@ impl Cuts {
                     !cuts.is_empty()
                 });
             }
-            Note::Copied(origin) => self.copied = Some(*origin),
+            Note::Copied(origin) => {
+                self.copied.retain(|other| other.log != origin.log);
+                self.copied.push(*origin);
+            }
             Note::All(cuts) => *self = cuts.clone(),
         }
     }
@@ -171,6 +175,8 @@ enum Written {
         cuts: Vec<WrittenCut>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         copied: Option<WrittenOrigin>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        also_copied: Vec<WrittenOrigin>,
     },
 }
 
@@ -216,10 +222,12 @@ impl From<Note> for Written {
             Note::All(cuts) => {
                 let all = cuts.tenants.iter();
                 let all = all.flat_map(|(tenant, cuts)| cuts.iter().map(move |cut| (tenant, cut)));
+                let mut copied = cuts.copied.iter().copied().map(WrittenOrigin::from);
                 Self::All {
                     mark: cuts.mark.0,
                     cuts: all.map(|(tenant, cut)| written(tenant, cut)).collect(),
-                    copied: cuts.copied.map(WrittenOrigin::from),
+                    copied: copied.next(),
+                    also_copied: copied.collect(),
                 }
             }
         }
@@ -267,7 +275,12 @@ impl TryFrom<Written> for Note {
             Written::Dropped(of) => Self::Dropped(tenant(&of.tenant)?, block(&of.block)?),
             Written::Mark(offset) => Self::Mark(Offset(offset)),
             Written::Copied(origin) => Self::Copied(origin.into()),
-            Written::All { mark, cuts, copied } => {
+            Written::All {
+                mark,
+                cuts,
+                copied,
+                also_copied,
+            } => {
                 let mut tenants = BTreeMap::<_, Vec<Cut>>::new();
                 for cut in cuts {
                     let (tenant, cut) = cut.read()?;
@@ -276,7 +289,11 @@ impl TryFrom<Written> for Note {
                 Self::All(Cuts {
                     tenants,
                     mark: Offset(mark),
-                    copied: copied.map(Origin::from),
+                    copied: copied
+                        .into_iter()
+                        .chain(also_copied)
+                        .map(Origin::from)
+                        .collect(),
                 })
             }
         })

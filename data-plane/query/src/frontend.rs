@@ -17,11 +17,11 @@ use takt_store::{Catalogue, Store};
 use takt_traceql::{Filter, Query};
 
 use crate::bill::Bill;
-use crate::dropped::Dropped;
 use crate::failure::Failure;
 use crate::metrics::Metrics;
 use crate::remote::Querier;
 use crate::run::Dispatch;
+use crate::sampling::Dropped;
 use crate::settings::Settings;
 use crate::sight::{Seen, SeenBlocks};
 use crate::sources::Sources;
@@ -235,6 +235,10 @@ impl Frontend {
     /// What waits for the sampler, where there is one.
     pub(crate) fn arrivals(&self) -> Option<&takt_ingest::sampler::Arrivals> {
         Some(&self.inner.parts.dropped.as_ref()?.arrivals)
+    }
+
+    pub(crate) fn refusals(&self) -> Option<&takt_ingest::Refusals> {
+        Some(&self.inner.parts.dropped.as_ref()?.refusals)
     }
 
     pub(crate) fn clock(&self) -> &Arc<dyn Clock> {

@@ -17,8 +17,9 @@ use tower_http::compression::CompressionLayer;
 
 use crate::answer;
 use crate::frontend::Frontend;
+use crate::mcp;
 use crate::metrics::RequestLabels;
-use crate::{head, mcp};
+use crate::sampling::head;
 
 pub use status::{BuildInfo, Pages};
 

@@ -14,10 +14,8 @@
 mod answer;
 mod bill;
 mod cells;
-mod dropped;
 mod failure;
 mod frontend;
-mod head;
 pub mod http;
 mod json;
 mod mcp;
@@ -28,11 +26,11 @@ mod question;
 mod remote;
 pub mod request;
 mod run;
+mod sampling;
 mod search;
 mod series;
 mod settings;
 mod sight;
-mod simulate;
 mod sources;
 mod streaming;
 mod tags;
@@ -42,14 +40,14 @@ mod trace_index;
 mod work;
 
 pub use answer::{Answer, FoundTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, WARNING_HEADER};
-pub use dropped::Dropped;
 pub use failure::Failure;
 pub use frontend::{Frontend, Parts};
-pub use head::RemoteSampling;
 pub use http::{ApiState, BuildInfo, Pages, router};
 pub use metrics::Metrics;
 pub use params::{Invalid, Params};
 pub use remote::{Querier, QuerierService};
+pub use sampling::Dropped;
+pub use sampling::head::RemoteSampling;
 pub use settings::{
     Metrics as MetricsSettings, Search as SearchSettings, Settings, TraceById as TraceByIdSettings,
 };

@@ -6,11 +6,12 @@ use takt_model::{TimeRange, UnixNano};
 use takt_trace::Projection;
 use takt_traceql::{
     Body, Field, Filter, Function, Intrinsic, MetricsExpr, MetricsQuery, Pipeline, Query, Spansets,
-    Stage, What,
+    Stage, Static, What,
 };
 
 use crate::failure::Failure;
 use crate::params::Invalid;
+use crate::series::EXTRAPOLATE;
 use crate::tags::List;
 use crate::work::QueryContext;
 
@@ -68,7 +69,10 @@ impl Search {
             )
             .into());
         };
-        let plan = SearchPlan::new(pipeline);
+        let mut plan = SearchPlan::new(pipeline);
+        if query.hint(EXTRAPOLATE) == Some(&Static::Bool(true)) {
+            plan = plan.with_probability();
+        }
         if let Some(refusal) = plan.refusal() {
             return Err(Invalid::rule(format!("invalid TraceQL query: {refusal}")).into());
         }

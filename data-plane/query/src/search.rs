@@ -86,7 +86,8 @@ impl Frontend {
             .transpose()?;
         let question = match &request.what {
             What::TraceQl(text) => {
-                let query = self.parse(text)?;
+                let mut query = self.parse(text)?;
+                self.weigh(tenants, &mut query);
                 warnings = takt_traceql::warnings(text);
                 order = query.order.unwrap_or(NEWEST_FIRST);
                 let options = SearchOptions {

@@ -27,7 +27,9 @@ use crate::search::{EACH_ALONE, respond};
 use crate::work::{Lease, QueryContext};
 
 /// The hint that spans are weighed.
-const EXTRAPOLATE: &str = "extrapolate";
+pub(crate) const EXTRAPOLATE: &str = "extrapolate";
+/// The one that asks for an end of the confidence interval.
+const BOUND: &str = "bound";
 const WEIGHED: &str =
     "traces are sampled, so these are estimates: each span counts for as many as it stands for";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
@@ -120,6 +122,13 @@ impl Frontend {
             step: request.step,
         };
         let options = self.metrics_options(&query, &request);
+        if query.hint(BOUND).is_some() && (options.bound.is_none() || !places.elsewhere.is_empty())
+        {
+            return Err(Invalid::rule(
+                r#"`bound` is "lower" or "upper", and is told of this cell's spans alone"#,
+            )
+            .into());
+        }
         let (frontend, question, asked) = self.within_sight(tenants, query, interval, options)?;
         if places.cells() > 1 && !question.is_span_local() {
             warnings.push(EACH_ALONE.to_owned());
@@ -153,11 +162,12 @@ impl Frontend {
     }
 
     /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise. True if they do unasked.
-    fn weigh(&self, tenants: &[TenantId], query: &mut Query) -> bool {
+    pub(crate) fn weigh(&self, tenants: &[TenantId], query: &mut Query) -> bool {
         let view = self.view();
         let mut tenants = tenants.iter();
         let is_sampled = tenants.any(|tenant| view.sampling.of(tenant).is_some());
-        let is_weighed = is_sampled && query.hints.iter().all(|hint| hint.name != EXTRAPOLATE);
+        let is_weighed = (is_sampled || query.hint(BOUND).is_some())
+            && query.hints.iter().all(|hint| hint.name != EXTRAPOLATE);
         if is_weighed {
             query.hints.push(Hint {
                 name: EXTRAPOLATE.to_owned(),
@@ -223,6 +233,7 @@ impl Frontend {
             max_groups: self.settings().metrics.max_groups,
             extrapolate: false,
             sample: None,
+            bound: None,
         };
         options.with_hints(&query.hints)
     }
@@ -310,6 +321,7 @@ impl MetricsRun {
         missing.append(&mut self.missing);
         if let Sum::All(Found::Metrics(partials)) = &self.run.sum {
             missing.extend(partials.iter().flat_map(lacks));
+            self.warnings.extend(error_of_weights(partials));
         }
         let most = self.request.max_series as usize;
         let (series, cut) = self.series(most, 0..u64::MAX).await?;
@@ -443,6 +455,17 @@ fn shown(series: Series, start: u64, step: u64, within: &Range<u64>) -> TimeSeri
             })
             .collect(),
     }
+}
+
+/// Of the query within an expression that may be off most.
+fn error_of_weights(partials: &[Partial]) -> Option<String> {
+    let errors = partials
+        .iter()
+        .filter_map(|partial| partial.sampling.error_of_weights());
+    let percent = 100.0 * errors.reduce(f64::max)?;
+    Some(format!(
+        r#"the count of all matching spans is within {percent:.1} % with a confidence of 95 %, and `with (bound="lower")` or "upper" tells that of each sample"#
+    ))
 }
 
 /// What a partial says that it is not.

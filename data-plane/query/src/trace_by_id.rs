@@ -84,7 +84,20 @@ impl Frontend {
         tenants: &[TenantId],
         request: &TraceById,
     ) -> Result<Whole, Failure> {
-        let whole = self.whole(tenants, request).await?;
+        let holds_back = |tenant| {
+            self.view().sampling.of(tenant).is_some()
+                && self
+                    .arrivals()
+                    .is_some_and(|sampler| sampler.holds_back(tenant, request.id))
+        };
+        let more_follows = self.sees_all(tenants) && tenants.iter().any(holds_back);
+        let mut whole = self.whole(tenants, request).await?;
+        if more_follows && whole.is_found() {
+            whole.trace.missing.push(
+                "sampling has just kept this trace, and its earlier spans follow within seconds"
+                    .to_owned(),
+            );
+        }
         match self.dropped().filter(|_| !whole.is_found()) {
             Some(dropped) => {
                 let mut found = dropped.whole(tenants, request).await?;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use takt_model::{TraceId, UnixNano};
-use takt_policy::sampling::{PolicyId, Threshold};
+use takt_policy::sampling::{PolicyId, Threshold, Vote};
 use takt_trace::SpanColumns;
 
-use crate::features::Features;
+use crate::features::{Features, fingerprint};
 use crate::{Decision, Policies, Traffic};
 
 /// Begins with nothing learned.
@@ -27,6 +27,10 @@ pub struct Outcome {
     pub decision: Decision,
     /// All policies with an effect that would keep it, were it not for vetoes.
     pub kept_by: Vec<PolicyId>,
+    /// The shadows that would keep or drop it.
+    pub shadows: Vec<PolicyId>,
+    /// A hash of who calls whom in it, with [`Policies::for_backtest`].
+    pub pattern: u64,
 }
 
 impl Backtest {
@@ -74,19 +78,23 @@ impl Backtest {
             seconds.entry(second).or_default().push(trace);
         }
         seconds.into_iter().flat_map(move |(second, traces)| {
-            let mut kept_by = vec![Vec::new(); traces.len()];
+            let mut kept_by = vec![[Vec::new(), Vec::new()]; traces.len()];
             let decisions =
                 self.policies
                     .decide(&traces, second, &mut self.traffic, |at, opinion| {
-                        if !opinion.is_shadow && opinion.vote.keeps(traces[at].randomness) {
-                            kept_by[at].push(opinion.policy);
+                        if opinion.vote.keeps(traces[at].randomness)
+                            || opinion.is_shadow && opinion.vote == Vote::Drop
+                        {
+                            kept_by[at][usize::from(opinion.is_shadow)].push(opinion.policy);
                         }
                     });
             let outcomes = traces.into_iter().zip(decisions).zip(kept_by);
-            outcomes.map(|((trace, decision), kept_by)| Outcome {
+            outcomes.map(|((trace, decision), [kept_by, shadows])| Outcome {
                 trace: trace.id,
                 decision,
                 kept_by,
+                shadows,
+                pattern: fingerprint(&trace.edges(), false),
             })
         })
     }

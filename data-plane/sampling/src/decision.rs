@@ -1,21 +1,26 @@
 //! What was decided about a trace, and what its spans say of that.
 
+use serde::{Deserialize, Serialize};
 use takt_model::{TraceId, UnixNano, named};
 use takt_policy::sampling::{PolicyId, Threshold};
-use takt_policy::trace_state::{self, Told};
+use takt_policy::trace_state::{self, Back, Told};
 use takt_trace::pick::Choice;
 
 /// Bytes of a trace and its decision in a log.
-const BYTES: usize = 28;
+const BYTES: usize = 44;
 /// Flags beside the 57 bits of a threshold.
 const KEPT: u64 = 1 << 63;
 const UNTOUCHED: u64 = 1 << 62;
 const UNKNOWN: u64 = 1 << 61;
+/// Version and offset follow; earlier builds wrote none.
+const LONG: u64 = 1 << 60;
+const TIMING_SHIFT: u32 = 58;
 const THRESHOLD: u64 = (1 << 57) - 1;
 
 named! {
     /// What a policy did with a trace, or would have done if it were no shadow.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
     pub enum Effect {
         Kept => "kept",
         Dropped => "dropped",
@@ -33,6 +38,31 @@ pub struct Decision {
     /// The policy that decided; of a trace that nobody keeps there is none.
     pub by: Option<PolicyId>,
     pub weight: Weight,
+    /// Of the set of policies.
+    pub version: u64,
+    pub timing: Timing,
+    /// The offset in the log of arrivals from which on spans find it made: they are late, or go ahead.
+    pub from: u64,
+}
+
+/// When a trace was decided. The numbers are those of the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Timing {
+    Due = 0,
+    /// As soon as it was sure to be kept, whatever else came.
+    Early = 1,
+    /// It was dropped, and then a span came for which a policy keeps it. Its earlier spans are still to be brought back.
+    Reviving = 2,
+    Revived = 3,
+}
+
+/// A span that is being copied: its trace state, the offset of its record, and the time.
+#[derive(Debug, Clone, Copy)]
+pub struct Stamp<'a> {
+    pub trace: TraceId,
+    pub state: &'a str,
+    pub offset: u64,
+    pub at: UnixNano,
 }
 
 /// What the spans of a kept trace tell of how many they stand for.
@@ -53,6 +83,9 @@ impl Decision {
         threshold: Threshold::ALWAYS,
         by: None,
         weight: Weight::Untouched,
+        version: 0,
+        timing: Timing::Due,
+        from: u64::MAX,
     };
 
     /// The policy that decided, and how.
@@ -66,12 +99,43 @@ impl Decision {
         Some((self.by?, effect))
     }
 
-    /// What becomes of a span of the trace that has this trace state, at a time, among those that are kept.
+    /// Whether a policy dropped it, rather than none kept it.
     #[must_use]
-    pub fn choice(&self, trace: TraceId, state: &str, at: UnixNano) -> Choice {
-        if !self.is_kept {
-            return Choice::LeaveOut;
+    pub fn is_vetoed(&self) -> bool {
+        self.timing == Timing::Due && matches!(self.effect(), Some((_, Effect::Dropped)))
+    }
+
+    /// Whether its spans in the record at an offset are copied without waiting.
+    #[must_use]
+    pub fn goes_ahead(&self, offset: u64) -> bool {
+        self.timing != Timing::Due && offset >= self.from
+    }
+
+    pub(crate) fn may_revive(&self, offset: u64) -> bool {
+        !self.is_kept && self.timing == Timing::Due && !self.is_vetoed() && offset >= self.from
+    }
+
+    /// What becomes of a span among those that are kept, when its record is first read.
+    #[must_use]
+    pub fn ahead(&self, span: Stamp<'_>) -> Choice {
+        match (self.goes_ahead(span.offset), self.is_kept) {
+            (false, _) => Choice::LeaveOut,
+            (true, true) => self.kept(span),
+            (true, false) => Choice::With(self.told(span, Some(Back::Revived)).within(span.state)),
         }
+    }
+
+    /// And when its record is due.
+    #[must_use]
+    pub fn due(&self, span: Stamp<'_>) -> Choice {
+        match self.is_kept && !self.goes_ahead(span.offset) {
+            true => self.kept(span),
+            false => Choice::LeaveOut,
+        }
+    }
+
+    fn kept(&self, span: Stamp<'_>) -> Choice {
+        let Stamp { trace, state, .. } = span;
         let before = trace_state::threshold(state);
         let after = match (self.weight, before) {
             (Weight::Untouched, _) => return Choice::AsItIs,
@@ -82,7 +146,7 @@ impl Decision {
             }
             (Weight::Unknown, _) => None,
         };
-        let told = self.told(at);
+        let told = self.told(span, None);
         Choice::With(match after == before {
             true => told.within(state),
             false => told.within(&trace_state::with_threshold(state, after)),
@@ -91,19 +155,21 @@ impl Decision {
 
     /// What becomes of it among those that are dropped, which stay for a while.
     #[must_use]
-    pub fn dropped(&self, state: &str, at: UnixNano) -> Choice {
+    pub fn dropped(&self, span: Stamp<'_>) -> Choice {
         match self.is_kept {
             true => Choice::LeaveOut,
-            false => Choice::With(self.told(at).within(state)),
+            false => Choice::With(self.told(span, None).within(span.state)),
         }
     }
 
-    fn told(&self, at: UnixNano) -> Told {
+    fn told(&self, span: Stamp<'_>, back: Option<Back>) -> Told {
         Told {
-            at: at.as_secs(),
+            at: span.at.as_secs(),
             by: self.by,
             threshold: self.threshold,
-            is_restored: false,
+            version: self.version,
+            is_late: self.timing != Timing::Early && span.offset >= self.from,
+            back,
         }
     }
 }
@@ -118,7 +184,7 @@ pub(crate) fn of_id(trace: TraceId) -> u64 {
     u64::from_be_bytes([0, a, b, c, d, e, f, g])
 }
 
-/// Decisions as a log keeps them: for each the trace (16 bytes), threshold and flags (8), and the policy or 0 (4), little endian.
+/// Decisions as a log keeps them: for each the trace (16 bytes), threshold and flags (8), the policy or 0 (4), version (8) and offset (8), little endian.
 #[must_use]
 pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
     let mut out = Vec::with_capacity(decisions.len() * BYTES);
@@ -129,21 +195,36 @@ pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
             Weight::Unknown => UNKNOWN,
         };
         let kept = if decision.is_kept { KEPT } else { 0 };
+        let flags = weight | kept | LONG | (decision.timing as u64) << TIMING_SHIFT;
         out.extend_from_slice(&trace.0);
-        out.extend_from_slice(&(decision.threshold.get() | weight | kept).to_le_bytes());
+        out.extend_from_slice(&(decision.threshold.get() | flags).to_le_bytes());
         let by = decision.by.map_or(0, |policy| policy.0);
         out.extend_from_slice(&by.to_le_bytes());
+        out.extend_from_slice(&decision.version.to_le_bytes());
+        out.extend_from_slice(&decision.from.to_le_bytes());
     }
     out
 }
 
 /// What [`encode`] wrote; what is behind the last whole decision is passed over.
-pub fn decode(bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '_ {
-    bytes.chunks_exact(BYTES).filter_map(|one| {
-        let (trace, rest) = one.split_first_chunk::<16>()?;
-        let (bits, by) = rest.split_first_chunk::<8>()?;
-        let bits = u64::from_le_bytes(*bits);
-        let by = u32::from_le_bytes(by.try_into().ok()?);
+pub fn decode(mut bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '_ {
+    fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+        bytes.split_off(..N)?.try_into().ok()
+    }
+    std::iter::from_fn(move || {
+        let trace = TraceId(take(&mut bytes)?);
+        let bits = u64::from_le_bytes(take(&mut bytes)?);
+        let by = u32::from_le_bytes(take(&mut bytes)?);
+        let [version, from] = match bits & LONG {
+            0 => [0, u64::MAX],
+            _ => [take(&mut bytes)?, take(&mut bytes)?].map(u64::from_le_bytes),
+        };
+        let timing = match bits >> TIMING_SHIFT & 3 {
+            0 => Timing::Due,
+            1 => Timing::Early,
+            2 => Timing::Reviving,
+            _ => Timing::Revived,
+        };
         let weight = match bits & (UNTOUCHED | UNKNOWN) {
             0 => Weight::Known,
             UNKNOWN => Weight::Unknown,
@@ -154,8 +235,11 @@ pub fn decode(bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '_ {
             threshold: Threshold::new(bits & THRESHOLD)?,
             by: (by > 0).then_some(PolicyId(by)),
             weight,
+            version,
+            timing,
+            from,
         };
-        Some((TraceId(*trace), decision))
+        Some((trace, decision))
     })
 }
 
@@ -169,6 +253,7 @@ mod tests {
             threshold: Threshold::one_in(2),
             by: Some(PolicyId(3)),
             weight: Weight::Known,
+            ..Decision::UNTOUCHED
         }
     }
 
@@ -179,6 +264,9 @@ mod tests {
             threshold: Threshold::NEVER,
             by: None,
             weight: Weight::Unknown,
+            version: 17,
+            timing: Timing::Reviving,
+            from: 99,
         };
         let all = [
             (TraceId([1; 16]), half()),
@@ -188,12 +276,20 @@ mod tests {
         let mut bytes = encode(&all);
         bytes.push(7);
         assert_eq!(decode(&bytes).collect::<Vec<_>>(), all);
+        let short = [&[1; 16][..], &(KEPT | 1 << 55).to_le_bytes(), &[3, 0, 0, 0]].concat();
+        assert_eq!(decode(&short.repeat(2)).collect::<Vec<_>>(), [all[0]; 2]);
     }
 
     #[test]
     fn a_span_says_the_higher_threshold() {
         let trace = TraceId([0xff; 16]);
         let at = UnixNano::from_secs(7);
+        let span = |state| Stamp {
+            trace,
+            state,
+            offset: 0,
+            at,
+        };
         for (state, after) in [
             ("", ",ot=th:8"),
             ("ot=th:4", ",ot=th:8"),
@@ -203,25 +299,25 @@ mod tests {
             ("ot=th:4;rv:00000000000001", ",ot=rv:00000000000001"),
         ] {
             let after = Choice::With(format!("takt=at:7;th:8;p:3{after}"));
-            assert_eq!(half().choice(trace, state, at), after, "{state}");
-            assert_eq!(half().dropped(state, at), Choice::LeaveOut);
+            assert_eq!(half().due(span(state)), after, "{state}");
+            assert_eq!(half().dropped(span(state)), Choice::LeaveOut);
         }
         let unknown = Decision {
             weight: Weight::Unknown,
             ..half()
         };
         assert_eq!(
-            unknown.choice(trace, "ot=th:4,a=1", at),
+            unknown.due(span("ot=th:4,a=1")),
             Choice::With("takt=at:7;th:8;p:3,a=1".into())
         );
-        let untouched = Decision::UNTOUCHED.choice(trace, "ot=th:4", at);
+        let untouched = Decision::UNTOUCHED.due(span("ot=th:4"));
         assert_eq!(untouched, Choice::AsItIs);
         let dropped = Decision {
             is_kept: false,
             ..half()
         };
-        assert_eq!(dropped.choice(trace, "", at), Choice::LeaveOut);
+        assert_eq!(dropped.due(span("")), Choice::LeaveOut);
         let told = Choice::With("takt=at:7;th:8;p:3,a=1".into());
-        assert_eq!(dropped.dropped("a=1", at), told);
+        assert_eq!(dropped.dropped(span("a=1")), told);
     }
 }

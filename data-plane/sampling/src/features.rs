@@ -44,6 +44,8 @@ pub(crate) struct Features {
     /// The number of an attribute and the hash of a value, each pair once.
     values: Vec<(usize, u64)>,
     pub(crate) rows: Vec<Row>,
+    /// It was kept early, and waits only so that policies learn from it.
+    pub(crate) is_decided: bool,
 }
 
 /// The hash of a service and a span's name.
@@ -95,6 +97,7 @@ impl Probes {
             satisfied: vec![0; self.tests.len().div_ceil(64)].into(),
             values: Vec::new(),
             rows: Vec::new(),
+            is_decided: false,
         }
     }
 }

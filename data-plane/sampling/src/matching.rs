@@ -51,7 +51,7 @@ impl Compare {
         })
     }
 
-    /// What is not there, or cannot be compared, is different from every value.
+    /// What is not there, or cannot be compared, is in no list and contains nothing, but is neither equal nor unequal: as in Refinery.
     pub(crate) fn holds(&self, found: Option<ValueRef<'_>>) -> bool {
         let order = |operand: &Operand| operand.order(found?);
         let is = |wanted: fn(Ordering) -> bool| {
@@ -70,7 +70,8 @@ impl Compare {
         };
         match self.operator {
             Operator::Equal | Operator::In => is(Ordering::is_eq),
-            Operator::NotEqual | Operator::NotIn => !is(Ordering::is_eq),
+            Operator::NotEqual => is(Ordering::is_ne),
+            Operator::NotIn => !is(Ordering::is_eq),
             Operator::Greater => is(Ordering::is_gt),
             Operator::Less => is(Ordering::is_lt),
             Operator::GreaterOrEqual => is(Ordering::is_ge),
@@ -202,10 +203,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_different_from_everything() {
+    fn what_is_not_there_compares_with_nothing_and_is_in_nothing() {
         for (operator, holds) in [
             (Operator::Equal, false),
-            (Operator::NotEqual, true),
+            (Operator::NotEqual, false),
             (Operator::Less, false),
             (Operator::DoesNotContain, true),
             (Operator::NotIn, true),

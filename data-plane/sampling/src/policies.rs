@@ -9,7 +9,7 @@ use takt_policy::schedule::Schedule;
 use takt_stored::{PolicySpec, PolicyStage};
 use takt_trace::SpanColumns;
 
-use crate::decision::{Decision, Weight};
+use crate::decision::{Decision, Timing, Weight};
 use crate::features::{Features, Probes};
 use crate::rule::{Ballot, Reader, Rule};
 use crate::traffic::{Slot, Traffic};
@@ -23,8 +23,10 @@ pub struct Hindered {
 }
 
 /// Those that have a say in which whole traces are kept.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Policies {
+    /// Of the set in the control plane; decisions say it.
+    pub version: u64,
     policies: Vec<Policy>,
     pub(crate) probes: Probes,
     slots: BTreeSet<Slot>,
@@ -79,6 +81,29 @@ impl Policies {
     pub fn new<'a>(
         set: impl IntoIterator<Item = (PolicyId, &'a PolicySpec)>,
     ) -> Result<Option<Self>, Hindered> {
+        let this = Self::read(set)?;
+        Ok(this
+            .policies
+            .iter()
+            .any(|policy| !policy.is_shadow)
+            .then_some(this))
+    }
+
+    /// The same, also where none has a say, and so that a [`Backtest`](crate::Backtest) tells the pattern of each trace.
+    ///
+    /// # Errors
+    /// When one of them is not carried out.
+    pub fn for_backtest<'a>(
+        set: impl IntoIterator<Item = (PolicyId, &'a PolicySpec)>,
+    ) -> Result<Self, Hindered> {
+        let mut this = Self::read(set)?;
+        this.probes.needs_rows = true;
+        Ok(this)
+    }
+
+    fn read<'a>(
+        set: impl IntoIterator<Item = (PolicyId, &'a PolicySpec)>,
+    ) -> Result<Self, Hindered> {
         let mut reader = Reader::default();
         let mut policies = Vec::new();
         for (id, spec) in set
@@ -108,19 +133,13 @@ impl Policies {
             watches_operations,
             ..
         } = reader;
-        let has_a_say = policies.iter().any(|policy| !policy.is_shadow);
-        Ok(has_a_say.then_some(Self {
+        Ok(Self {
+            version: 0,
             policies,
             probes,
             slots,
             watches_operations,
-        }))
-    }
-
-    /// Whether what becomes of a trace may depend on others.
-    #[must_use]
-    pub fn follow_traffic(&self) -> bool {
-        !self.slots.is_empty()
+        })
     }
 
     /// What a policy is called.
@@ -177,8 +196,45 @@ impl Policies {
         }
         let counts = counts.into_iter().zip(traces);
         counts
-            .map(|(count, trace)| count.map_or(Decision::UNTOUCHED, |count| count.decision(trace)))
+            .map(|(count, trace)| {
+                count.map_or(Decision::UNTOUCHED, |count| {
+                    count.decision(trace, self.version)
+                })
+            })
             .collect()
+    }
+
+    /// The decision about a trace that began in a second, if it will be kept with a weight of 1 whatever else comes.
+    pub(crate) fn early(&self, trace: &Features, second: u64) -> Option<Decision> {
+        let by = Some(self.must_keep(trace, second, |rule| rule.cannot_drop(trace))?);
+        Some(Decision {
+            by,
+            weight: Weight::Known,
+            version: self.version,
+            timing: Timing::Early,
+            ..Decision::UNTOUCHED
+        })
+    }
+
+    /// The policy that keeps a trace for its late spans alone, unless another drops it for them.
+    pub(crate) fn revives(&self, late: &Features, second: u64) -> Option<PolicyId> {
+        self.must_keep(late, second, |rule| !rule.must_drop(late))
+    }
+
+    fn must_keep(
+        &self,
+        trace: &Features,
+        second: u64,
+        allows: impl Fn(&Rule) -> bool,
+    ) -> Option<PolicyId> {
+        let deciding = || {
+            self.in_force(UnixNano::from_secs(second))
+                .filter(|policy| !policy.is_shadow)
+        };
+        let by = deciding().find(|policy| policy.rule.must_keep(trace))?;
+        deciding()
+            .all(|policy| allows(&policy.rule))
+            .then_some(by.id)
     }
 
     fn in_force(&self, at: UnixNano) -> impl Iterator<Item = &Policy> {
@@ -215,7 +271,7 @@ impl Count {
         }
     }
 
-    fn decision(self, trace: &Features) -> Decision {
+    fn decision(self, trace: &Features, version: u64) -> Decision {
         let Verdict {
             threshold,
             by,
@@ -225,12 +281,14 @@ impl Count {
         Decision {
             is_kept: threshold.keeps(trace.randomness),
             threshold,
-            by,
+            by: by.filter(|_| vetoed || threshold != Threshold::NEVER),
+            version,
             weight: if hangs_on_salt {
                 Weight::Unknown
             } else {
                 Weight::Known
             },
+            ..Decision::UNTOUCHED
         }
     }
 }

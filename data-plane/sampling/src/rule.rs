@@ -136,6 +136,33 @@ impl Rule {
         ballots
     }
 
+    /// Whether it keeps all traces that have these spans, whatever others they have.
+    pub(crate) fn must_keep(&self, trace: &Features) -> bool {
+        self.budgets.is_empty() && self.surely(trace, |action| {
+            matches!(action, Action::Keep(Keep { threshold: Threshold::ALWAYS, salted, adaptive }) if salted.is_empty() && adaptive.is_empty())
+        })
+    }
+
+    /// Whether it drops all of them, and whether it drops none.
+    pub(crate) fn must_drop(&self, trace: &Features) -> bool {
+        self.surely(trace, |action| matches!(action, Action::Drop))
+    }
+
+    pub(crate) fn cannot_drop(&self, trace: &Features) -> bool {
+        self.surely(trace, |action| !matches!(action, Action::Drop))
+    }
+
+    /// Whether something is true of every action that further spans could lead to.
+    fn surely(&self, trace: &Features, is_so: impl Fn(&Action) -> bool) -> bool {
+        for (condition, action) in &self.cases {
+            match (condition.settled(trace), is_so(action)) {
+                (Some(false), _) | (None, true) => {}
+                (Some(true) | None, is_so) => return is_so,
+            }
+        }
+        is_so(&Action::Pass)
+    }
+
     pub(crate) fn may_drop(&self) -> bool {
         self.cases
             .iter()
@@ -154,6 +181,31 @@ impl Condition {
             Self::All(all) => all.iter().all(|one| one.holds(trace)),
             Self::Any(any) => any.iter().any(|one| one.holds(trace)),
             Self::Not(other) => !other.holds(trace),
+        }
+    }
+
+    /// Whether it holds, if no further span can change that.
+    fn settled(&self, trace: &Features) -> Option<bool> {
+        let growing = |value: u64, most: u64| {
+            (value > most || most == u64::MAX && self.holds(trace)).then_some(value <= most)
+        };
+        let joined = |parts: &[Self], decisive: bool| {
+            let mut whole = Some(!decisive);
+            for part in parts.iter().map(|part| part.settled(trace)) {
+                if part == Some(decisive) {
+                    return part;
+                }
+                whole = whole.and(part);
+            }
+            whole
+        };
+        match self {
+            Self::Span(number) => trace.has(*number).then_some(true),
+            Self::Longer(_, most) => growing(trace.lasted(), *most),
+            Self::Spans(_, most) => growing(trace.spans, *most),
+            Self::All(all) => joined(all, false),
+            Self::Any(any) => joined(any, true),
+            Self::Not(other) => other.settled(trace).map(|holds| !holds),
         }
     }
 

@@ -2,10 +2,10 @@
 
 use regex::Regex;
 use takt_engine::Scope;
-use takt_model::TimeRange;
+use takt_model::{KINDS, TimeRange};
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
-use takt_trace::{SpanColumns, ValueRef};
+use takt_trace::{SpanColumns, Status, ValueRef};
 use takt_traceql::Filter;
 
 use crate::matching::{Compare, as_float, number};
@@ -130,13 +130,33 @@ impl Is {
     }
 }
 
-/// Of the span, or else of its resource. Where there is no attribute `name`, that is the span's name, as in Refinery.
+/// Of the span, or else of its resource, or else what Refinery means by the key.
 pub(crate) fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
     let resource = columns.resource[row as usize];
     let own = columns.attrs.get(row, key);
-    let name = || ValueRef::String(columns.names.text(columns.name[row as usize]));
     own.or_else(|| columns.resources.attrs.get(resource, key))
-        .or_else(|| (key == "name").then(name))
+        .or_else(|| intrinsic(columns, row, key))
+}
+
+/// The fields that Honeycomb makes of a span itself.
+fn intrinsic<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
+    use ValueRef::{Bool, Float, Int, Other, String as Text};
+    let (at, scopes) = (row as usize, &columns.scopes);
+    Some(match key {
+        "name" => Text(columns.names.text(columns.name[at])),
+        "duration_ms" => Float(as_float(columns.duration[at].cast_signed()) / 1e6),
+        "span.kind" | "type" => Text(KINDS.get(usize::from(columns.kind[at])).copied()?),
+        "status_code" => Int(columns.status[at].into()),
+        "status_message" => Text(columns.messages.text(columns.status_message.get(row)?)),
+        "error" if columns.status[at] == Status::ERROR.0 => Bool(true),
+        "trace.parent_id" if !columns.parent_id[at].is_zero() => Other(&columns.parent_id[at].0),
+        "library.name" => Text(scopes.names.text(scopes.name[columns.scope[at] as usize])),
+        "exception.type" | "exception.message" | "exception.stacktrace" | "exception.escaped" => {
+            let mut events = columns.events_of(row);
+            events.find_map(|event| columns.events.attrs.get(event, key))?
+        }
+        _ => return None,
+    })
 }
 
 pub(crate) fn state(columns: &SpanColumns, row: u32) -> &str {

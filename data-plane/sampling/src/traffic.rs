@@ -4,6 +4,7 @@
 
 pub(crate) mod anomaly;
 pub(crate) mod budget;
+pub(crate) mod days;
 pub(crate) mod diversity;
 pub(crate) mod rates;
 
@@ -57,6 +58,8 @@ pub struct Traffic {
     kinds: BTreeMap<Slot, diversity::Kinds>,
     baselines: BTreeMap<Slot, Baselines>,
     pub(crate) operations: Operations,
+    #[serde(default)]
+    pub(crate) days: days::Days,
 }
 
 impl Slot {
@@ -137,6 +140,12 @@ impl Traffic {
                 detector.narrow(baselines, now, (&self.operations, sharing), candidates);
             }
         }
+    }
+
+    /// What became of the traces of the day that a second is in and of the one before, the newer first.
+    #[must_use]
+    pub fn days(&self, second: u64) -> Vec<days::Day> {
+        self.days.until(second)
     }
 
     /// What was found to be unusual, the newest first.

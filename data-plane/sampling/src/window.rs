@@ -8,23 +8,22 @@
 //! The records of one second are due together, a set time after its end, and so are the traces that began in them: then all traces in
 //! these records are decided, and each can be copied or passed over as a whole.
 
+mod arrive;
 mod memory;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
-use foldhash::fast::RandomState;
-use hashbrown::HashMap;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_policy::sampling::{PolicyId, Vote};
-use takt_trace::SpanColumns;
 
-use crate::features::{Features, Probed};
-use crate::{Decision, Effect, Policies, Traffic};
+use crate::features::Features;
+use crate::{Decision, Effect, OfPolicy, Timing, Traffic};
 use memory::Memory;
 pub use memory::{Decided, Made};
+use waiting::{Batch, Place, Waiting};
 
 /// Between two records no more time passes than this: the time in which nobody listened is no time that a trace has
 /// waited. Whoever listens and hears nothing says so more often, by [`Window::pass`].
@@ -67,6 +66,8 @@ pub struct Window {
     /// One past the last record that is due, and one past the last that came.
     settled: Option<u64>,
     read: Option<u64>,
+    /// What goes ahead of the records before this one was copied by an earlier run.
+    ahead_from: u64,
     memory: Memory,
     learned: Learned,
     tally: Tally,
@@ -74,7 +75,7 @@ pub struct Window {
 
 /// How many traces a policy kept, or dropped.
 pub type Tally = BTreeMap<(TenantId, PolicyId, Effect), u64>;
-/// Of the tenants whose policies follow their traffic.
+/// Of the tenants who sample.
 pub type Learned = BTreeMap<TenantId, Traffic>;
 
 /// The records that came in one second.
@@ -85,28 +86,6 @@ struct Second {
     /// One past the last.
     end: u64,
     tenants: BTreeSet<TenantId>,
-}
-
-/// The traces of one tenant that wait.
-#[derive(Debug, Default)]
-struct Waiting {
-    batches: VecDeque<Batch>,
-    /// How many there were before the first of them.
-    gone: usize,
-    places: HashMap<TraceId, Place, RandomState>,
-    bytes: usize,
-}
-
-/// The number of a batch, and of a trace in it.
-type Place = (usize, usize);
-
-/// Traces that began in one second, and the policies that were there then.
-#[derive(Debug)]
-struct Batch {
-    second: u64,
-    due: Duration,
-    policies: Arc<Policies>,
-    traces: Vec<Features>,
 }
 
 impl Window {
@@ -122,59 +101,17 @@ impl Window {
             bytes: 0,
             settled: None,
             read: None,
+            ahead_from: 0,
             memory: Memory::default(),
             learned,
             tally: Tally::new(),
         }
     }
 
-    /// Takes in records of a tenant, whose spans are in `columns`. What is due when one came is decided without it. There are no
-    /// policies if they have gone since the spans were sent.
-    pub fn arrive(
-        &mut self,
-        tenant: &TenantId,
-        policies: Option<&Arc<Policies>>,
-        columns: &SpanColumns,
-        records: &[Arrival],
-    ) {
-        // Traces that wait are probed for the policies that they began under.
-        let batches = self
-            .tenants
-            .get(tenant)
-            .into_iter()
-            .flat_map(|waiting| &waiting.batches);
-        let sets = batches.map(|batch| &batch.policies).chain(policies);
-        let mut sets: Vec<Arc<Policies>> = sets.cloned().collect();
-        sets.dedup_by(|one, other| Arc::ptr_eq(one, other));
-        let probed: Vec<_> = sets
-            .iter()
-            .map(|set| (set, set.probes.over(columns)))
-            .collect();
-        for record in records {
-            self.pass(record.received);
-            let second = self.enter(tenant, record.offset);
-            let waiting = self.tenants.entry(tenant.clone()).or_default();
-            let before = waiting.bytes;
-            for row in record.rows.clone() {
-                let trace = columns.traces.id[columns.trace[row as usize] as usize];
-                let place = match (waiting.places.get(&trace), policies) {
-                    (Some(place), _) => *place,
-                    _ if self.memory.renew(tenant, trace) => continue,
-                    (None, Some(policies)) => waiting.begin(trace, second, policies),
-                    (None, None) => {
-                        self.memory.make(tenant, vec![(trace, Decision::UNTOUCHED)]);
-                        continue;
-                    }
-                };
-                waiting.add(place, &probed, row);
-            }
-            self.bytes += waiting.bytes - before;
-            if let Some((_, probed)) = probed.last().filter(|(set, _)| set.watches_operations) {
-                let known = &mut self.learned.entry(tenant.clone()).or_default().operations;
-                record.rows.clone().for_each(|row| known.note(probed, row));
-            }
-            self.make_room();
-        }
+    /// An earlier run has copied what goes ahead of the records before an offset. No more of them does, whatever the policies are now.
+    #[must_use]
+    pub fn ahead_from(self, ahead_from: u64) -> Self {
+        Self { ahead_from, ..self }
     }
 
     /// Counts a record to this second; returns its number, and when it is due.
@@ -234,40 +171,96 @@ impl Window {
         if waiting.batches.is_empty() {
             self.tenants.remove(tenant);
         }
-        let Some(Batch {
-            second,
-            policies,
-            traces,
-            ..
-        }) = batch
-        else {
-            return false;
-        };
-        let mut traffic = self.learned.remove(tenant).unwrap_or_default();
-        let mut count = |(policy, effect)| {
+        batch
+            .map(|batch| self.decide_batch(tenant, &batch))
+            .is_some()
+    }
+
+    fn decide_batch(&mut self, tenant: &TenantId, batch: &Batch) {
+        let traffic = self.learned.entry(tenant.clone()).or_default();
+        let mut counts = BTreeMap::<_, u64>::new();
+        let mut count = |effect| *counts.entry(effect).or_default() += 1;
+        let decisions = batch.policies.decide(
+            &batch.traces,
+            batch.second,
+            traffic,
+            |at, opinion| match opinion.vote {
+                _ if !opinion.is_shadow => {}
+                Vote::Drop => count((opinion.policy, Effect::WouldDrop)),
+                vote if vote.keeps(batch.traces[at].randomness) => {
+                    count((opinion.policy, Effect::WouldKeep))
+                }
+                Vote::Keep(_) | Vote::Pass => {}
+            },
+        );
+        let (day, from) = (traffic.days.of(batch.second), self.read.unwrap_or(0));
+        let mut made = Vec::with_capacity(decisions.len());
+        for (trace, decision) in batch.traces.iter().zip(decisions) {
+            let early = trace
+                .is_decided
+                .then(|| self.memory.renew(tenant, trace.id))
+                .flatten();
+            if early.is_none() {
+                made.push((trace.id, Decision { from, ..decision }));
+            }
+            early
+                .unwrap_or(decision)
+                .effect()
+                .into_iter()
+                .for_each(&mut count);
+            day.traces += 1;
+            day.kept += u64::from(decision.is_kept);
+        }
+        self.memory.make(tenant, made);
+        for ((policy, effect), traces) in counts {
             *self
                 .tally
                 .entry((tenant.clone(), policy, effect))
-                .or_default() += 1
-        };
-        let decisions = policies.decide(&traces, second, &mut traffic, |at, opinion| match opinion
-            .vote
-        {
-            _ if !opinion.is_shadow => {}
-            Vote::Drop => count((opinion.policy, Effect::WouldDrop)),
-            vote if vote.keeps(traces[at].randomness) => count((opinion.policy, Effect::WouldKeep)),
-            Vote::Keep(_) | Vote::Pass => {}
-        });
-        decisions
-            .iter()
-            .filter_map(Decision::effect)
-            .for_each(count);
-        if policies.follow_traffic() {
-            self.learned.insert(tenant.clone(), traffic);
+                .or_default() += traces;
+            day.add(OfPolicy {
+                id: policy.0,
+                effect,
+                traces,
+            });
         }
-        let ids = traces.iter().map(|trace| trace.id);
-        self.memory.make(tenant, ids.zip(decisions).collect());
-        true
+    }
+
+    /// The traces that were revived, and whose earlier spans all lie before an offset and are not brought back yet.
+    #[must_use]
+    pub fn reviving(&self, before: u64) -> Made {
+        let all = self.memory.reviving.iter().map(|(tenant, traces)| {
+            let ready = traces
+                .iter()
+                .filter(|(_, decision)| decision.from <= before);
+            (
+                tenant.clone(),
+                ready.map(|(trace, decision)| (*trace, *decision)).collect(),
+            )
+        });
+        all.collect()
+    }
+
+    /// They are brought back.
+    pub fn revived(&mut self, tenant: &TenantId, traces: &[(TraceId, Decision)]) {
+        let timing = Timing::Revived;
+        let done = traces.iter().map(|(trace, decision)| {
+            (
+                *trace,
+                Decision {
+                    timing,
+                    ..*decision
+                },
+            )
+        });
+        self.memory.make(tenant, done.collect());
+    }
+
+    /// How many traces are still to be brought back, and how many stayed dropped since this was asked last because there were too many.
+    pub fn take_revivals(&mut self) -> (usize, u64) {
+        (
+            self.memory.reviving.values().map(BTreeMap::len).sum(),
+            std::mem::take(&mut self.memory.not_revived),
+        )
     }
 
     /// One past the last record of which every trace is decided; none before the first.
@@ -349,54 +342,6 @@ impl Window {
     #[must_use]
     pub fn remembered(&self) -> usize {
         self.memory.recent.count + self.memory.earlier.count
-    }
-}
-
-impl Waiting {
-    fn begin(
-        &mut self,
-        trace: TraceId,
-        (second, due): (u64, Duration),
-        policies: &Arc<Policies>,
-    ) -> Place {
-        let open = self
-            .batches
-            .pop_back_if(|batch| batch.due == due && Arc::ptr_eq(&batch.policies, policies));
-        let mut batch = open.unwrap_or_else(|| Batch {
-            second,
-            due,
-            policies: Arc::clone(policies),
-            traces: Vec::new(),
-        });
-        let place = (self.gone + self.batches.len(), batch.traces.len());
-        let features = policies.probes.begin(trace);
-        self.bytes += TRACE_BYTES + features.heap();
-        batch.traces.push(features);
-        self.batches.push_back(batch);
-        self.places.insert(trace, place);
-        place
-    }
-
-    fn add(&mut self, (batch, at): Place, probed: &[(&Arc<Policies>, Probed<'_>)], row: u32) {
-        let batch = &mut self.batches[batch - self.gone];
-        let probed = probed
-            .iter()
-            .find(|(set, _)| Arc::ptr_eq(set, &batch.policies));
-        let (_, probed) = probed.expect("spans are probed for the policies of every batch");
-        let trace = &mut batch.traces[at];
-        let before = trace.heap();
-        probed.add(trace, row);
-        self.bytes += trace.heap() - before;
-    }
-
-    fn take(&mut self, by: Duration) -> Option<Batch> {
-        let batch = self.batches.pop_front_if(|batch| batch.due <= by)?;
-        self.gone += 1;
-        for trace in &batch.traces {
-            self.places.remove(&trace.id);
-            self.bytes -= TRACE_BYTES + trace.heap();
-        }
-        Some(batch)
     }
 }
 

@@ -28,6 +28,8 @@ pub struct Picked {
     pub left_out: u64,
     /// What the left out spans took, with their part of no other message.
     pub left_out_bytes: usize,
+    /// And the others, before they were changed.
+    pub kept_bytes: usize,
 }
 
 /// Copies what `choose` wants of an encoded `ExportTraceServiceRequest`. It is asked of each span, with the trace and the trace state.
@@ -137,6 +139,7 @@ impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
         self.picked.kept += u64::from(is_kept);
         self.picked.left_out += u64::from(!is_kept);
         self.picked.left_out_bytes += if is_kept { 0 } else { whole.len() };
+        self.picked.kept_bytes += if is_kept { whole.len() } else { 0 };
         Ok(is_kept)
     }
 }

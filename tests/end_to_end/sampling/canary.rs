@@ -37,6 +37,25 @@ async fn it_passes_with_and_without_sampling() {
             .unwrap(),
         6
     );
+    assert!(
+        canary(&server, &["--metered"])
+            .1
+            .contains("give it `cost_attribution.dimensions`")
+    );
+    let by_service = r#"cost_attribution.dimensions={"resource.service.name": "service"}"#;
+    ctl(
+        &server,
+        &[
+            "overrides",
+            "change",
+            "--tenant",
+            "single-tenant",
+            "--set",
+            by_service,
+        ],
+    );
+    let (has_passed, told) = canary(&server, &["--metered"]);
+    assert!(has_passed && told.contains("metering"), "{told}");
 }
 
 #[tokio::test]

@@ -2654,7 +2654,7 @@ pub struct Layer {
 }
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PolicyEvent {
-    #[prost(oneof = "policy_event::Event", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "policy_event::Event", tags = "1, 2, 3, 4, 5, 6")]
     pub event: ::core::option::Option<policy_event::Event>,
 }
 /// Nested message and enum types in `PolicyEvent`.
@@ -2671,6 +2671,8 @@ pub mod policy_event {
         Expired(super::PolicyExpired),
         #[prost(message, tag = "5")]
         Cleared(super::PoliciesCleared),
+        #[prost(message, tag = "6")]
+        Dismissed(super::RecommendationDismissed),
     }
 }
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
@@ -2719,6 +2721,14 @@ pub struct PoliciesCleared {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecommendationDismissed {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// As `slow`, of `slow-2000ms`.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct Policies {
     /// By tenant.
@@ -2737,6 +2747,9 @@ pub struct StoredPolicySet {
     pub last: u32,
     #[prost(uint64, tag = "4")]
     pub version: u64,
+    /// Kinds of recommendations, sorted.
+    #[prost(string, repeated, tag = "5")]
+    pub dismissed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct StoredPolicy {
@@ -2785,10 +2798,10 @@ pub struct PolicySpec {
     /// In effect within these parts of the week; always if there are none.
     #[prost(message, repeated, tag = "9")]
     pub windows: ::prost::alloc::vec::Vec<WeekWindow>,
-    /// At most this many spans per second of the whole fleet are kept because of this policy.
+    /// At most this many spans per second are kept by a sampler because of this policy.
     #[prost(uint64, optional, tag = "10")]
     pub max_spans_per_second: ::core::option::Option<u64>,
-    /// At most this many bytes per second of the whole fleet are kept because of this policy.
+    /// At most this many bytes per second are kept by a sampler because of this policy.
     #[prost(uint64, optional, tag = "11")]
     pub max_bytes_per_second: ::core::option::Option<u64>,
     /// The id of the recommendation it comes from, if it does.
@@ -2797,6 +2810,10 @@ pub struct PolicySpec {
     /// What it keeps, or drops.
     #[prost(message, optional, tag = "13")]
     pub rule: ::core::option::Option<PolicyRule>,
+    /// What it keeps may cost so much a month, in micro-units of the tenant's currency. `max_bytes_per_second` is then not written but
+    /// follows from this and the tenant's prices of `kept_bytes`.
+    #[prost(uint64, optional, tag = "14")]
+    pub max_amount_per_month: ::core::option::Option<u64>,
 }
 /// A part of the week, in minutes since Monday 00:00 UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3000,7 +3017,7 @@ pub struct SpanCountRule {
 /// Keeps traces up to so many spans a second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RateLimitingRule {
-    /// Of the whole fleet. Of the traces that are due together those with the highest randomness are kept, so
+    /// Of one sampler. Of the traces that are due together those with the highest randomness are kept, so
     /// that what is kept has an honest weight. At the head: traces a second of each SDK.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
@@ -3011,7 +3028,7 @@ pub struct RateLimitingRule {
 /// Keeps traces up to so many bytes a second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BytesLimitingRule {
-    /// Of the whole fleet, as encoded in protobuf.
+    /// Of one sampler, as encoded in protobuf.
     #[prost(uint64, tag = "1")]
     pub bytes_per_second: u64,
     /// What may be saved up; twice the rate if nothing is said.
@@ -3062,7 +3079,7 @@ pub struct DropRule {
 /// Divides a budget of spans among rules.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct CompositeRule {
-    /// The budget, of the whole fleet. It is kept: the parts never come to more.
+    /// The budget, of one sampler. It is kept: the parts never come to more.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
     /// In the order in which they are asked; the first that matches decides, and if its share is spent, the trace
@@ -3253,7 +3270,7 @@ pub mod adaptive_rule {
         /// A share of the span volume.
         #[prost(message, tag = "10")]
         Percentage(super::AdaptivePercentageRate),
-        /// Spans per second, from one counter of the whole fleet.
+        /// Spans per second, over the last minute.
         #[prost(message, tag = "11")]
         Throughput(super::AdaptiveThroughputRate),
     }
@@ -3288,7 +3305,7 @@ pub struct EmaDynamicRate {
 /// Spans per second over a moving average.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmaThroughputRate {
-    /// Of the whole fleet.
+    /// Of one sampler.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
     /// Until the first average is there.
@@ -3301,7 +3318,7 @@ pub struct EmaThroughputRate {
 /// Spans per second, looking back over a window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowedThroughputRate {
-    /// Of the whole fleet.
+    /// Of one sampler.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
     /// Nanoseconds.
@@ -3314,7 +3331,7 @@ pub struct WindowedThroughputRate {
 /// Spans per second over intervals, each for itself.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TotalThroughputRate {
-    /// Of the whole fleet.
+    /// Of one sampler.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
     /// Nanoseconds.
@@ -3328,10 +3345,10 @@ pub struct AdaptivePercentageRate {
     #[prost(uint32, tag = "1")]
     pub share: u32,
 }
-/// Spans per second, from one counter of the whole fleet.
+/// Spans per second, over the last minute.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdaptiveThroughputRate {
-    /// Of the whole fleet.
+    /// Of one sampler.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
 }
@@ -3379,7 +3396,7 @@ pub struct AnomalyRule {
     /// How long it is quiet afterwards. Nanoseconds.
     #[prost(uint64, tag = "7")]
     pub cooldown_ns: u64,
-    /// What a false alarm may cost, of the whole fleet.
+    /// What a false alarm may cost, of one sampler.
     #[prost(uint64, tag = "8")]
     pub extra_spans_per_second: u64,
     /// Attributes that tell series apart; service and operation if there are none.
@@ -3417,6 +3434,7 @@ pub enum PolicyField {
     MaxBytesPerSecond = 11,
     Recommendation = 12,
     Rule = 13,
+    MaxAmountPerMonth = 14,
 }
 impl PolicyField {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3439,6 +3457,7 @@ impl PolicyField {
             Self::MaxBytesPerSecond => "POLICY_FIELD_MAX_BYTES_PER_SECOND",
             Self::Recommendation => "POLICY_FIELD_RECOMMENDATION",
             Self::Rule => "POLICY_FIELD_RULE",
+            Self::MaxAmountPerMonth => "POLICY_FIELD_MAX_AMOUNT_PER_MONTH",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3458,6 +3477,7 @@ impl PolicyField {
             "POLICY_FIELD_MAX_BYTES_PER_SECOND" => Some(Self::MaxBytesPerSecond),
             "POLICY_FIELD_RECOMMENDATION" => Some(Self::Recommendation),
             "POLICY_FIELD_RULE" => Some(Self::Rule),
+            "POLICY_FIELD_MAX_AMOUNT_PER_MONTH" => Some(Self::MaxAmountPerMonth),
             _ => None,
         }
     }

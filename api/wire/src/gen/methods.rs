@@ -147,13 +147,16 @@ pub enum AdminMethod {
     OverridesListOverrideFields,
     OverridesReplaceOverrides,
     OverridesRollbackOverrides,
+    PolicyApplyRecommendation,
     PolicyCreatePolicy,
     PolicyDeletePolicy,
+    PolicyDismissRecommendation,
     PolicyGetPolicy,
     PolicyGetPolicySet,
     PolicyLintPolicySet,
     PolicyListPolicies,
     PolicyListPolicyTypes,
+    PolicyListRecommendations,
     PolicyReplacePolicySet,
     PolicyUpdatePolicy,
     ResourceListHistory,
@@ -293,13 +296,16 @@ impl AdminMethod {
         Self::OverridesListOverrideFields,
         Self::OverridesReplaceOverrides,
         Self::OverridesRollbackOverrides,
+        Self::PolicyApplyRecommendation,
         Self::PolicyCreatePolicy,
         Self::PolicyDeletePolicy,
+        Self::PolicyDismissRecommendation,
         Self::PolicyGetPolicy,
         Self::PolicyGetPolicySet,
         Self::PolicyLintPolicySet,
         Self::PolicyListPolicies,
         Self::PolicyListPolicyTypes,
+        Self::PolicyListRecommendations,
         Self::PolicyReplacePolicySet,
         Self::PolicyUpdatePolicy,
         Self::ResourceListHistory,
@@ -440,13 +446,16 @@ impl AdminMethod {
             Self::OverridesListOverrideFields => "/takt.admin.v1.OverridesService/ListOverrideFields",
             Self::OverridesReplaceOverrides => "/takt.admin.v1.OverridesService/ReplaceOverrides",
             Self::OverridesRollbackOverrides => "/takt.admin.v1.OverridesService/RollbackOverrides",
+            Self::PolicyApplyRecommendation => "/takt.admin.v1.PolicyService/ApplyRecommendation",
             Self::PolicyCreatePolicy => "/takt.admin.v1.PolicyService/CreatePolicy",
             Self::PolicyDeletePolicy => "/takt.admin.v1.PolicyService/DeletePolicy",
+            Self::PolicyDismissRecommendation => "/takt.admin.v1.PolicyService/DismissRecommendation",
             Self::PolicyGetPolicy => "/takt.admin.v1.PolicyService/GetPolicy",
             Self::PolicyGetPolicySet => "/takt.admin.v1.PolicyService/GetPolicySet",
             Self::PolicyLintPolicySet => "/takt.admin.v1.PolicyService/LintPolicySet",
             Self::PolicyListPolicies => "/takt.admin.v1.PolicyService/ListPolicies",
             Self::PolicyListPolicyTypes => "/takt.admin.v1.PolicyService/ListPolicyTypes",
+            Self::PolicyListRecommendations => "/takt.admin.v1.PolicyService/ListRecommendations",
             Self::PolicyReplacePolicySet => "/takt.admin.v1.PolicyService/ReplacePolicySet",
             Self::PolicyUpdatePolicy => "/takt.admin.v1.PolicyService/UpdatePolicy",
             Self::ResourceListHistory => "/takt.admin.v1.ResourceService/ListHistory",
@@ -588,13 +597,16 @@ impl AdminMethod {
             "/takt.admin.v1.OverridesService/ListOverrideFields" => Self::OverridesListOverrideFields,
             "/takt.admin.v1.OverridesService/ReplaceOverrides" => Self::OverridesReplaceOverrides,
             "/takt.admin.v1.OverridesService/RollbackOverrides" => Self::OverridesRollbackOverrides,
+            "/takt.admin.v1.PolicyService/ApplyRecommendation" => Self::PolicyApplyRecommendation,
             "/takt.admin.v1.PolicyService/CreatePolicy" => Self::PolicyCreatePolicy,
             "/takt.admin.v1.PolicyService/DeletePolicy" => Self::PolicyDeletePolicy,
+            "/takt.admin.v1.PolicyService/DismissRecommendation" => Self::PolicyDismissRecommendation,
             "/takt.admin.v1.PolicyService/GetPolicy" => Self::PolicyGetPolicy,
             "/takt.admin.v1.PolicyService/GetPolicySet" => Self::PolicyGetPolicySet,
             "/takt.admin.v1.PolicyService/LintPolicySet" => Self::PolicyLintPolicySet,
             "/takt.admin.v1.PolicyService/ListPolicies" => Self::PolicyListPolicies,
             "/takt.admin.v1.PolicyService/ListPolicyTypes" => Self::PolicyListPolicyTypes,
+            "/takt.admin.v1.PolicyService/ListRecommendations" => Self::PolicyListRecommendations,
             "/takt.admin.v1.PolicyService/ReplacePolicySet" => Self::PolicyReplacePolicySet,
             "/takt.admin.v1.PolicyService/UpdatePolicy" => Self::PolicyUpdatePolicy,
             "/takt.admin.v1.ResourceService/ListHistory" => Self::ResourceListHistory,
@@ -691,8 +703,10 @@ impl AdminMethod {
             | Self::OverridesChangeOverrides
             | Self::OverridesReplaceOverrides
             | Self::OverridesRollbackOverrides
+            | Self::PolicyApplyRecommendation
             | Self::PolicyCreatePolicy
             | Self::PolicyDeletePolicy
+            | Self::PolicyDismissRecommendation
             | Self::PolicyReplacePolicySet
             | Self::PolicyUpdatePolicy
             | Self::RingActivatePartition
@@ -776,6 +790,7 @@ impl AdminMethod {
             | Self::PolicyLintPolicySet
             | Self::PolicyListPolicies
             | Self::PolicyListPolicyTypes
+            | Self::PolicyListRecommendations
             | Self::ResourceListHistory
             | Self::ResourceWatch
             | Self::RingGetPartition
@@ -839,8 +854,10 @@ impl AdminMethod {
             | Self::OverridesChangeOverrides
             | Self::OverridesReplaceOverrides
             | Self::OverridesRollbackOverrides
+            | Self::PolicyApplyRecommendation
             | Self::PolicyCreatePolicy
             | Self::PolicyDeletePolicy
+            | Self::PolicyDismissRecommendation
             | Self::PolicyReplacePolicySet
             | Self::PolicyUpdatePolicy
             | Self::RingActivatePartition
@@ -915,6 +932,7 @@ impl AdminMethod {
             | Self::PolicyLintPolicySet
             | Self::PolicyListPolicies
             | Self::PolicyListPolicyTypes
+            | Self::PolicyListRecommendations
             | Self::ResourceListHistory
             | Self::ResourceWatch
             | Self::RingGetPartition
@@ -1699,6 +1717,15 @@ impl MethodRequest for crate::takt::admin::v1::RollbackOverridesRequest {
     }
 }
 
+impl MethodRequest for crate::takt::admin::v1::ApplyRecommendationRequest {
+    type Response = crate::takt::admin::v1::ApplyRecommendationResponse;
+    const METHOD: AdminMethod = AdminMethod::PolicyApplyRecommendation;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
 impl MethodRequest for crate::takt::admin::v1::CreatePolicyRequest {
     type Response = crate::takt::admin::v1::CreatePolicyResponse;
     const METHOD: AdminMethod = AdminMethod::PolicyCreatePolicy;
@@ -1711,6 +1738,15 @@ impl MethodRequest for crate::takt::admin::v1::CreatePolicyRequest {
 impl MethodRequest for crate::takt::admin::v1::DeletePolicyRequest {
     type Response = crate::takt::admin::v1::DeletePolicyResponse;
     const METHOD: AdminMethod = AdminMethod::PolicyDeletePolicy;
+
+    fn change(&self) -> Change {
+        self.change.clone().unwrap_or_default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::DismissRecommendationRequest {
+    type Response = crate::takt::admin::v1::DismissRecommendationResponse;
+    const METHOD: AdminMethod = AdminMethod::PolicyDismissRecommendation;
 
     fn change(&self) -> Change {
         self.change.clone().unwrap_or_default()
@@ -1756,6 +1792,15 @@ impl MethodRequest for crate::takt::admin::v1::ListPoliciesRequest {
 impl MethodRequest for crate::takt::admin::v1::ListPolicyTypesRequest {
     type Response = crate::takt::admin::v1::ListPolicyTypesResponse;
     const METHOD: AdminMethod = AdminMethod::PolicyListPolicyTypes;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::ListRecommendationsRequest {
+    type Response = crate::takt::admin::v1::ListRecommendationsResponse;
+    const METHOD: AdminMethod = AdminMethod::PolicyListRecommendations;
 
     fn change(&self) -> Change {
         Change::default()

@@ -2845,6 +2845,99 @@ pub struct PolicyTypeValue {
     #[prost(string, tag = "2")]
     pub description: ::prost::alloc::string::String,
 }
+/// Policies that a tenant would be better off with.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Recommendation {
+    /// Says all of it, as `errors` or `slow-2000ms`: the same id always adds the same policies.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// What to do and why, for people.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// What is added.
+    #[prost(message, repeated, tag = "3")]
+    pub policies: ::prost::alloc::vec::Vec<super::super::control::log::v1::PolicySpec>,
+    /// What would have been kept with them.
+    #[prost(message, optional, tag = "4")]
+    pub forecast: ::core::option::Option<TraceCounts>,
+    /// Somebody did not want to hear of its kind.
+    #[prost(bool, tag = "5")]
+    pub dismissed: bool,
+}
+/// Some of the traces that were looked at.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TraceCounts {
+    /// How many.
+    #[prost(uint64, tag = "1")]
+    pub traces: u64,
+    /// Their spans.
+    #[prost(uint64, tag = "2")]
+    pub spans: u64,
+    /// Their size as OTLP.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Those with a span that failed.
+    #[prost(uint64, tag = "4")]
+    pub errors: u64,
+    /// In how many different ways operations call each other in them.
+    #[prost(uint64, tag = "5")]
+    pub patterns: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRecommendationsRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Also those that were dismissed.
+    #[prost(bool, tag = "2")]
+    pub dismissed: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRecommendationsResponse {
+    /// The most pressing first.
+    #[prost(message, repeated, tag = "1")]
+    pub recommendations: ::prost::alloc::vec::Vec<Recommendation>,
+    /// What was looked at: the traces of the last day, kept and dropped; of very many, the newest.
+    #[prost(message, optional, tag = "2")]
+    pub seen: ::core::option::Option<TraceCounts>,
+    /// What the policies of now keep of that.
+    #[prost(message, optional, tag = "3")]
+    pub kept: ::core::option::Option<TraceCounts>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApplyRecommendationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Its id.
+    #[prost(string, tag = "3")]
+    pub recommendation: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyRecommendationResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+    #[prost(message, optional, tag = "2")]
+    pub set: ::core::option::Option<PolicySet>,
+    /// What is odd about the set now.
+    #[prost(message, repeated, tag = "3")]
+    pub findings: ::prost::alloc::vec::Vec<PolicyFinding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissRecommendationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<Change>,
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Its id.
+    #[prost(string, tag = "3")]
+    pub recommendation: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DismissRecommendationResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
 /// What may be wrong with a policy that is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -3235,6 +3328,90 @@ pub mod policy_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+        pub async fn list_recommendations(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRecommendationsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRecommendationsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.PolicyService/ListRecommendations",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.PolicyService", "ListRecommendations"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+        pub async fn apply_recommendation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApplyRecommendationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyRecommendationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.PolicyService/ApplyRecommendation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.PolicyService", "ApplyRecommendation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has recommendations of its kind left out from now on. They can still be applied.
+        pub async fn dismiss_recommendation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DismissRecommendationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissRecommendationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.PolicyService/DismissRecommendation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "takt.admin.v1.PolicyService",
+                        "DismissRecommendation",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3321,6 +3498,30 @@ pub mod policy_service_server {
             request: tonic::Request<super::ListPolicyTypesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListPolicyTypesResponse>,
+            tonic::Status,
+        >;
+        /// What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+        async fn list_recommendations(
+            &self,
+            request: tonic::Request<super::ListRecommendationsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRecommendationsResponse>,
+            tonic::Status,
+        >;
+        /// Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+        async fn apply_recommendation(
+            &self,
+            request: tonic::Request<super::ApplyRecommendationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyRecommendationResponse>,
+            tonic::Status,
+        >;
+        /// Has recommendations of its kind left out from now on. They can still be applied.
+        async fn dismiss_recommendation(
+            &self,
+            request: tonic::Request<super::DismissRecommendationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissRecommendationResponse>,
             tonic::Status,
         >;
     }
@@ -3797,6 +3998,147 @@ pub mod policy_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListPolicyTypesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/takt.admin.v1.PolicyService/ListRecommendations" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRecommendationsSvc<T: PolicyService>(pub Arc<T>);
+                    impl<
+                        T: PolicyService,
+                    > tonic::server::UnaryService<super::ListRecommendationsRequest>
+                    for ListRecommendationsSvc<T> {
+                        type Response = super::ListRecommendationsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRecommendationsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PolicyService>::list_recommendations(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListRecommendationsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/takt.admin.v1.PolicyService/ApplyRecommendation" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApplyRecommendationSvc<T: PolicyService>(pub Arc<T>);
+                    impl<
+                        T: PolicyService,
+                    > tonic::server::UnaryService<super::ApplyRecommendationRequest>
+                    for ApplyRecommendationSvc<T> {
+                        type Response = super::ApplyRecommendationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApplyRecommendationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PolicyService>::apply_recommendation(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ApplyRecommendationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/takt.admin.v1.PolicyService/DismissRecommendation" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissRecommendationSvc<T: PolicyService>(pub Arc<T>);
+                    impl<
+                        T: PolicyService,
+                    > tonic::server::UnaryService<super::DismissRecommendationRequest>
+                    for DismissRecommendationSvc<T> {
+                        type Response = super::DismissRecommendationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DismissRecommendationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PolicyService>::dismiss_recommendation(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DismissRecommendationSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6159,6 +6501,12 @@ pub struct InvoiceLine {
     /// The first day of the price, as in `2026-11-15`, if it began within the month.
     #[prost(string, tag = "10")]
     pub from: ::prost::alloc::string::String,
+    /// Tax only: its rate, in millionths.
+    #[prost(uint32, tag = "11")]
+    pub tax_ppm: u32,
+    /// Tax only: what is taxed, in micro-units.
+    #[prost(int64, tag = "12")]
+    pub tax_base: i64,
 }
 /// What usage with the same labels brought to a line of an invoice.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6570,6 +6918,12 @@ pub struct ListInvoicesResponse {
     /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// How many there are on all pages.
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+    /// What they come to, by currency, in micro-units.
+    #[prost(btree_map = "string, int64", tag = "4")]
+    pub sums: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetInvoiceRequest {
@@ -6583,7 +6937,7 @@ pub struct GetInvoiceResponse {
     #[prost(message, optional, tag = "1")]
     pub invoice: ::core::option::Option<Invoice>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewInvoiceRequest {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
@@ -6592,6 +6946,12 @@ pub struct PreviewInvoiceRequest {
     /// Empty: by the card agreed to. Otherwise by this one, to see what would be paid.
     #[prost(string, tag = "3")]
     pub card: ::prost::alloc::string::String,
+    /// Quantities by dimension, as `kept_bytes`: priced instead of all that was used, by the prices that the month begins with.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    pub usage: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewInvoiceResponse {
@@ -13078,10 +13438,13 @@ pub struct ListTenantsRequest {
     /// Those whose id or name has this in it, in capitals or not.
     #[prost(string, tag = "7")]
     pub search: ::prost::alloc::string::String,
+    /// By id if nothing is said.
+    #[prost(enumeration = "TenantOrder", tag = "8")]
+    pub order: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTenantsResponse {
-    /// By id.
+    /// In the order that was asked for.
     #[prost(message, repeated, tag = "1")]
     pub tenants: ::prost::alloc::vec::Vec<Tenant>,
     /// Empty on the last page.
@@ -13255,6 +13618,38 @@ impl BlockFormat {
             "BLOCK_FORMAT_NATIVE" => Some(Self::Native),
             "BLOCK_FORMAT_VPARQUET4" => Some(Self::Vparquet4),
             "BLOCK_FORMAT_VPARQUET5" => Some(Self::Vparquet5),
+            _ => None,
+        }
+    }
+}
+/// In which order tenants are listed; those that are alike in it, by id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TenantOrder {
+    Unspecified = 0,
+    /// By name, in capitals or not; the id stands in for a name that is not there.
+    Name = 1,
+    /// The one that was created last comes first.
+    Newest = 2,
+}
+impl TenantOrder {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TENANT_ORDER_UNSPECIFIED",
+            Self::Name => "TENANT_ORDER_NAME",
+            Self::Newest => "TENANT_ORDER_NEWEST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TENANT_ORDER_UNSPECIFIED" => Some(Self::Unspecified),
+            "TENANT_ORDER_NAME" => Some(Self::Name),
+            "TENANT_ORDER_NEWEST" => Some(Self::Newest),
             _ => None,
         }
     }
@@ -16044,6 +16439,9 @@ pub struct Cost {
     /// Whose it was (`cost_attribution.dimensions`), if that was asked for. What is left of `usage` is of no one in particular.
     #[prost(message, repeated, tag = "6")]
     pub parts: ::prost::alloc::vec::Vec<CostPart>,
+    /// What `usage` comes to if the month goes on as it has begun. Only of the month that is now, from its fourth day on.
+    #[prost(int64, optional, tag = "7")]
+    pub forecast: ::core::option::Option<i64>,
 }
 /// What usage with the same labels costs.
 #[derive(Clone, PartialEq, ::prost::Message)]

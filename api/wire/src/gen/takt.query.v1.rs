@@ -393,6 +393,11 @@ pub struct Sampling {
     pub matched: f64,
     #[prost(double, tag = "4")]
     pub squares: f64,
+    /// Where spans are weighed: for how many those stand that were counted, and the variance of that.
+    #[prost(double, tag = "5")]
+    pub weight: f64,
+    #[prost(double, tag = "6")]
+    pub variance: f64,
 }
 /// Generated client implementations.
 pub mod querier_service_client {

@@ -7,13 +7,16 @@ use std::time::Duration;
 use takt_model::{Limits, TenantId, UnixNano};
 
 use super::invoice::{Line, compose};
-use super::{Book, Currency, Ledger, Period};
+use super::{Book, Currency, Dimension, Ledger, Period, Start};
 
 /// In its first days, a month tells little about its end.
 pub const FORECAST_AFTER: Duration = Duration::from_hours(72);
 
 /// The dimension of usage that a budget in bytes is held against.
 pub const RECEIVED_BYTES: &str = "received_bytes";
+
+/// The one that sampling lowers.
+const KEPT_BYTES: &str = "kept_bytes";
 
 /// What is budgeted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +67,62 @@ pub fn budgets(ledger: &Ledger, tenant: &TenantId, limits: &Limits, now: UnixNan
         });
     }
     budgets
+}
+
+/// What usage will have cost at the end of the month that is now, in micro-units; none in its first days, or without prices.
+#[must_use]
+pub fn forecast(ledger: &Ledger, tenant: &TenantId, now: UnixNano) -> Option<u64> {
+    let period = Period::of(now);
+    let (_, amount) = cost(&at_end(ledger, tenant, period, now)?, tenant, period)?;
+    Some(amount)
+}
+
+/// The ledger as it would be if a tenant had used this in a month and nothing else, by the prices that the month begins with.
+#[must_use]
+pub fn supposing(
+    ledger: &Ledger,
+    tenant: &TenantId,
+    period: Period,
+    usage: BTreeMap<Dimension, u64>,
+) -> Ledger {
+    let mut book = Book::clone(ledger.book(tenant));
+    book.usage.insert(period, Arc::new(usage));
+    book.repriced.clear();
+    book.attributed.clear();
+    let mut ledger = ledger.clone();
+    ledger.books.insert(tenant.clone(), Arc::new(book));
+    ledger
+}
+
+/// How many bytes a tenant can have kept for so many micro-units, whatever else it keeps: by the dearest tier. None if they cost nothing.
+pub(crate) fn kept_bytes_for(
+    ledger: &Ledger,
+    tenant: &TenantId,
+    now: UnixNano,
+    amount: u64,
+) -> Option<u64> {
+    const EXBIBYTE: u128 = 1 << 60;
+    let (_, terms) = ledger.book(tenant).terms(Period::of(now))?;
+    let (_, list) = ledger
+        .cards
+        .get(&terms.card)?
+        .lists
+        .range(..=Start::of(now))
+        .next_back()?;
+    let listed = list
+        .prices
+        .iter()
+        .filter(|(sku, _)| !terms.overrides.contains_key(sku));
+    let prices = listed
+        .chain(&terms.overrides)
+        .filter(|(_, price)| price.dimension.as_str() == KEPT_BYTES);
+    let of_exbibyte = prices.filter_map(|(_, price)| {
+        let dearest = price.tiers.iter().map(|tier| tier.unit_price).max()?;
+        (u128::try_from(dearest).ok()? * EXBIBYTE).checked_div(price.unit.into())
+    });
+    let bytes =
+        (u128::from(amount) * EXBIBYTE).checked_div(of_exbibyte.fold(0, u128::saturating_add))?;
+    Some(u64::try_from(bytes).unwrap_or(u64::MAX))
 }
 
 /// The ledger as it will be if the rest of the month is like what has passed of it.

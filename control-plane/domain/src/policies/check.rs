@@ -6,15 +6,16 @@
 
 mod adaptive;
 mod cases;
-mod fields;
+pub(super) mod fields;
 mod rules;
 
 use fields::{MAX_PER_SECOND, count, name, text, within};
 use rules::{Place, at_the_head, check_rule};
+use takt_policy::size;
 use takt_stored::PolicyStage;
 
+use super::Spec;
 use super::rule::said;
-use super::{Spec, size};
 
 pub const MAX_NAME_BYTES: usize = 128;
 pub const MAX_TEXT_BYTES: usize = 1024;
@@ -150,6 +151,14 @@ pub fn check(spec: &Spec) -> Result<(), Wrong> {
         if let Some(limit) = limit {
             within(field, limit, 1, MAX_PER_SECOND)?;
         }
+    }
+    if let Some(amount) = spec.max_amount_per_month {
+        within(
+            "max_amount_per_month",
+            amount,
+            1,
+            crate::ledger::MAX_AMOUNT.unsigned_abs(),
+        )?;
     }
     let (is, max) = (size::rules(spec), MAX_RULES);
     if is > max {

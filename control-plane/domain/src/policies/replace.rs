@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use takt_model::TenantId;
 
-use super::{Event, PolicyId, Rejection, Set, Spec, bounded, changed, deleted, sound};
+use super::decide::{bounded, changed, deleted, sound};
+use super::{Event, PolicyId, Rejection, Set, Spec};
 use crate::Facts;
 
 /// A policy that shall be there.

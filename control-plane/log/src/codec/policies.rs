@@ -13,10 +13,11 @@ variants! { Event = PolicyEvent { event: policy_event::Event } {
     Deleted = PolicyDeleted { tenant, policy, name }
     Expired = PolicyExpired { tenant, policy, name }
     Cleared = PoliciesCleared { tenant }
+    Dismissed = RecommendationDismissed { tenant, kind }
 } }
 
 row! { Policy, policy: PolicyId = StoredPolicy { spec, created_at, changed_at, version } }
-row! { Set, tenant: TenantId = StoredPolicySet { policies, last, version } }
+row! { Set, tenant: TenantId = StoredPolicySet { policies, last, version, dismissed } }
 
 impl Stored<Option<stored::PolicySpec>> for Spec {
     fn to_stored(&self) -> Option<stored::PolicySpec> {

@@ -45,6 +45,7 @@ fn corpus() -> Vec<(&'static str, Event)> {
         ledger::repriced(),
         cluster::noted(),
         ledger::taken_back(),
+        policies::dismissed(),
     ]
     .concat()
 }
@@ -165,6 +166,7 @@ fn of_level_8() -> State {
             ledger::repriced(),
             ledger::taken_back(),
             cluster::noted(),
+            policies::dismissed(),
         ];
         let came_later = later.iter().flatten().any(|(later, _)| *later == name);
         if level_of(&event) <= 8 && !again && !takes_away && !came_later {

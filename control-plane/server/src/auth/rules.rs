@@ -182,14 +182,17 @@ pub(super) const fn rule(method: M) -> Rule {
             .of("scope.tenant")
             .or("scope.user_configurable"),
 
-        M::PolicyCreatePolicy
+        M::PolicyApplyRecommendation
+        | M::PolicyCreatePolicy
+        | M::PolicyDismissRecommendation
         | M::PolicyDeletePolicy
         | M::PolicyReplacePolicySet
         | M::PolicyUpdatePolicy => write(Kind::Sampling).of("tenant"),
         M::PolicyGetPolicy
         | M::PolicyGetPolicySet
         | M::PolicyLintPolicySet
-        | M::PolicyListPolicies => read(Kind::Sampling).of("tenant"),
+        | M::PolicyListPolicies
+        | M::PolicyListRecommendations => read(Kind::Sampling).of("tenant"),
         M::PolicyListPolicyTypes => read(Kind::Sampling).each(),
 
         M::RingActivatePartition

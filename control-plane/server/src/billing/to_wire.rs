@@ -127,6 +127,10 @@ fn line(line: &Line) -> wire::InvoiceLine {
         Line::Purchase { commitment, .. } => of(Kind::Purchase, commitment.to_string()),
         Line::Credit { credit, .. } => of(Kind::Credit, credit.to_string()),
         Line::Commitment { commitment, .. } => of(Kind::Commitment, commitment.to_string()),
-        Line::Tax { .. } => of(Kind::Tax, String::new()),
+        Line::Tax { ppm, base, .. } => wire::InvoiceLine {
+            tax_ppm: *ppm,
+            tax_base: *base,
+            ..of(Kind::Tax, String::new())
+        },
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn difference(outcome: &wire::Outcome, set: &wire::PolicySet) -> wire
                 id: event.policy,
                 name: event.name.clone(),
             }),
-            Some(Event::Expired(_) | Event::Cleared(_)) | None => {}
+            Some(Event::Expired(_) | Event::Cleared(_) | Event::Dismissed(_)) | None => {}
         }
     }
     difference

@@ -9,6 +9,8 @@ use http_body_util::BodyExt as _;
 use prost::Message;
 use serde::de::DeserializeOwned;
 use takt_http::Peer;
+use takt_model::TenantId;
+use takt_policy::credentials::Credentials;
 use takt_wire::methods::MethodRequest;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -75,6 +77,24 @@ impl<'a> Ask<'a> {
 
     pub(super) fn now(&self) -> u64 {
         self.parts.clock.now().0
+    }
+
+    /// Whom it is about where the path does not say. Whether the caller may is for the guard.
+    pub(super) fn tenant(&self) -> Result<String> {
+        let headers = &self.head.headers;
+        if let Some(named) = headers.get("x-scope-orgid") {
+            return Ok(String::from_utf8_lossy(named.as_bytes()).into_owned());
+        }
+        match Credentials::read(headers) {
+            _ if !self.parts.multitenancy => Ok(TenantId::single().to_string()),
+            Ok(Credentials::Secret { tenants, .. }) if tenants.len() == 1 => {
+                Ok(tenants[0].to_string())
+            }
+            _ => Err(malformed(
+                "name one tenant: as the user of basic authentication, or in `X-Scope-OrgID`",
+            )
+            .into()),
+        }
     }
 
     /// The name in the path.

@@ -7,7 +7,7 @@ use takt_wire::methods::AdminMethod;
 
 use super::answer::Answer;
 use super::ask::{Ask, Result};
-use super::{clusters, licenses, policies, tenants, tokens};
+use super::{adaptive, clusters, licenses, policies, tenants, tokens};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
@@ -28,16 +28,22 @@ impl Route {
 
 macro_rules! routes {
     ($($verb:ident $path:literal $method:ident $room:ident::$answer:ident;)+) => {
-        pub(super) const ROUTES: &[Route] = &[$(Route {
+        &[$(Route {
             verb: MethodFilter::$verb,
             path: $path,
             method: AdminMethod::$method,
             answer: |ask| $room::$answer(ask).boxed(),
-        },)+];
+        },)+]
     };
 }
 
-routes! {
+/// Routes by their base.
+pub(super) const APIS: &[(&str, &[Route])] = &[
+    ("/admin/api/v3", ADMIN),
+    ("/adaptive-traces/api/v1", ADAPTIVE_TRACES),
+];
+
+const ADMIN: &[Route] = routes! {
     GET "/clusters" ClusterGetCluster clusters::list;
     GET "/clusters/{name}" ClusterGetCluster clusters::get;
     GET "/tenants" TenantListTenants tenants::list;
@@ -59,4 +65,15 @@ routes! {
     GET "/licenses/{name}" LicenceGetLicence licenses::get;
     DELETE "/licenses/{name}" LicenceRemoveLicence licenses::delete;
     GET "/features" LicenceGetLicenceStatus licenses::features;
-}
+};
+
+const ADAPTIVE_TRACES: &[Route] = routes! {
+    GET "/policies" PolicyGetPolicySet adaptive::list;
+    POST "/policies" PolicyCreatePolicy adaptive::create;
+    GET "/policies/{name}" PolicyGetPolicy adaptive::get;
+    PUT "/policies/{name}" PolicyUpdatePolicy adaptive::replace;
+    DELETE "/policies/{name}" PolicyDeletePolicy adaptive::delete;
+    GET "/recommendations" PolicyListRecommendations adaptive::recommendations;
+    POST "/recommendations/{name}/apply" PolicyApplyRecommendation adaptive::apply;
+    POST "/recommendations/{name}/dismiss" PolicyDismissRecommendation adaptive::dismiss;
+};

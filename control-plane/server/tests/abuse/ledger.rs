@@ -179,6 +179,7 @@ async fn what_others_pay_is_not_told_by_a_preview() {
     node.stock().await;
     let preview = async |token: &str, card: &str| {
         let request = wire::PreviewInvoiceRequest {
+            usage: [].into(),
             tenant: "mine".into(),
             period: "2023-11".into(),
             card: card.into(),

@@ -213,6 +213,16 @@ pub(crate) fn asked(method: M, stock: &Stock) -> Asked {
             tenant: tenant(),
             policy: "all".into(),
         }),
+        M::PolicyApplyRecommendation => mismatched(&wire::ApplyRecommendationRequest {
+            change,
+            tenant: tenant(),
+            recommendation: "errors".into(),
+        }),
+        M::PolicyDismissRecommendation => mismatched(&wire::DismissRecommendationRequest {
+            change,
+            tenant: tenant(),
+            recommendation: "errors".into(),
+        }),
         M::PolicyReplacePolicySet => mismatched(&wire::ReplacePolicySetRequest {
             change,
             tenant: tenant(),

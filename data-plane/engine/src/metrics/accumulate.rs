@@ -6,6 +6,7 @@ use takt_traceql::Function;
 
 use super::MetricsPlan;
 use super::compare;
+use super::confidence;
 use super::exemplar;
 use super::first::First;
 use super::kernel::{Buckets, Counts, Greatest, Least, Means};
@@ -46,23 +47,24 @@ pub fn accumulate(
         Some(ratio) => sampling::candidates(&search, &candidates, ratio, &mut partial.sampling)?,
     };
     let rows = matching::rows(&search, &plan.query.pipeline, &candidates)?;
-    let run = Run {
+    let mut run = Run {
         search: &search,
         plan,
         first: First::new(&plan.query.pipeline),
         rows,
         weights: plan.weighs().then(|| Weights::new(columns)),
     };
-    if plan.sample().is_some() {
-        sampling::count_matched(
-            &search,
-            &run.rows,
-            plan.interval.clock(),
-            &mut partial.sampling,
-        )?;
-    }
     run.fill(&mut partial)?;
     exemplar::choose(&run, &mut partial)?;
+    if plan.sample().is_some() || plan.weighs() {
+        let clusters = sampling::count_matched(&run, &mut partial.sampling)?;
+        if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
+            weights.clusters = Some(clusters);
+            let mut variances = plan.empty();
+            run.fill(&mut variances)?;
+            confidence::attach(&mut partial, variances);
+        }
+    }
     Ok(partial)
 }
 

@@ -1,9 +1,10 @@
 //! Whole partials to series.
 
 use takt_trace::Value;
-use takt_traceql::{Function, MetricsExpr};
+use takt_traceql::{BinaryOp, Function, MetricsExpr};
 
 use super::MetricsPlan;
+use super::confidence::{self, Bound};
 use super::kernel::BUCKETS;
 use super::measure::{SECOND, is_duration};
 use super::operators::{Operand, binary, stage};
@@ -32,7 +33,8 @@ pub fn evaluate(
     scope: &Scope<'_>,
 ) -> Result<Vec<Series>, Stopped> {
     let guard = Guard::new(scope);
-    let mut series = match operand(expr, &mut plans.iter().zip(partials), &guard)? {
+    let bound = plans.first().and_then(|plan| plan.options.bound);
+    let mut series = match operand(expr, bound, &mut plans.iter().zip(partials), &guard)? {
         Operand::Series(series) => series,
         Operand::Number(_) => Vec::new(),
     };
@@ -43,21 +45,25 @@ pub fn evaluate(
 
 fn operand<'a>(
     expr: &MetricsExpr,
+    bound: Option<Bound>,
     parts: &mut impl Iterator<Item = (&'a MetricsPlan, &'a Partial)>,
     guard: &Guard<'_>,
 ) -> Result<Operand, Stopped> {
     Ok(match expr {
         MetricsExpr::Query(_) => Operand::Series(match parts.next() {
-            Some((plan, partial)) => of_partial(plan, partial, guard)?,
+            Some((plan, partial)) => of_partial(plan, partial, bound, guard)?,
             None => Vec::new(),
         }),
         MetricsExpr::Number(number) => Operand::Number(*number),
         MetricsExpr::Binary { op, left, right } => {
-            let left = operand(left, parts, guard)?;
-            let right = operand(right, parts, guard)?;
+            let left = operand(left, bound, parts, guard)?;
+            // Of what is never negative, a difference or a ratio is least where its right side is greatest.
+            let is_inverse = matches!(op, BinaryOp::Sub | BinaryOp::Div);
+            let bound = bound.map(|bound| if is_inverse { bound.opposite() } else { bound });
+            let right = operand(right, bound, parts, guard)?;
             binary(*op, left, right, guard)?
         }
-        MetricsExpr::Then { of, stage: next } => match operand(of, parts, guard)? {
+        MetricsExpr::Then { of, stage: next } => match operand(of, bound, parts, guard)? {
             Operand::Series(series) => Operand::Series(stage(series, *next, guard)?),
             Operand::Number(number) => Operand::Number(number),
         },
@@ -71,6 +77,7 @@ type Told<'a> = (&'a Group, Vec<&'a Candidate>);
 fn of_partial(
     plan: &MetricsPlan,
     partial: &Partial,
+    bound: Option<Bound>,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
     if let Function::Compare(compare) = &plan.query.function {
@@ -96,16 +103,21 @@ fn of_partial(
         }
     }
     match &plan.query.function {
-        Function::QuantileOverTime(field, quantiles) => {
-            quantile_series(plan, groups, quantiles, unit(is_duration(field)), guard)
-        }
+        Function::QuantileOverTime(field, quantiles) => quantile_series(
+            plan,
+            groups,
+            (quantiles, bound),
+            unit(is_duration(field)),
+            guard,
+        ),
         Function::HistogramOverTime(field) => {
-            histogram_series(plan, groups, unit(is_duration(field)), guard)
+            histogram_series(plan, groups, bound, unit(is_duration(field)), guard)
         }
         _ => groups
             .into_iter()
             .map(|(group, examples)| {
-                let samples = samples(plan, &group.cells);
+                let bounded = bound.map(|bound| bound.of_counts(&group.cells));
+                let samples = samples(plan, bounded.as_ref().unwrap_or(&group.cells));
                 let examples = examples.into_iter().map(|example| (example, example.value));
                 let series = Series {
                     labels: labels(plan, &group.key, true),
@@ -238,9 +250,7 @@ fn resolved<'a>(
 
 /// Places of buckets as (exponent, count), step by step.
 fn by_step(cells: &Cells) -> Vec<(u32, Vec<(u32, f64)>)> {
-    let Cells::Counts(counts) = cells else {
-        return Vec::new();
-    };
+    let (counts, _) = confidence::split(cells);
     counts
         .chunk_by(|a, b| a.0 / BUCKETS == b.0 / BUCKETS)
         .map(|step| {
@@ -254,7 +264,7 @@ fn by_step(cells: &Cells) -> Vec<(u32, Vec<(u32, f64)>)> {
 fn quantile_series(
     plan: &MetricsPlan,
     groups: Vec<Told<'_>>,
-    quantiles: &[f64],
+    (quantiles, bound): (&[f64], Option<Bound>),
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
@@ -269,7 +279,13 @@ fn quantile_series(
         for (at, fraction) in quantiles.iter().enumerate() {
             let mut samples = vec![0.0; plan.interval.steps()];
             for (step, buckets) in &steps {
-                samples[*step as usize] = quantile(*fraction, buckets) / unit;
+                let value = match bound {
+                    None => quantile(*fraction, buckets),
+                    Some(bound) => {
+                        bound.of_quantile(*fraction, buckets, &group.cells, step * BUCKETS)
+                    }
+                };
+                samples[*step as usize] = value / unit;
             }
             let mut labels = labels(plan, &group.key, false);
             labels.push(("p".to_owned(), Some(Value::Float(*fraction))));
@@ -308,13 +324,15 @@ fn nearest(levels: &[f64], value: f64) -> usize {
 fn histogram_series(
     plan: &MetricsPlan,
     groups: Vec<Told<'_>>,
+    bound: Option<Bound>,
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
     let mut series = Vec::new();
     for (group, examples) in groups {
         let mut buckets = std::collections::BTreeMap::<u32, Vec<(u32, f64)>>::new();
-        for (step, counts) in by_step(&group.cells) {
+        let bounded = bound.map(|bound| bound.of_counts(&group.cells));
+        for (step, counts) in by_step(bounded.as_ref().unwrap_or(&group.cells)) {
             for (exponent, count) in counts {
                 buckets.entry(exponent).or_default().push((step, count));
             }

@@ -2,12 +2,14 @@
 
 use takt_model::TraceId;
 
-use super::interval::Clock;
+use super::accumulate::Run;
+use super::confidence::Z;
+use super::weight::variance;
 use crate::Bitmap;
 use crate::Stopped;
 use crate::find::Search;
 
-/// How much of the spans was looked at, where the query asked for sampling; all zero otherwise.
+/// How much of the spans was looked at where the query asked for a sample, and what they stand for where they are weighed; zero otherwise.
 ///
 /// Whether a trace is looked at depends on its id alone, so every source of its spans agrees.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -18,6 +20,9 @@ pub struct Sampling {
     /// Spans that were counted, and the sum of the squares of how many those were in each trace.
     pub matched: f64,
     pub squares: f64,
+    /// The weight of the spans that were counted, and its variance.
+    pub weight: f64,
+    pub variance: f64,
 }
 
 impl Sampling {
@@ -26,6 +31,14 @@ impl Sampling {
         self.skipped += other.skipped;
         self.matched += other.matched;
         self.squares += other.squares;
+        self.weight += other.weight;
+        self.variance += other.variance;
+    }
+
+    /// By how much the weight of all counted spans may be off, as a fraction of it; `None` where none was kept by chance.
+    #[must_use]
+    pub fn error_of_weights(&self) -> Option<f64> {
+        (self.variance > 0.0).then(|| Z * self.variance.sqrt() / self.weight)
     }
 
     /// By how much a count may be off, as a fraction of it, with a confidence of 95 %: `None` where
@@ -67,26 +80,37 @@ pub(super) fn candidates(
     Ok(kept)
 }
 
-/// Notes how many spans count, trace by trace.
-pub(super) fn count_matched(
-    search: &Search<'_>,
-    rows: &Bitmap,
-    clock: Clock,
-    sampling: &mut Sampling,
-) -> Result<(), Stopped> {
-    let columns = search.columns;
+/// Notes how many spans count and what they weigh. Returns how many they are of each trace.
+pub(super) fn count_matched(run: &Run<'_>, sampling: &mut Sampling) -> Result<Vec<u32>, Stopped> {
+    let (columns, guard, clock) = (
+        run.search.columns,
+        &run.search.guard,
+        run.plan.interval.clock(),
+    );
+    let rows = || {
+        run.rows
+            .iter()
+            .filter(|row| clock.step(columns.start[*row as usize]) < clock.steps())
+    };
+    let trace = |row: u32| columns.trace[row as usize] as usize;
     let mut counts = vec![0u32; columns.traces.len()];
-    search.guard.each(rows.iter(), |row| {
-        if clock.step(columns.start[row as usize]) < clock.steps() {
-            counts[columns.trace[row as usize] as usize] += 1;
+    guard.each(rows(), |row| counts[trace(row)] += 1)?;
+    if run.plan.sample().is_some() {
+        for count in counts.iter().copied().map(f64::from) {
+            sampling.matched += count;
+            sampling.squares += count * count;
         }
-    })?;
-    for count in counts {
-        let count = f64::from(count);
-        sampling.matched += count;
-        sampling.squares += count * count;
     }
-    Ok(())
+    if let Some(weights) = &run.weights {
+        guard.each(rows(), |row| {
+            let weight = weights.of(row);
+            sampling.weight += weight;
+            sampling.variance += variance(weight, counts[trace(row)]);
+        })?;
+        // Whole numbers add up alike in any order.
+        sampling.variance = sampling.variance.ceil();
+    }
+    Ok(counts)
 }
 
 /// A number for a trace that is as good as random, and the same everywhere.
@@ -155,6 +179,7 @@ mod tests {
                             skipped: 0,
                             matched: y,
                             squares: y * y,
+                            ..Sampling::default()
                         });
                     } else {
                         sampling.skipped += count;

@@ -10,6 +10,8 @@ pub(super) struct Weights<'a> {
     columns: &'a SpanColumns,
     /// By code of the trace state.
     by_state: Vec<f64>,
+    /// The matching spans of each trace, where [variances](super::confidence) are counted instead of spans.
+    pub(super) clusters: Option<Vec<u32>>,
 }
 
 impl<'a> Weights<'a> {
@@ -18,23 +20,34 @@ impl<'a> Weights<'a> {
             .take(columns.trace_states.len())
             .map(|code| weight(columns.trace_states.text(code)))
             .collect();
-        Self { columns, by_state }
+        Self {
+            columns,
+            by_state,
+            clusters: None,
+        }
     }
 
     pub(super) fn of(&self, row: u32) -> f64 {
-        match self.columns.trace_state.get(row) {
-            Some(code) => self.by_state[code as usize],
-            None => 1.0,
+        let state = self.columns.trace_state.get(row);
+        let weight = state.map_or(1.0, |code| self.by_state[code as usize]);
+        match &self.clusters {
+            None => weight,
+            Some(clusters) => variance(weight, clusters[self.columns.trace[row as usize] as usize]),
         }
     }
+}
+
+/// What a span adds to the variance of a count.
+pub(super) fn variance(weight: f64, of_its_trace: u32) -> f64 {
+    (weight * weight - weight) * f64::from(of_its_trace)
 }
 
 /// The weight a trace state tells of.
 ///
 /// `th` is the rejection threshold: a span whose randomness is below it was dropped, so each one that is
 /// left stands for `2^56 / (2^56 - th)` spans. One that was dropped and brought back is among those already. The randomness itself (`rv`) has nothing to add.
-fn weight(trace_state: &str) -> f64 {
-    if Told::of(trace_state).is_some_and(|told| told.is_restored) {
+pub(crate) fn weight(trace_state: &str) -> f64 {
+    if Told::of(trace_state).is_some_and(|told| told.is_weightless()) {
         return 0.0;
     }
     let Some(threshold) = trace_state::threshold(trace_state) else {
@@ -68,6 +81,8 @@ mod tests {
             ("ot=th:+8", 1.0),
             ("takt=at:1;p:3,ot=th:8", 2.0),
             ("takt=at:1;back:1", 0.0),
+            ("takt=at:1;th:8;back:late", 0.0),
+            ("takt=at:1;back:late", 1.0),
         ] {
             assert!((weight(state) - expected).abs() < 1e-4, "{state}");
         }

@@ -24,6 +24,7 @@ pub(crate) fn ask(
         max_groups: usize::MAX,
         extrapolate: false,
         sample: None,
+        bound: None,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, interval, options)));

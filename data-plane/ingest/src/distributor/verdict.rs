@@ -7,11 +7,15 @@ use takt_model::TraceId;
 use takt_trace::decode::Malformed;
 use takt_trace::scan::ScannedSpan;
 
+use crate::refusals::MOST_TRACES;
+
 /// The verdict over every span of one request: per kind of fault the first one met, and how many spans
-/// and bytes have it. Nothing else is kept of a refused span, which may be two bytes long.
+/// and bytes have it. Beside a bounded list of traces nothing else is kept of a refused span, which may be two bytes long.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
     faults: Vec<(Fault, Amount)>,
+    /// The first traces of the request, each with the reason if its span is refused.
+    pub(super) traces: Vec<(TraceId, Option<&'static str>)>,
 }
 
 /// So many spans, and their bytes.
@@ -41,6 +45,12 @@ impl Verdict {
         let fault = judge(span, is_oversized);
         if let Some(fault) = fault {
             self.refuse(fault, span.bytes as u64);
+        }
+        if let Some(trace) = span.trace_id.map(|id| (id, fault.map(Fault::reason)))
+            && self.traces.len() < MOST_TRACES
+            && self.traces.last() != Some(&trace)
+        {
+            self.traces.push(trace);
         }
         fault.is_none()
     }

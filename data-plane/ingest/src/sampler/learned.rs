@@ -25,16 +25,12 @@ pub(super) fn load(path: &Path) -> Learned {
     })
 }
 
-/// What tenants without such policies have left behind is forgotten.
+/// What tenants without policies have left behind is forgotten.
 pub(super) fn save(path: &Path, window: &Mutex<Window>, view: &View) -> io::Result<()> {
     let json = {
         let mut window = window.lock();
         let learned = window.learned();
-        learned.retain(|tenant, _| {
-            view.sampling
-                .of(tenant)
-                .is_some_and(|set| set.follow_traffic())
-        });
+        learned.retain(|tenant, _| view.sampling.of(tenant).is_some());
         if learned.is_empty() && !path.exists() {
             return Ok(());
         }

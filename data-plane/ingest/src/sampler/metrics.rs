@@ -36,6 +36,8 @@ pub struct Metrics {
     traces_waiting: Gauge,
     waiting_bytes: Gauge,
     remembered: Gauge,
+    reviving: Gauge,
+    not_revived: Counter,
     tenants: TenantNames<Arc<Counters>>,
 }
 
@@ -98,6 +100,8 @@ impl Metrics {
             "Traces of which it is known what becomes of spans that come late",
             metrics.remembered.clone(),
         );
+        registry.register("takt_sampler_traces_reviving", "Dropped traces that a late span has revived, and whose earlier spans are still to be brought back", metrics.reviving.clone());
+        registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped in spite of a late span, as too many of their tenant's were being revived", metrics.not_revived.clone());
         metrics
     }
 
@@ -150,6 +154,9 @@ impl Metrics {
         let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.traces_waiting.set(number(window.waiting()));
         self.waiting_bytes.set(number(window.waiting_bytes()));
+        let (reviving, not_revived) = window.take_revivals();
+        self.reviving.set(number(reviving));
+        self.not_revived.inc_by(not_revived);
         self.remembered.set(number(window.remembered()));
     }
 }

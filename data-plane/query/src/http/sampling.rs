@@ -7,6 +7,7 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use http::{Extensions, HeaderMap, Uri};
 use serde::Serialize;
+use serde_json::json;
 use takt_model::TraceId;
 
 use super::ApiState;
@@ -16,8 +17,18 @@ use crate::failure::Failure;
 use crate::params::Invalid;
 use crate::request::time;
 
+/// So many traces are asked about in one request.
+const MOST_IDS: usize = 1000;
+
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
+        .route("/api/refusals", get(refusals))
+        .route("/api/sampling/days", get(days))
+        .route(
+            "/api/sampling/explain",
+            get(explain_many).post(explain_many),
+        )
+        .route("/api/sampling/restore", post(restore_many))
         .route("/api/sampling/anomalies", get(anomalies))
         .route("/api/sampling/explain/{id}", get(explain))
         .route("/api/sampling/restore/{id}", post(restore))
@@ -28,7 +39,7 @@ async fn anomalies(query: Query) -> Response {
     query
         .answer(Op::Metadata, async |asked: QueryRequest| {
             let anomalies = asked.state.frontend.anomalies(&asked.tenants)?;
-            document(&asked, &serde_json::json!({ "anomalies": anomalies })).await
+            document(&asked, &json!({ "anomalies": anomalies })).await
         })
         .await
 }
@@ -47,10 +58,54 @@ async fn restore(Path(id): Path<String>, query: Query) -> Response {
     query
         .answer(Op::Traces, async |asked: QueryRequest| {
             let frontend = &asked.state.frontend;
-            let restored = frontend.restore(&asked.tenants, trace(&id)?).await?;
+            let restored = frontend.restore(&asked.tenants, &[trace(&id)?]).await?;
             document(&asked, &restored).await
         })
         .await
+}
+
+async fn explain_many(query: Query) -> Response {
+    query
+        .answer(Op::Traces, async |asked: QueryRequest| {
+            let mut traces = Vec::new();
+            for id in ids(&asked)? {
+                traces.push(asked.state.frontend.explain(&asked.tenants, id).await?);
+            }
+            document(&asked, &json!({ "traces": traces })).await
+        })
+        .await
+}
+
+async fn restore_many(query: Query) -> Response {
+    query
+        .answer(Op::Traces, async |asked: QueryRequest| {
+            let restored = asked
+                .state
+                .frontend
+                .restore(&asked.tenants, &ids(&asked)?)
+                .await?;
+            document(&asked, &restored).await
+        })
+        .await
+}
+
+async fn days(query: Query) -> Response {
+    query
+        .answer(Op::Metadata, async |asked: QueryRequest| {
+            let days = asked.state.frontend.days(&asked.tenants)?;
+            document(&asked, &json!({ "days": days })).await
+        })
+        .await
+}
+
+async fn refusals(query: Query) -> Response {
+    query.answer(Op::Metadata, async |asked: QueryRequest| {
+        let frontend = &asked.state.frontend;
+        let tenant = frontend.one(&asked.tenants)?;
+        let sums = frontend.refusals().map(|all| all.last_hour(tenant, frontend.now())).unwrap_or_default();
+        let sums: Vec<_> = sums.into_iter().map(|(reason, (spans, bytes))| json!({ "reason": reason, "spans": spans, "bytes": bytes })).collect();
+        document(&asked, &json!({ "refusals": sums })).await
+    }).await
 }
 
 async fn simulate(
@@ -69,6 +124,17 @@ async fn simulate(
             document(&asked, &simulated).await
         })
         .await
+}
+
+fn ids(asked: &QueryRequest) -> Result<Vec<TraceId>, Failure> {
+    let ids = asked.params.get("ids").map(|ids| ids.split(','));
+    let ids = ids.filter(|ids| ids.clone().nth(MOST_IDS).is_none());
+    let wrong = || {
+        Invalid::rule(format!(
+            "give `ids`: up to {MOST_IDS} trace ids with commas between them"
+        ))
+    };
+    ids.ok_or_else(wrong)?.map(trace).collect()
 }
 
 fn trace(id: &str) -> Result<TraceId, Failure> {

@@ -155,6 +155,7 @@ fn metrics_question(
         max_groups: metrics.max_groups as usize,
         extrapolate: false,
         sample: None,
+        bound: None,
     };
     let options = options.with_hints(&query.hints);
     let mut question = question::Metrics::new(&query, interval, options)?;
@@ -407,6 +408,8 @@ fn accumulated(partial: Partial) -> proto::Accumulated {
             skipped: partial.sampling.skipped,
             matched: partial.sampling.matched,
             squares: partial.sampling.squares,
+            weight: partial.sampling.weight,
+            variance: partial.sampling.variance,
         }),
     }
 }
@@ -431,6 +434,8 @@ fn partial(accumulated: proto::Accumulated, empty: Partial) -> Result<Partial, F
             skipped: sampling.skipped,
             matched: sampling.matched,
             squares: sampling.squares,
+            weight: sampling.weight,
+            variance: sampling.variance,
         },
         ..empty
     })

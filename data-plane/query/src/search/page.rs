@@ -60,7 +60,9 @@ pub(crate) fn fingerprint(request: &request::Search) -> u64 {
         What::Legacy(_) => "",
     };
     let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
-    hasher.write(format!("{what}\0{:?}", request.window).as_bytes());
+    // With `since` the window has moved on by the next page.
+    let window = request.window.range();
+    hasher.write(format!("{what}\0{:?}", window.end.since(window.start)).as_bytes());
     hasher.finish()
 }
 

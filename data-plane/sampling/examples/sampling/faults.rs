@@ -20,7 +20,7 @@ use takt_model::TraceId;
 use takt_sampling::Policies;
 use takt_trace::SpanColumns;
 
-use crate::{arrive, decoded, finish, sets, window};
+use crate::{arrive, decoded, finish, others, sets, window};
 
 /// So many seconds before a recorded minute are filled at most.
 const FILLED: u64 = 3600;
@@ -42,16 +42,16 @@ struct Fault {
     inject_pod: String,
 }
 
-struct Trace {
-    columns: SpanColumns,
+pub(crate) struct Trace {
+    pub(crate) columns: SpanColumns,
     second: u64,
-    nanos: u64,
+    pub(crate) nanos: u64,
     passes_fault: bool,
-    pattern: BTreeSet<(String, String)>,
+    pub(crate) pattern: BTreeSet<(String, String)>,
 }
 
 /// When which trace comes.
-type Stream = Vec<(u64, usize)>;
+pub(crate) type Stream = Vec<(u64, usize)>;
 
 /// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`.
 pub(crate) fn compare(directory: &Path) {
@@ -65,12 +65,20 @@ pub(crate) fn compare(directory: &Path) {
             ("as recorded", recorded.clone()),
             ("filled", filled(&traces, recorded)),
         ] {
-            for (name, set) in [
-                ("above 2 s, and 4 %", sets::slow_and_share(2000, 0.04)),
-                ("dynamic, one in 20", sets::dynamic(20)),
-                ("diversity, anomalies, and 1 %", sets::unusual(1000, 0.01)),
+            for (name, kept) in [
+                (
+                    "Collector: above 2 s, and 4 %",
+                    others::collector(&traces, &stream, 2000, 0.04),
+                ),
+                (
+                    "Refinery: dynamic, one in 20",
+                    others::refinery(&traces, &stream, 20.0),
+                ),
+                (
+                    "Takt: patterns, anomalies, and 1 %",
+                    run(&mut traces, &stream, &sets::unusual(0.01)),
+                ),
             ] {
-                let kept = run(&mut traces, &stream, &set);
                 println!(
                     "| {shop}, {how} | {name} | {} |",
                     score(&traces, &stream, &kept)

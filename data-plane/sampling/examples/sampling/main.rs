@@ -1,6 +1,6 @@
 //! What deciding costs, and what is kept of faults that were injected: `make bench-sampling [NEZHA=DIR]`.
 //!
-//! Fails below 200,000 spans a second, or above 64 bytes for a span that waits.
+//! Fails below 200,000 spans a second, above 64 bytes for a span that waits, or above 5 ms to explain a trace.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -8,15 +8,18 @@
 )]
 
 mod faults;
+mod index;
+mod others;
 mod sets;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_model::{TenantId, UnixNano};
-use takt_sampling::{Arrival, Learned, Policies, Settings, Window};
+use takt_model::{SpanId, TenantId, UnixNano};
+use takt_sampling::{Arrival, Decision, Learned, Policies, Settings, Stamp, Window};
 use takt_testkit::{Corpus, Replay};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -31,7 +34,8 @@ const CORPUS: &str = concat!(
 const SECONDS: u64 = 30;
 const WAIT: u64 = 10;
 
-fn main() -> ExitCode {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
     let corpus = Corpus::open(CORPUS.as_ref()).unwrap();
     let mut exit = ExitCode::SUCCESS;
     println!(
@@ -40,10 +44,7 @@ fn main() -> ExitCode {
     for (name, set) in [
         ("slow ones and a share", sets::slow_and_share(1000, 0.05)),
         ("50 conditions, each with a budget", sets::conditions(50)),
-        (
-            "diversity, anomalies and a share",
-            sets::unusual(1000, 0.05),
-        ),
+        ("diversity, anomalies and a share", sets::unusual(0.05)),
     ] {
         let (rate, bytes) = cost(&corpus, &set);
         println!("| {name} | {rate:.0} | {bytes:.1} |");
@@ -51,10 +52,48 @@ fn main() -> ExitCode {
             exit = ExitCode::FAILURE;
         }
     }
-    if let Some(directory) = std::env::args_os().nth(1) {
+    seem_complete(&corpus);
+    if let Some(directory) = std::env::args_os().nth(2) {
         faults::compare(directory.as_ref());
     }
+    if let Some(takt) = std::env::args_os().nth(1)
+        && index::explain(takt.as_ref(), &corpus).await > Duration::from_millis(5)
+    {
+        exit = ExitCode::FAILURE;
+    }
     exit
+}
+
+/// How often it would be wrong to decide a trace as soon as its root and every parent are there (ADR 53).
+fn seem_complete(corpus: &Corpus) {
+    let (mut traces, mut wrong) = (
+        BTreeMap::<_, BTreeMap<SpanId, SpanId>>::new(),
+        BTreeSet::new(),
+    );
+    for columns in (0..corpus.len()).map(|index| decoded(&corpus.request(index, Replay::default())))
+    {
+        for (ordinal, id) in (0..).zip(&columns.traces.id) {
+            let parents = traces.entry(*id).or_default();
+            if !parents.is_empty()
+                && parents
+                    .values()
+                    .all(|parent| parent.is_zero() || parents.contains_key(parent))
+            {
+                wrong.insert(*id);
+            }
+            parents.extend(columns.rows_of(ordinal).map(|row| {
+                (
+                    columns.span_id[row as usize],
+                    columns.parent_id[row as usize],
+                )
+            }));
+        }
+    }
+    println!(
+        "\n{} of {} traces seem complete before their last span has come",
+        wrong.len(),
+        traces.len()
+    );
 }
 
 fn cost(corpus: &Corpus, set: &Arc<Policies>) -> (f64, f64) {
@@ -69,13 +108,24 @@ fn cost(corpus: &Corpus, set: &Arc<Policies>) -> (f64, f64) {
     let bytes = window.waiting_bytes() as f64 / ((WAIT + 1) as f64 * corpus.spans() as f64);
     finish(&mut window, SECONDS);
     let decided = window.decided(&TenantId::single());
-    for (_, request) in &requests {
-        black_box(
-            pick(request, |trace, state| {
-                decided.of(trace).unwrap().choice(trace, state, UnixNano(0))
-            })
-            .unwrap(),
-        );
+    for (offset, (_, request)) in (0..).zip(&requests) {
+        for pass in [Decision::ahead, Decision::due, Decision::dropped] {
+            let at = UnixNano(0);
+            black_box(
+                pick(request, |trace, state| {
+                    pass(
+                        &decided.of(trace).unwrap(),
+                        Stamp {
+                            trace,
+                            state,
+                            offset,
+                            at,
+                        },
+                    )
+                })
+                .unwrap(),
+            );
+        }
     }
     (
         SECONDS as f64 * corpus.spans() as f64 / began.elapsed().as_secs_f64(),

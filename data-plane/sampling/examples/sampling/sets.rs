@@ -2,16 +2,11 @@
 
 use std::sync::Arc;
 
+use takt_policy::recommendation::Recommendation;
 use takt_policy::sampling::PolicyId;
 use takt_sampling::Policies;
-use takt_stored::adaptive_rule::Algorithm;
 use takt_stored::policy_rule::Rule;
-use takt_stored::{
-    AdaptiveRule, AnomalyDetector, AnomalyRule, DiversityRule, DynamicRate, Fingerprint,
-    LatencyRule, PolicyRule, PolicySpec, ProbabilisticRule, TraceqlRule,
-};
-
-const SECOND: u64 = 1_000_000_000;
+use takt_stored::{LatencyRule, PolicyRule, PolicySpec, ProbabilisticRule, TraceqlRule};
 
 /// What a Collector's `tail_sampling` is usually told.
 pub(crate) fn slow_and_share(millis: u64, part: f64) -> Arc<Policies> {
@@ -25,20 +20,6 @@ pub(crate) fn slow_and_share(millis: u64, part: f64) -> Arc<Policies> {
         ],
         None,
     )
-}
-
-/// What Refinery's `DynamicSampler` is usually told.
-pub(crate) fn dynamic(one_in: u64) -> Arc<Policies> {
-    let rule = AdaptiveRule {
-        keys: vec!["service.name".into(), "name".into()],
-        max_keys: 500,
-        use_trace_length: false,
-        algorithm: Some(Algorithm::Dynamic(DynamicRate {
-            one_in,
-            interval_ns: 30 * SECOND,
-        })),
-    };
-    set([Rule::Adaptive(rule)], None)
 }
 
 pub(crate) fn conditions(count: u64) -> Arc<Policies> {
@@ -58,31 +39,15 @@ pub(crate) fn conditions(count: u64) -> Arc<Policies> {
     )
 }
 
-/// As in `docs/sampling.md`.
-pub(crate) fn unusual(extra_spans_per_second: u64, part: f64) -> Arc<Policies> {
-    use AnomalyDetector::{ErrorRate, LatencyOutlier, MissingPattern};
-    let diversity = DiversityRule {
-        window_ns: 3600 * SECOND,
-        per_window: 1,
-        fingerprint: Fingerprint::Edges.into(),
-        attributes: Vec::new(),
-    };
-    let anomaly = AnomalyRule {
-        detectors: [LatencyOutlier, ErrorRate, MissingPattern]
-            .map(Into::into)
-            .into(),
-        min_latency_ns: SECOND / 10,
-        false_discovery: 10_000_000,
-        hold_ns: 60 * SECOND,
-        extra_spans_per_second,
-        ..AnomalyRule::default()
-    };
+/// As they are recommended.
+pub(crate) fn unusual(part: f64) -> Arc<Policies> {
+    let policies = [Recommendation::Patterns, Recommendation::Anomalies]
+        .into_iter()
+        .flat_map(Recommendation::policies);
     set(
-        [
-            Rule::Diversity(diversity),
-            Rule::Anomaly(anomaly),
-            share(part),
-        ],
+        policies
+            .filter_map(|spec| spec.rule?.rule)
+            .chain([share(part)]),
         None,
     )
 }

@@ -8,7 +8,7 @@ use takt_stored::match_action::Action as StoredAction;
 use takt_stored::match_condition::Condition as StoredCondition;
 use takt_stored::policy_rule::Rule as Stored;
 use takt_stored::{
-    CompositeRule, FirstMatchRule, MatchAction, MatchCase, MatchOperator, MatchScope,
+    CompositeRule, FirstMatchRule, MatchAction, MatchCase, MatchCompare, MatchOperator, MatchScope,
     OttlConditionRule, PolicyRule, PolicySpec, ProbabilisticRule, StringAttributeRule,
 };
 
@@ -29,6 +29,9 @@ pub(crate) struct Reader {
     /// The policy that is being read, and how many slots it has.
     at: (u32, u32),
 }
+
+/// Refinery's field for how many spans a trace has.
+const SPANS: &str = "?.NUM_DESCENDANTS";
 
 type Case = (Condition, Action);
 
@@ -241,6 +244,12 @@ impl Reader {
                     let is_wanted = compare.values.iter().any(|value| value == "true");
                     all.push(self.any_span(SpanTest::Root).inverted(!is_wanted));
                 }
+                StoredCondition::Compare(compare) if compare.fields == [SPANS] => {
+                    all.push(
+                        spans(compare)
+                            .ok_or("a number of spans is compared with one whole number")?,
+                    );
+                }
                 StoredCondition::Compare(compare) => {
                     let fields = compare.fields.iter();
                     let of_root: Vec<String> = fields
@@ -282,6 +291,19 @@ impl Reader {
 fn said(rule: Option<&PolicyRule>) -> Result<&Stored, String> {
     let rule = rule.and_then(|rule| rule.rule.as_ref());
     rule.ok_or_else(|| "a rule says nothing".to_owned())
+}
+
+fn spans(compare: &MatchCompare) -> Option<Condition> {
+    let count: u64 = compare.values.first()?.parse().ok()?;
+    Some(match compare.operator() {
+        MatchOperator::Equal => Condition::Spans(count, count),
+        MatchOperator::NotEqual => Condition::Spans(count, count).inverted(true),
+        MatchOperator::LessOrEqual => Condition::Spans(0, count),
+        MatchOperator::Greater => Condition::Spans(0, count).inverted(true),
+        MatchOperator::GreaterOrEqual => Condition::Spans(count, u64::MAX),
+        MatchOperator::Less => Condition::Spans(count, u64::MAX).inverted(true),
+        _ => return None,
+    })
 }
 
 /// Billionths, as a part of 1.

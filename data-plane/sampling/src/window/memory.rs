@@ -6,7 +6,10 @@ use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use takt_model::{TenantId, TraceId, UnixNano};
 
-use crate::Decision;
+use crate::{Decision, Timing};
+
+/// So many revived traces of a tenant wait for their earlier spans at most.
+const MOST_REVIVING: usize = 2000;
 
 type Decisions = HashMap<TraceId, Decision, RandomState>;
 /// Decisions by tenant.
@@ -18,6 +21,8 @@ pub(super) struct Memory {
     pub(super) earlier: Generation,
     /// What is not written down yet.
     pub(super) made: Made,
+    pub(super) reviving: BTreeMap<TenantId, BTreeMap<TraceId, Decision>>,
+    pub(super) not_revived: u64,
 }
 
 #[derive(Debug, Default)]
@@ -49,8 +54,8 @@ impl Memory {
         Decided([&self.recent, &self.earlier].map(|generation| generation.tenants.get(tenant)))
     }
 
-    /// Whether a trace is decided. An old decision is made anew, or it could be forgotten before the span is copied that asks.
-    pub(super) fn renew(&mut self, tenant: &TenantId, trace: TraceId) -> bool {
+    /// The decision about a trace. An old decision is made anew, or it could be forgotten before the span is copied that asks.
+    pub(super) fn renew(&mut self, tenant: &TenantId, trace: TraceId) -> Option<Decision> {
         let [recent, earlier] = self
             .decided(tenant)
             .0
@@ -58,10 +63,23 @@ impl Memory {
         if let (None, Some(decision)) = (recent, earlier) {
             self.make(tenant, vec![(trace, decision)]);
         }
-        recent.or(earlier).is_some()
+        recent.or(earlier)
+    }
+
+    /// Whether there is room for one more trace to be revived.
+    pub(super) fn admit_revival(&mut self, tenant: &TenantId) -> bool {
+        let is_full = self
+            .reviving
+            .get(tenant)
+            .is_some_and(|traces| traces.len() >= MOST_REVIVING);
+        self.not_revived += u64::from(is_full);
+        !is_full
     }
 
     pub(super) fn make(&mut self, tenant: &TenantId, decisions: Vec<(TraceId, Decision)>) {
+        if decisions.is_empty() {
+            return;
+        }
         self.recall(tenant, decisions.iter().copied());
         self.made
             .entry(tenant.clone())
@@ -76,7 +94,17 @@ impl Memory {
     ) {
         let known = self.recent.tenants.entry(tenant.clone()).or_default();
         let before = known.len();
-        known.extend(decisions);
+        let mut reviving = self.reviving.remove(tenant).unwrap_or_default();
+        for (trace, decision) in decisions {
+            known.insert(trace, decision);
+            match decision.timing {
+                Timing::Reviving => reviving.insert(trace, decision),
+                Timing::Due | Timing::Early | Timing::Revived => reviving.remove(&trace),
+            };
+        }
+        if !reviving.is_empty() {
+            self.reviving.insert(tenant.clone(), reviving);
+        }
         self.recent.count += known.len() - before;
     }
 
@@ -101,7 +129,14 @@ impl Memory {
                 break;
             };
             spared = left;
-            self.make(&tenant, decisions.into_iter().collect());
+            let newer = self.decided(&tenant);
+            let last = decisions
+                .into_iter()
+                .filter(|(trace, _)| newer.of(*trace).is_none());
+            self.make(&tenant, last.collect());
+        }
+        for (tenant, undone) in self.reviving.clone() {
+            self.make(&tenant, undone.into_iter().collect());
         }
     }
 }

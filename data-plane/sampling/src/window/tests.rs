@@ -1,8 +1,14 @@
 use opentelemetry_proto::tonic::trace::v1::Status;
 use proptest::prelude::*;
 
+use std::sync::Arc;
+
+use takt_trace::SpanColumns;
+use takt_trace::pick::Choice;
+
 use super::*;
-use crate::policies::tests::{columns, errors, policies, policy, share, span};
+use crate::policies::tests::{columns, errors, policies, policy, rule, share, span};
+use crate::{Policies, Stamp};
 
 const WAIT: u64 = 10;
 
@@ -31,6 +37,9 @@ struct Run {
     written: Vec<(TraceId, Decision)>,
     /// The traces that were kept of each record.
     copied: Vec<Vec<TraceId>>,
+    /// The records that have something to go ahead, and what has.
+    to_go_ahead: Vec<u64>,
+    ahead: BTreeMap<u64, Vec<TraceId>>,
 }
 
 impl Run {
@@ -58,6 +67,8 @@ impl Run {
             read: 0,
             written: Vec::new(),
             copied: Vec::new(),
+            to_go_ahead: Vec::new(),
+            ahead: BTreeMap::new(),
         }
     }
 
@@ -70,8 +81,12 @@ impl Run {
             return;
         };
         let record = whole(self.read as u64, *came, columns);
-        self.window
-            .arrive(&TenantId::single(), Some(&self.policies), columns, &record);
+        self.to_go_ahead.extend(self.window.arrive(
+            &TenantId::single(),
+            Some(&self.policies),
+            columns,
+            &record,
+        ));
         self.read += 1;
     }
 
@@ -80,24 +95,59 @@ impl Run {
             .extend(self.window.take_made().into_values().flatten());
     }
 
-    fn copy(&mut self) {
-        let to = usize::try_from(self.window.settled().unwrap_or(0)).unwrap();
-        for (_, columns) in self.stream.iter().take(to).skip(self.copied.len()) {
-            let decided = |trace: &&TraceId| {
-                self.window
-                    .decided(&TenantId::single())
-                    .of(**trace)
-                    .expect("it is settled")
-                    .is_kept
-            };
-            self.copied
-                .push(columns.traces.id.iter().filter(decided).copied().collect());
+    fn picked(&self, offset: u64, pass: fn(&Decision, Stamp<'_>) -> Choice) -> Vec<TraceId> {
+        let (at, columns) = &self.stream[usize::try_from(offset).unwrap()];
+        let picked = columns.traces.id.iter().copied().filter(|&trace| {
+            let decision = self
+                .window
+                .decided(&TenantId::single())
+                .of(trace)
+                .unwrap_or(Decision::UNTOUCHED);
+            pass(
+                &decision,
+                Stamp {
+                    trace,
+                    state: "",
+                    offset,
+                    at: *at,
+                },
+            ) != Choice::LeaveOut
+        });
+        picked.collect()
+    }
+
+    fn go_ahead(&mut self) {
+        for offset in std::mem::take(&mut self.to_go_ahead) {
+            let picked = self.picked(offset, Decision::ahead);
+            self.ahead.entry(offset).or_default().extend(picked);
         }
+    }
+
+    fn copy(&mut self) {
+        for offset in self.copied.len() as u64..self.window.settled().unwrap_or(0) {
+            self.copied.push(self.picked(offset, Decision::due));
+        }
+    }
+
+    /// Each trace is in all of its records once, or in none.
+    fn splits_nothing(&self) -> bool {
+        let mut became = BTreeMap::new();
+        self.copied
+            .iter()
+            .zip(&self.stream)
+            .all(|(copied, (_, columns))| {
+                columns.traces.id.iter().all(|id| {
+                    let copies = copied.iter().filter(|other| *other == id).count();
+                    copies <= 1 && *became.entry(*id).or_insert(copies) == copies
+                })
+            })
     }
 
     /// All that is left is what was written and copied.
     fn restart(&mut self) {
-        self.window = Window::new(self.window.settings, Learned::new());
+        let ahead = self.ahead.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.to_go_ahead.clear();
+        self.window = Window::new(self.window.settings, Learned::new()).ahead_from(ahead);
         self.window
             .recall(&TenantId::single(), self.written.clone());
         self.read = self.copied.len();
@@ -107,7 +157,20 @@ impl Run {
         while self.copied.len() < self.stream.len() {
             self.read();
             self.write();
+            self.go_ahead();
             self.copy();
+        }
+        let revived = self.window.reviving(u64::MAX).into_values().flatten();
+        let revived: BTreeMap<_, _> = revived.collect();
+        for ((offset, copied), (_, columns)) in (0..).zip(&mut self.copied).zip(&self.stream) {
+            let is_brought_back = |id: &&TraceId| {
+                revived
+                    .get(*id)
+                    .is_some_and(|decision| offset < decision.from)
+            };
+            copied.extend(columns.traces.id.iter().filter(is_brought_back));
+            copied.extend(self.ahead.remove(&offset).into_iter().flatten());
+            copied.sort();
         }
         self
     }
@@ -125,7 +188,7 @@ fn whole(offset: u64, received: UnixNano, columns: &SpanColumns) -> [Arrival; 1]
 proptest! {
     /// Whenever it is killed, a trace is kept or dropped as if it had not been, and as a whole.
     #[test]
-    fn a_restart_changes_nothing(stream in stream(), kills in prop::collection::vec((1..40_usize, 0..3_u8), 0..8)) {
+    fn a_restart_changes_nothing(stream in stream(), kills in prop::collection::vec((1..40_usize, 0..4_u8), 0..8)) {
         let expected = Run::new(&stream, 1000).finish();
         let mut run = Run::new(&stream, 1000);
         for (records, when) in kills {
@@ -134,6 +197,9 @@ proptest! {
                 run.write();
             }
             if when > 1 {
+run.go_ahead();
+}
+if when > 2 {
                 run.copy();
             }
             run.restart();
@@ -141,17 +207,15 @@ proptest! {
         prop_assert_eq!(run.finish().copied, expected.copied);
     }
 
-    /// A trace is judged by what came within the wait after the second of its first span, and what comes later follows.
+    /// An error keeps a trace, whenever it comes; each of its spans is there once.
     #[test]
-    fn a_trace_is_kept_for_what_came_in_time(stream in stream()) {
+    fn a_trace_is_kept_whole_for_an_error_that_is_early_or_late(stream in stream()) {
         let run = Run::new(&stream, 1000).finish();
         let mut expected: Vec<Vec<TraceId>> = vec![Vec::new(); run.stream.len()];
         let ids = run.stream.iter().flat_map(|(_, columns)| columns.traces.id.clone());
         for id in ids.collect::<BTreeSet<_>>() {
             let has = |columns: &SpanColumns| columns.traces.find(id);
-            let (first, _) = run.stream.iter().find(|(_, columns)| has(columns).is_some()).unwrap();
-            let in_time = run.stream.iter().take_while(|(came, _)| came.as_secs() <= first.as_secs() + WAIT);
-            let failed = in_time.into_iter().any(|(_, columns)| {
+            let failed = run.stream.iter().any(|(_, columns)| {
                 let rows = has(columns).map(|trace| columns.rows_of(trace).any(|row| columns.status[row as usize] == 2));
                 rows.unwrap_or(false)
             });
@@ -160,8 +224,19 @@ proptest! {
                 copied.extend(has(columns).filter(|_| failed || by_chance).map(|_| id));
             }
         }
-        let sorted = run.copied.into_iter().map(|mut ids| { ids.sort(); ids });
-        prop_assert_eq!(sorted.collect::<Vec<_>>(), expected);
+        prop_assert_eq!(run.copied, expected);
+    }
+
+    /// What went ahead under other policies is neither copied again nor left out.
+    #[test]
+    fn other_policies_after_a_restart_split_no_trace(stream in stream(), records in 1..40_usize) {
+        let mut run = Run::new(&stream, 1000);
+        (0..records).for_each(|_| run.read());
+        run.write();
+        run.go_ahead();
+        run.restart();
+        run.policies = Arc::new(policies(&[policy(share(100))]));
+        prop_assert!(run.finish().splits_nothing());
     }
 
     /// There is a bound on what waits, and still nothing is split.
@@ -172,14 +247,37 @@ proptest! {
             run.read();
             prop_assert!(run.window.waiting() <= most);
         }
-        let run = run.finish();
-        let mut became: BTreeMap<TraceId, bool> = BTreeMap::new();
-        for (copied, (_, columns)) in run.copied.iter().zip(&run.stream) {
-            for id in &columns.traces.id {
-                let is_kept = copied.contains(id);
-                prop_assert_eq!(*became.entry(*id).or_insert(is_kept), is_kept);
-            }
-        }
+        prop_assert!(run.finish().splits_nothing());
+    }
+}
+
+#[test]
+fn a_trace_is_kept_early_only_when_no_veto_can_come() {
+    use takt_stored::policy_rule::Rule;
+    let not = |inner| {
+        Rule::Not(Box::new(takt_stored::NotRule {
+            policy: Some(Box::new(rule(inner))),
+        }))
+    };
+    let spans = |min_spans, max_spans| {
+        Rule::SpanCount(takt_stored::SpanCountRule {
+            min_spans,
+            max_spans,
+        })
+    };
+    for (veto, is_early) in [
+        (not(errors()), true),
+        (spans(1, Some(1)), true),
+        (spans(3, None), false),
+        (spans(1, Some(2)), false),
+    ] {
+        let mut run = Run::new(&[(0, vec![(1, true), (1, false)])], 10);
+        let veto = policy(Rule::Drop(takt_stored::DropRule {
+            policies: vec![rule(veto)],
+        }));
+        run.policies = Arc::new(policies(&[policy(errors()), veto.clone()]));
+        run.read();
+        assert_eq!(!run.to_go_ahead.is_empty(), is_early, "{veto:?}");
     }
 }
 

@@ -7,7 +7,7 @@ use takt_policy::sampling::MAX_PATTERN_BYTES;
 
 use super::{Fault, MAX_EXPRESSION_BYTES, MAX_ITEMS, MAX_NAME_BYTES, MAX_TEXT_BYTES, Wrong};
 
-pub(super) const MAX_PER_SECOND: u64 = 1_000_000_000_000;
+pub(crate) const MAX_PER_SECOND: u64 = 1_000_000_000_000;
 pub(super) const MAX_KEYS: u64 = 1_000_000;
 pub(super) const SECOND: u64 = 1_000_000_000;
 pub(super) const DAY: u64 = 24 * 3600 * SECOND;

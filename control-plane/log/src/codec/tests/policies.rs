@@ -73,6 +73,14 @@ pub(super) fn corpus() -> Vec<(&'static str, crate::codec::Event)> {
     ]
 }
 
+pub(super) fn dismissed() -> Vec<(&'static str, crate::codec::Event)> {
+    let (tenant, kind) = (TenantId::new("team-1").unwrap(), "slow".to_owned());
+    vec![(
+        "policies-0006-dismissed",
+        Event::Dismissed { tenant, kind }.into(),
+    )]
+}
+
 #[test]
 fn every_type_of_rule_is_in_the_corpus() {
     let kinds: BTreeSet<&str> = every_rule().iter().map(kind).collect();
@@ -216,6 +224,7 @@ fn texts(texts: &[&str]) -> Vec<String> {
 /// Every field is said.
 fn full() -> Spec {
     Spec {
+        max_amount_per_month: None,
         name: "keep slow".into(),
         description: "Slower than the objective".into(),
         owner: "team checkout".into(),

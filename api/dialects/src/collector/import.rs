@@ -1,0 +1,113 @@
+//! Policies that do what a processor does.
+
+use serde_json::Value;
+use takt_stored::policy_rule::Rule;
+use takt_stored::{CompositeRule, PolicyRule, PolicySpec};
+
+use super::{read, remark};
+use crate::fields::{WHOLE, at_most_whole};
+use crate::remarks::{Error, Remarks, Result, Translated};
+use crate::set::{Names, spec};
+
+pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
+    let (mut remarks, mut names, mut specs) = (Remarks::default(), Names::default(), Vec::new());
+    for policy in processor["policies"].as_array().into_iter().flatten() {
+        let (name, mut rule) = read::policy(policy)?;
+        let name = names.give(&name);
+        remarks.about(&name, |remarks| {
+            remark_on_words(policy, remarks);
+            fit(&mut rule, remarks)
+        })?;
+        specs.push(spec(name, rule));
+    }
+    if specs.is_empty() {
+        return Err(Error::new(
+            "`policies` is empty: the Collector keeps nothing then, and Takt everything",
+        ));
+    }
+    let settings = processor.as_object().into_iter().flatten();
+    for (name, _) in settings.filter(|(name, _)| *name != "policies") {
+        remarks.about(name, |remarks| {
+            remarks.say("left out: waiting and memory are settings of the server (`ingest.decision_wait`, `server.max_memory`), and all policies are asked of every trace");
+            Ok(())
+        })?;
+    }
+    Ok(remarks.on(specs))
+}
+
+/// Where a policy does not do what its author may think.
+fn remark_on_words(policy: &Value, remarks: &mut Remarks) {
+    let body = &policy[policy["type"].as_str().unwrap_or_default()];
+    if body["invert_match"] == true {
+        remarks.say(
+            "`invert_match` keeps every trace that does not match, as in the Collector v0.165; \
+             in older ones it vetoed those that match: for that, write a `drop`",
+        );
+    }
+    if body["policy_order"].is_array() {
+        remarks.say("`policy_order` has no effect, as in the Collector: parts are asked as they are written");
+    }
+    if policy.to_string().contains("${") {
+        remarks.say("`${…}` is taken as it stands: put the value in its place");
+    }
+}
+
+fn fit(rule: &mut Rule, remarks: &mut Remarks) -> Result<()> {
+    remark(rule, remarks);
+    let inner: Vec<&mut PolicyRule> = match rule {
+        Rule::NumericAttribute(rule) => {
+            for bound in [&mut rule.min_value, &mut rule.max_value] {
+                if bound.take_if(|bound| *bound == 0).is_some() {
+                    remarks.say("a bound of 0 is no bound, as in the Collector");
+                }
+            }
+            Vec::new()
+        }
+        Rule::And(rule) => rule.policies.iter_mut().collect(),
+        Rule::Drop(rule) => rule
+            .policies
+            .iter_mut()
+            .map(condition)
+            .collect::<Result<_>>()?,
+        Rule::Not(rule) => Vec::from_iter(rule.policy.as_deref_mut().map(condition).transpose()?),
+        Rule::Composite(rule) => {
+            allocate(rule, remarks);
+            rule.parts
+                .iter_mut()
+                .flat_map(|part| &mut part.rule)
+                .collect()
+        }
+        _ => Vec::new(),
+    };
+    let mut inner = inner.into_iter().flat_map(|rule| &mut rule.rule);
+    inner.try_for_each(|rule| fit(rule, remarks))
+}
+
+fn condition(rule: &mut PolicyRule) -> Result<&mut PolicyRule> {
+    match rule.rule {
+        Some(Rule::Probabilistic(_) | Rule::RateLimiting(_) | Rule::BytesLimiting(_)) => {
+            Err(Error::new(
+                "a share or a budget cannot be dropped or inverted: say with `and` how much is kept",
+            ))
+        }
+        _ => Ok(rule),
+    }
+}
+
+/// The Collector gives a part without a share an even one of the whole, and lets the parts come to more than that.
+fn allocate(rule: &mut CompositeRule, remarks: &mut Remarks) {
+    let whole = u64::from(WHOLE);
+    let even = whole / rule.parts.len().max(1) as u64;
+    let share = |said: Option<u32>| said.map_or(even, u64::from);
+    let sum: u64 = rule.parts.iter().map(|part| share(part.share)).sum();
+    for part in &mut rule.parts {
+        part.share = Some(at_most_whole(share(part.share) * whole / sum.max(whole)));
+    }
+    if sum > whole {
+        rule.spans_per_second = rule.spans_per_second.saturating_mul(sum).div_ceil(whole);
+        remarks.say(format!(
+            "in the Collector the parts come to {} spans a second, so that is the budget",
+            rule.spans_per_second
+        ));
+    }
+}

@@ -1,0 +1,58 @@
+//! Sampling policies in the words of others: the OpenTelemetry Collector's `tail_sampling`, Refinery's rules, Grafana's Adaptive Traces.
+//!
+//! Nothing is left out silently: what decides differently is a remark, what has no counterpart or is not known is an error. Whether a
+//! policy is within bounds is for the control plane to say.
+
+mod collector;
+mod fields;
+pub mod grafana;
+mod refinery;
+mod remarks;
+mod set;
+
+use serde_json::Value;
+use takt_stored::PolicySpec;
+
+pub use collector::to_collector;
+pub use refinery::to_refinery;
+pub use remarks::{Error, Translated};
+
+/// Reads a Collector's `tail_sampling` or Refinery's rules, alone or anywhere within a larger document.
+///
+/// # Errors
+/// When there is not exactly one of them, or it says something that is not known or has no counterpart.
+pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
+    match &samplers(document, "")[..] {
+        [(_, rules)] if rules["Samplers"].is_object() => refinery::import(rules),
+        [(_, processor)] => collector::import(processor),
+        [] if document["policies"].is_array() => collector::import(document),
+        [] => Err(Error::new(
+            "there is neither a `tail_sampling` processor nor `Samplers` of Refinery 2; \
+             if the configuration is a text within this file, save that text by itself",
+        )),
+        [(one, _), (other, _), ..] => Err(Error::new(format!(
+            "there are several samplers, `{one}` and `{other}`: leave the one that counts"
+        ))),
+    }
+}
+
+/// With their paths.
+fn samplers<'a>(value: &'a Value, path: &str) -> Vec<(String, &'a Value)> {
+    let inner: Vec<(String, &Value)> = match value {
+        _ if value["Samplers"].is_object() => return vec![(path.to_owned(), value)],
+        Value::Object(entries) => entries.keys().cloned().zip(entries.values()).collect(),
+        Value::Array(items) => (0..).map(|at: u32| at.to_string()).zip(items).collect(),
+        _ => Vec::new(),
+    };
+    let found = inner.into_iter().flat_map(|(key, value)| {
+        let path = format!("{path}.{key}");
+        if key.split('/').next() == Some("tail_sampling") && value["policies"].is_array() {
+            return vec![(path, value)];
+        }
+        samplers(value, &path)
+    });
+    found.collect()
+}
+
+#[cfg(test)]
+mod tests;

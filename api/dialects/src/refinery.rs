@@ -1,0 +1,15 @@
+//! Refinery's rules, version 2: ordered, the first that matches decides, and what none matches is kept.
+
+mod condition;
+mod export;
+mod import;
+mod sampler;
+
+pub use export::to_refinery;
+pub(crate) use import::import;
+
+/// The environment that stands for all that are not named.
+const DEFAULT: &str = "__default__";
+
+const OTHER_TRACES: &str = "both keep the same share, but not the same traces";
+const EVENTS: &str = "Refinery asks and counts events and links as if they were spans, and sees attributes of scopes; Takt asks spans and their resources";

@@ -1,0 +1,186 @@
+//! Conditions, in both directions.
+
+use serde_json::{Value, json};
+use takt_stored::{MatchCompare, MatchDatatype as Datatype, MatchOperator as Operator};
+
+use crate::fields::{Fields, plain, tidy};
+use crate::remarks::{Error, Remarks, Result};
+
+const OPERATORS: [(&str, Operator); 15] = [
+    ("=", Operator::Equal),
+    ("!=", Operator::NotEqual),
+    (">", Operator::Greater),
+    ("<", Operator::Less),
+    (">=", Operator::GreaterOrEqual),
+    ("<=", Operator::LessOrEqual),
+    ("starts-with", Operator::StartsWith),
+    ("contains", Operator::Contains),
+    ("does-not-contain", Operator::DoesNotContain),
+    ("exists", Operator::Exists),
+    ("not-exists", Operator::NotExists),
+    ("has-root-span", Operator::HasRootSpan),
+    ("matches", Operator::Matches),
+    ("in", Operator::In),
+    ("not-in", Operator::NotIn),
+];
+const DATATYPES: [(&str, Datatype); 4] = [
+    ("string", Datatype::String),
+    ("int", Datatype::Integer),
+    ("float", Datatype::Decimal),
+    ("bool", Datatype::Boolean),
+];
+/// How fields begin that Honeycomb adds to spans, and Takt does not.
+const ADDED: [&str; 7] = [
+    "meta.",
+    "trace.trace_id",
+    "trace.span_id",
+    "span.num_",
+    "library.version",
+    "parent_name",
+    "trace.trace_state",
+];
+
+pub(super) fn read(of: &mut Fields, remarks: &mut Remarks) -> Result<MatchCompare> {
+    let mut fields: Vec<String> = of.or_default("Fields")?;
+    fields.extend(of.optional("Field")?);
+    let of_root = fields.iter().filter(|field| field.starts_with("root."));
+    if (1..fields.len()).contains(&of_root.count()) {
+        return Err(Error::new(
+            "`Fields` asks the root span or else any: write a rule for each",
+        ));
+    }
+    remark_on_fields(&fields, remarks);
+    let mut operator = named(&OPERATORS, &of.required::<String>("Operator")?)?;
+    let said = of.optional::<String>("Datatype")?;
+    let said = said.map(|word| named(&DATATYPES, &word)).transpose()?;
+    let value = of.take("Value");
+    let datatype = datatype(operator, said, &value, remarks);
+    let values = match (operator, &value) {
+        (Operator::Exists | Operator::NotExists, _) => Ok(Vec::new()),
+        (_, Value::Array(values)) => values.iter().map(plain).collect(),
+        (_, value) => plain(value).map(|value| vec![value]),
+    };
+    match (operator, said) {
+        // Only this `!=` holds of a field that is not there.
+        (Operator::NotEqual, Some(Datatype::String)) => operator = Operator::NotIn,
+        (Operator::HasRootSpan, _) => fields.clear(),
+        _ => {}
+    }
+    let compare = MatchCompare {
+        fields,
+        operator: operator.into(),
+        values: values.map_err(|error| error.within("Value"))?,
+        datatype: datatype.into(),
+    };
+    remark(&compare, remarks);
+    Ok(compare)
+}
+
+pub(super) fn write(compare: &MatchCompare, remarks: &mut Remarks) -> Value {
+    remark(compare, remarks);
+    let (operator, datatype) = (compare.operator(), compare.datatype());
+    let is_text = matches!(datatype, Datatype::Unspecified | Datatype::String);
+    let mut values = compare
+        .values
+        .iter()
+        .map(|value| match value.parse::<Value>() {
+            Ok(read) if !is_text || operator == Operator::HasRootSpan => read,
+            _ => json!(value),
+        });
+    let value = match operator {
+        Operator::In | Operator::NotIn => Some(values.collect()),
+        _ => values.next(),
+    };
+    let datatype = match (operator, datatype) {
+        (Operator::Equal, _) if is_text => Some("string"),
+        // As a `string`, a field that is not there would be compared, too.
+        (_, Datatype::String) | (Operator::In | Operator::NotIn, Datatype::Boolean) => None,
+        _ => name(&DATATYPES, datatype),
+    };
+    let (key, fields) = match &compare.fields[..] {
+        [field] => ("Field", json!(field)),
+        fields => ("Fields", json!(fields)),
+    };
+    tidy(
+        json!({ key: fields, "Operator": name(&OPERATORS, operator), "Value": value, "Datatype": datatype }),
+    )
+}
+
+pub(super) fn remark_on_fields(fields: &[String], remarks: &mut Remarks) {
+    for field in fields {
+        let name = field.trim_start_matches("root.");
+        if ADDED.iter().any(|added| name.starts_with(added)) {
+            remarks.say(format!(
+                "Honeycomb adds `{name}` to spans; Takt finds it only where it is an attribute"
+            ));
+        }
+    }
+}
+
+fn remark(compare: &MatchCompare, remarks: &mut Remarks) {
+    use Operator::{DoesNotContain, Matches, NotExists, NotIn};
+    let is_of_root = compare
+        .fields
+        .iter()
+        .any(|field| field.starts_with("root."));
+    match compare.operator() {
+        NotExists | NotIn | DoesNotContain if is_of_root => remarks.say("of a trace without a root span, a negative condition on `root.` holds only in Refinery"),
+        Matches => remarks.say("Refinery matches a missing field as the text `<nil>`; in Takt it does not match"),
+        _ => {}
+    }
+}
+
+fn datatype(
+    operator: Operator,
+    said: Option<Datatype>,
+    value: &Value,
+    remarks: &mut Remarks,
+) -> Datatype {
+    use Operator::{
+        Contains, DoesNotContain, Exists, Greater, GreaterOrEqual, HasRootSpan, In, Less,
+        LessOrEqual, Matches, NotExists, NotIn, StartsWith,
+    };
+    match (operator, said) {
+        (Exists | NotExists | HasRootSpan, _) => Datatype::Unspecified,
+        (StartsWith | Contains | DoesNotContain | Matches, _) | (In | NotIn, None) => {
+            Datatype::String
+        }
+        (Greater | GreaterOrEqual | Less | LessOrEqual, Some(Datatype::String)) => {
+            remarks.say(
+                "Refinery compares a missing field as the text `<nil>`; in Takt it does not match",
+            );
+            Datatype::String
+        }
+        (_, Some(Datatype::Integer)) => {
+            remarks.say("for `int` Refinery cuts fractions off; Takt compares by value");
+            Datatype::Integer
+        }
+        (_, Some(Datatype::Boolean)) => {
+            remarks.say("for `bool` Refinery takes any value for true or false; Takt only `true` and `false`");
+            Datatype::Boolean
+        }
+        (_, Some(said)) => said,
+        (_, None) => {
+            remarks.say("without `Datatype`, 200 and \"200\" are the same only in Takt");
+            match value {
+                Value::Bool(_) => Datatype::Boolean,
+                Value::Number(number) if number.is_i64() => Datatype::Integer,
+                Value::Number(_) => Datatype::Decimal,
+                _ => Datatype::String,
+            }
+        }
+    }
+}
+
+fn named<T: Copy>(words: &[(&str, T)], word: &str) -> Result<T> {
+    let found = words.iter().find(|(known, _)| *known == word);
+    found.map(|(_, meaning)| *meaning).ok_or_else(|| {
+        let known: Vec<_> = words.iter().map(|(known, _)| *known).collect();
+        Error::new(format!("`{word}` is none of {}", known.join(", ")))
+    })
+}
+
+fn name<T: PartialEq>(words: &[(&'static str, T)], meaning: T) -> Option<&'static str> {
+    let found = words.iter().find(|(_, known)| *known == meaning);
+    found.map(|(word, _)| *word)
+}

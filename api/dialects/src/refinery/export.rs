@@ -1,0 +1,224 @@
+//! Policies, of which any may keep a trace, as rules of which the first decides: vetoes, then from the highest share to the lowest.
+
+use serde_json::{Value, json};
+use takt_stored::adaptive_rule::Algorithm;
+use takt_stored::match_action::Action;
+use takt_stored::match_condition::Condition;
+use takt_stored::policy_rule::Rule;
+use takt_stored::{FirstMatchRule, MatchAction, MatchScope, PolicySpec};
+
+use super::{DEFAULT, EVENTS, OTHER_TRACES, condition, sampler};
+use crate::fields::{MILLISECOND, in_units, tidy};
+use crate::remarks::{Error, Remarks, Result, Translated};
+use crate::set::{self, flattened, kind, no_counterpart};
+
+/// Where the rules of a policy stand.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Veto,
+    OneIn(u64),
+    /// How much it keeps is not known, so it has no place among shares.
+    Last,
+}
+
+struct Rules {
+    policy: String,
+    place: Place,
+    rules: Vec<Value>,
+}
+
+/// A file of rules, for the environment `__default__`.
+///
+/// # Errors
+/// When a policy keeps traces in a way that Refinery has no words for, or no order of rules keeps what the policies keep.
+pub fn to_refinery(specs: &[PolicySpec]) -> Result<Translated<Value>> {
+    let mut remarks = Remarks::default();
+    let mut all = set::export(specs, &mut remarks, policy)?;
+    all.sort_by_key(|rules| rules.place);
+    if let [.., before, last] = &all[..]
+        && last.place == Place::Last
+    {
+        let (one, other) = (&before.policy, &last.policy);
+        if before.place > Place::OneIn(1) {
+            return Err(Error::new(format!(
+                "`{one}` and `{other}` each keep a part, and Refinery would ask only the first: make them cases of one `first_match`"
+            )));
+        }
+        if before.place != Place::Veto {
+            remarks.say(format!(
+                "`{other}` is not asked about traces that other policies keep, so more may be kept"
+            ));
+        }
+    }
+    let mut rules: Vec<Value> = all.into_iter().flat_map(|all| all.rules).collect();
+    if rules.iter().all(|rule| rule["Conditions"].is_array()) {
+        rules.push(json!({ "Name": "otherwise", "Drop": true }));
+    }
+    remarks.say(EVENTS);
+    Ok(remarks.on(json!({ "RulesVersion": 2, "Samplers": { DEFAULT: { "RulesBasedSampler": { "Rules": rules } } } })))
+}
+
+fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules> {
+    if spec
+        .max_spans_per_second
+        .or(spec.max_bytes_per_second)
+        .is_some()
+    {
+        remarks.say("its budget is left out, so more may be kept");
+    }
+    let policy = spec.name.clone();
+    let (mut place, mut action, parts) = match rule {
+        Rule::FirstMatch(rule) => {
+            return Ok(Rules {
+                policy,
+                place: Place::Last,
+                rules: cases(rule, remarks)?,
+            });
+        }
+        Rule::Drop(rule) => (
+            Place::Veto,
+            json!({ "Drop": true }),
+            flattened(&rule.policies)?,
+        ),
+        _ => (
+            Place::OneIn(1),
+            rate(1, remarks),
+            flattened(spec.rule.as_slice())?,
+        ),
+    };
+    let mut asked = Vec::new();
+    for part in parts {
+        match part {
+            Rule::Probabilistic(rule) if place == Place::OneIn(1) => {
+                let one_in = sampler::one_in(rule.share, remarks);
+                (place, action) = (Place::OneIn(one_in), rate(one_in, remarks));
+            }
+            Rule::Adaptive(rule) if place == Place::OneIn(1) => {
+                action = json!({ "Sampler": sampler::write(rule, remarks)? });
+                place = match rule.algorithm {
+                    Some(Algorithm::Deterministic(to)) => Place::OneIn(to.one_in),
+                    _ => Place::Last,
+                };
+            }
+            Rule::AlwaysSample(_) => {}
+            _ => asked.push(part),
+        }
+    }
+    let is_range = |rule: &&Rule| matches!(rule, Rule::NumericAttribute(rule) if rule.min_value.and(rule.max_value).is_some());
+    match (asked.iter().any(is_range), asked.len(), place) {
+        (false, ..) => {}
+        (true, 1, _) => action["Scope"] = json!("span"),
+        (true, _, Place::Veto) => return Err(no_counterpart("and: numeric_attribute")),
+        (true, ..) => remarks.say("different spans may meet the two bounds, so more may be kept"),
+    }
+    let conditions = asked.iter().map(|rule| conditions(rule, remarks));
+    let conditions = conditions.collect::<Result<Vec<_>>>()?.concat();
+    let rules = vec![named(&policy, conditions, action)];
+    Ok(Rules {
+        policy,
+        place,
+        rules,
+    })
+}
+
+/// Refinery has no way to say that no span has something.
+fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
+    let (field, asked) = match rule {
+        Rule::StatusCode(rule) => {
+            // OTLP counts from 0.
+            let codes = rule.status_codes().map(|code| i32::from(code) - 1);
+            ("status_code", vec![("in", codes.collect())])
+        }
+        Rule::Latency(rule) => {
+            remarks.say("Refinery knows how long spans took, not traces: one that is slow only as a whole does not match");
+            let most = rule.up_to_ns.map(|most| in_units(most, MILLISECOND));
+            let field = if most.is_some() {
+                "root.duration_ms"
+            } else {
+                "duration_ms"
+            };
+            (
+                field,
+                vec![
+                    (">", in_units(rule.above_ns, MILLISECOND)),
+                    ("<=", json!(most)),
+                ],
+            )
+        }
+        Rule::SpanCount(rule) => (
+            "?.NUM_DESCENDANTS",
+            vec![(">=", json!(rule.min_spans)), ("<=", json!(rule.max_spans))],
+        ),
+        Rule::StringAttribute(rule) if !rule.invert_match => {
+            remarks.say("Refinery compares numbers as texts too, and a missing field as `<nil>`");
+            let asked = if rule.enabled_regex_matching {
+                (
+                    "matches",
+                    json!(format!("(?:{})", rule.values.join(")|(?:"))),
+                )
+            } else {
+                ("in", json!(rule.values))
+            };
+            (rule.key.as_str(), vec![asked])
+        }
+        Rule::NumericAttribute(rule) if !rule.invert_match => (
+            rule.key.as_str(),
+            vec![(">=", json!(rule.min_value)), ("<=", json!(rule.max_value))],
+        ),
+        Rule::BooleanAttribute(rule) if !rule.invert_match => {
+            (rule.key.as_str(), vec![("=", json!(rule.value))])
+        }
+        Rule::StringAttribute(_) | Rule::NumericAttribute(_) | Rule::BooleanAttribute(_) => {
+            return Err(no_counterpart("invert_match"));
+        }
+        _ => return Err(no_counterpart(kind(rule))),
+    };
+    let asked = asked.into_iter().filter(|(_, value)| !value.is_null());
+    let asked = asked
+        .map(|(operator, value)| json!({ "Field": field, "Operator": operator, "Value": value }));
+    Ok(asked.collect())
+}
+
+fn cases(rule: &FirstMatchRule, remarks: &mut Remarks) -> Result<Vec<Value>> {
+    let mut rules = Vec::new();
+    for case in &rule.cases {
+        let conditions = case.conditions.iter().flat_map(|one| &one.condition);
+        let conditions = conditions.map(|condition| match condition {
+            Condition::Compare(compare) => Ok(condition::write(compare, remarks)),
+            Condition::Ottl(_) => Err(no_counterpart("ottl").within(&case.name)),
+            Condition::Traceql(_) => Err(no_counterpart("traceql").within(&case.name)),
+        });
+        let conditions = conditions.collect::<Result<_>>()?;
+        let mut action = action(case.action.as_ref(), remarks)?;
+        action["Scope"] = json!((case.scope() == MatchScope::SameSpan).then_some("span"));
+        rules.push(named(&case.name, conditions, action));
+    }
+    if rule.cases.iter().all(|case| !case.conditions.is_empty()) {
+        let action = action(rule.otherwise.as_ref(), remarks)?;
+        rules.push(named("otherwise", Vec::new(), action));
+    }
+    Ok(rules)
+}
+
+fn action(action: Option<&MatchAction>, remarks: &mut Remarks) -> Result<Value> {
+    Ok(match action.and_then(|action| action.action.as_ref()) {
+        // All other policies were asked before.
+        None | Some(Action::Pass(_) | Action::Drop(_)) => json!({ "Drop": true }),
+        Some(Action::Keep(_)) => rate(1, remarks),
+        Some(Action::KeepOneIn(one_in)) => rate(*one_in, remarks),
+        Some(Action::KeepAdaptively(rule)) => json!({ "Sampler": sampler::write(rule, remarks)? }),
+    })
+}
+
+fn rate(one_in: u64, remarks: &mut Remarks) -> Value {
+    if one_in > 1 {
+        remarks.say(OTHER_TRACES);
+    }
+    json!({ "SampleRate": one_in })
+}
+
+fn named(name: &str, conditions: Vec<Value>, mut action: Value) -> Value {
+    action["Name"] = json!(name);
+    action["Conditions"] = conditions.into();
+    tidy(action)
+}

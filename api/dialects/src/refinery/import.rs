@@ -1,0 +1,115 @@
+//! A policy for each environment.
+
+use serde_json::{Map, Value};
+use takt_stored::match_action::Action;
+use takt_stored::match_condition::Condition;
+use takt_stored::policy_rule::Rule;
+use takt_stored::{
+    FirstMatchRule, MatchAction, MatchCase, MatchCondition, MatchDrop, MatchKeep, MatchScope,
+    PolicySpec,
+};
+
+use super::{DEFAULT, EVENTS, OTHER_TRACES, condition, sampler};
+use crate::fields::Fields;
+use crate::remarks::{Error, Remarks, Result, Translated};
+use crate::set::{ALWAYS, Names, spec};
+
+pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
+    let samplers: Map<String, Value> =
+        Fields::read(rules, |of| match of.optional::<u64>("RulesVersion")? {
+            None | Some(2) => of.required("Samplers"),
+            Some(_) => Err(Error::new(
+                "`RulesVersion` is not 2: convert the rules first",
+            )),
+        })?;
+    if samplers.len() != 1 && !samplers.contains_key(DEFAULT) {
+        return Err(Error::new(
+            "`Samplers` has no `__default__`: give that name to the environment of this tenant",
+        ));
+    }
+    let (mut remarks, mut names, mut specs) = (Remarks::default(), Names::default(), Vec::new());
+    for (environment, sampler) in &samplers {
+        let name = names.give(if environment == DEFAULT {
+            "refinery"
+        } else {
+            environment
+        });
+        // A trace is of one environment, and policies would all be asked.
+        let shadow = samplers.len() > 1 && environment != DEFAULT;
+        let rule = remarks.about(&name, |remarks| {
+            if shadow {
+                remarks.say("a shadow, since an environment is a tenant here: for its tenant, keep only this policy and take `shadow` away");
+            }
+            rule(sampler, remarks)
+        })?;
+        specs.push(PolicySpec {
+            shadow,
+            ..spec(name, rule)
+        });
+    }
+    Ok(remarks.on(specs))
+}
+
+fn rule(sampler: &Value, remarks: &mut Remarks) -> Result<Rule> {
+    if sampler.get("RulesBasedSampler").is_none() {
+        return sampler::read(sampler, remarks).map(Rule::Adaptive);
+    }
+    let settings = Fields::read(sampler, |of| Ok(of.take("RulesBasedSampler")))?;
+    let mut names = Names::default();
+    let cases = Fields::read(&settings, |of| {
+        if of.or_default("CheckNestedFields")? {
+            remarks.say("`CheckNestedFields` is left out: Takt does not look into values");
+        }
+        of.each("Rules", |rule| {
+            let name = names.give(rule["Name"].as_str().unwrap_or_default());
+            remarks.about(&name, |remarks| {
+                Fields::read(rule, |of| case(&name, of, remarks))
+            })
+        })
+    })?;
+    if cases.is_empty() {
+        return Ok(ALWAYS);
+    }
+    remarks.say(EVENTS);
+    let action = Some(Action::Keep(MatchKeep {}));
+    let otherwise = Some(MatchAction { action });
+    Ok(Rule::FirstMatch(FirstMatchRule { cases, otherwise }))
+}
+
+fn case(name: &str, of: &mut Fields, remarks: &mut Remarks) -> Result<MatchCase> {
+    of.take("Name");
+    let scope = match of.or_default::<String>("Scope")?.as_str() {
+        "" | "trace" => MatchScope::AnySpan,
+        "span" => MatchScope::SameSpan,
+        _ => return Err(Error::new("`Scope` is `trace` or `span`")),
+    };
+    let conditions = of.each("Conditions", |condition| {
+        let compare = Fields::read(condition, |of| condition::read(of, remarks))?;
+        let condition = Some(Condition::Compare(compare));
+        Ok(MatchCondition { condition })
+    })?;
+    let action = Some(action(of, remarks)?);
+    Ok(MatchCase {
+        name: name.to_owned(),
+        scope: scope.into(),
+        conditions,
+        action: Some(MatchAction { action }),
+    })
+}
+
+fn action(of: &mut Fields, remarks: &mut Remarks) -> Result<Action> {
+    let (drops, one_in) = (of.or_default("Drop")?, of.or_default("SampleRate")?);
+    Ok(match (of.optional("Sampler")?, drops, one_in) {
+        (Some(sampler), ..) => Action::KeepAdaptively(sampler::read(&sampler, remarks)?),
+        (None, true, _) => Action::Drop(MatchDrop {}),
+        (None, false, 0) => {
+            remarks.say("without a `SampleRate` it drops, as in Refinery");
+            Action::Drop(MatchDrop {})
+        }
+        (None, false, 1) => Action::Keep(MatchKeep {}),
+        (None, false, one_in) => {
+            remarks.say(OTHER_TRACES);
+            Action::KeepOneIn(one_in)
+        }
+    })
+}

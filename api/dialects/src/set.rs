@@ -1,0 +1,139 @@
+//! What is the same for all dialects: names on the way in, and on the way out which policies count.
+
+use std::collections::BTreeSet;
+
+use takt_stored::policy_rule::Rule;
+use takt_stored::{AlwaysSampleRule, PolicyRule, PolicySpec, PolicyStage};
+
+use crate::remarks::{Error, Remarks, Result};
+
+pub(crate) const ALWAYS: Rule = Rule::AlwaysSample(AlwaysSampleRule {});
+/// The control plane takes 128; the rest is room for a number.
+const NAME_BYTES: usize = 120;
+
+/// Those that are taken.
+#[derive(Default)]
+pub(crate) struct Names(BTreeSet<String>);
+
+impl Names {
+    /// The nearest name that the control plane takes.
+    pub(crate) fn give(&mut self, wanted: &str) -> String {
+        let short = wanted[..wanted.floor_char_boundary(NAME_BYTES)].replace(char::is_control, " ");
+        let mut stem = short.trim().to_owned();
+        if stem.bytes().all(|byte| byte.is_ascii_digit()) {
+            stem.insert_str(0, "rule");
+        }
+        let (mut name, mut number) = (stem.clone(), 1);
+        while !self.0.insert(name.clone()) {
+            number += 1;
+            name = format!("{stem}-{number}");
+        }
+        name
+    }
+}
+
+pub(crate) fn spec(name: String, rule: Rule) -> PolicySpec {
+    PolicySpec {
+        name,
+        rule: Some(wrapped(rule)),
+        ..Default::default()
+    }
+}
+
+pub(crate) fn wrapped(rule: Rule) -> PolicyRule {
+    PolicyRule { rule: Some(rule) }
+}
+
+pub(crate) fn said(rule: Option<&PolicyRule>) -> Result<&Rule> {
+    let rule = rule.and_then(|rule| rule.rule.as_ref());
+    rule.ok_or_else(|| Error::new("a rule says nothing: give it a type"))
+}
+
+/// The rules that must all hold, however `and` is nested.
+pub(crate) fn flattened(rules: &[PolicyRule]) -> Result<Vec<&Rule>> {
+    let mut all = Vec::new();
+    for rule in rules {
+        match said(Some(rule))? {
+            Rule::And(inner) => all.extend(flattened(&inner.policies)?),
+            other => all.push(other),
+        }
+    }
+    Ok(all)
+}
+
+/// Translates the policies that decide at the tail. A veto that cannot be said is left out, which loses no trace.
+pub(crate) fn export<T>(
+    specs: &[PolicySpec],
+    remarks: &mut Remarks,
+    translate: impl Fn(&PolicySpec, &Rule, &mut Remarks) -> Result<T>,
+) -> Result<Vec<T>> {
+    let has_a_say = |spec: &PolicySpec| !spec.shadow && spec.stage() != PolicyStage::Head;
+    // Without policies every trace is kept.
+    let everything = (!specs.iter().any(has_a_say)).then(|| spec("everything".into(), ALWAYS));
+    let mut all = Vec::new();
+    for spec in specs.iter().chain(&everything) {
+        remarks.about(&spec.name, |remarks| {
+            if !has_a_say(spec) {
+                remarks.say("left out: shadows and head policies decide nothing at the tail");
+                return Ok(());
+            }
+            let rule = said(spec.rule.as_ref())?;
+            match timeless(spec, rule, remarks).and_then(|()| translate(spec, rule, remarks)) {
+                Err(why) if matches!(rule, Rule::Drop(_)) => {
+                    remarks.say(format!("left out, so more is kept: {why}"))
+                }
+                translated => all.push(translated?),
+            }
+            Ok(())
+        })?;
+    }
+    Ok(all)
+}
+
+fn timeless(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<()> {
+    if spec.starts_at.or(spec.expires_at).is_none() && spec.windows.is_empty() {
+        return Ok(());
+    }
+    if matches!(rule, Rule::Drop(_) | Rule::FirstMatch(_)) {
+        return Err(Error::new(
+            "it would drop at all times; take away its beginning, end and hours if it should",
+        ));
+    }
+    remarks.say("keeps at all times: beginning, end and hours of the week are left out");
+    Ok(())
+}
+
+pub(crate) fn no_counterpart(what: &str) -> Error {
+    Error::new(format!(
+        "`{what}` has no counterpart there; say it with other types, or take the policy out of the file"
+    ))
+}
+
+pub(crate) fn kind(rule: &Rule) -> &'static str {
+    match rule {
+        Rule::AlwaysSample(_) => "always_sample",
+        Rule::Probabilistic(_) => "probabilistic",
+        Rule::Latency(_) => "latency",
+        Rule::StatusCode(_) => "status_code",
+        Rule::StringAttribute(_) => "string_attribute",
+        Rule::NumericAttribute(_) => "numeric_attribute",
+        Rule::BooleanAttribute(_) => "boolean_attribute",
+        Rule::TraceState(_) => "trace_state",
+        Rule::TraceFlags(_) => "trace_flags",
+        Rule::SpanCount(_) => "span_count",
+        Rule::RateLimiting(_) => "rate_limiting",
+        Rule::BytesLimiting(_) => "bytes_limiting",
+        Rule::OttlCondition(_) => "ottl_condition",
+        Rule::Traceql(_) => "traceql",
+        Rule::And(_) => "and",
+        Rule::Not(_) => "not",
+        Rule::Drop(_) => "drop",
+        Rule::Composite(_) => "composite",
+        Rule::FirstMatch(_) => "first_match",
+        Rule::Diversity(_) => "diversity",
+        Rule::Volumetric(_) => "volumetric",
+        Rule::Adaptive(_) => "adaptive",
+        Rule::Anomaly(_) => "anomaly",
+        Rule::Extension(_) => "extension",
+    }
+}

@@ -1,0 +1,91 @@
+//! A sampler as others see it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use takt_journal::{Intake, Log, Offset};
+use takt_model::{TenantId, TraceId};
+use takt_sampling::{Decision, Made, Timing, Traffic, Window};
+use tokio::sync::watch;
+
+/// Clones are the same.
+#[derive(Debug, Clone)]
+pub struct Arrivals {
+    /// What comes in here is sampled.
+    pub intake: Arc<dyn Intake>,
+    pub(super) log: Arc<dyn Log>,
+    pub(super) read: watch::Receiver<Offset>,
+    pub(super) copied: watch::Receiver<Offset>,
+    pub(super) window: Arc<Mutex<Window>>,
+}
+
+impl Arrivals {
+    /// Waits until everything that was acknowledged before this call is decided, and what is kept of it in the log of spans.
+    pub async fn settled(&self) {
+        self.at_end(&self.copied).await;
+    }
+
+    /// Waits until the sampler knows of all that. False when that takes longer.
+    pub async fn catch_up(&self, at_most: Duration) -> bool {
+        tokio::time::timeout(at_most, self.at_end(&self.read))
+            .await
+            .is_ok()
+    }
+
+    async fn at_end(&self, progress: &watch::Receiver<Offset>) {
+        let (end, mut progress) = (*self.log.watch().borrow(), progress.clone());
+        // It only ends with the sampler, which is when nobody waits any more.
+        let _ended = progress.wait_for(|at| *at >= end).await;
+    }
+
+    /// Whether a trace is not due yet, and what was decided about it as long as that is remembered.
+    #[must_use]
+    pub fn about(&self, tenant: &TenantId, trace: TraceId) -> (bool, Option<Decision>) {
+        let window = self.window.lock();
+        (
+            window.is_waiting(tenant, trace),
+            window.decided(tenant).of(trace),
+        )
+    }
+
+    /// Whether the records that a decision was made on are all copied.
+    #[must_use]
+    pub fn has_copied(&self, decision: &Decision) -> bool {
+        self.copied.borrow().0 >= decision.from
+    }
+
+    /// Whether spans of a trace went ahead, and earlier ones are still to follow.
+    #[must_use]
+    pub fn holds_back(&self, tenant: &TenantId, trace: TraceId) -> bool {
+        self.about(tenant, trace)
+            .1
+            .is_some_and(|decision| match decision.timing {
+                Timing::Due | Timing::Revived => false,
+                Timing::Early => !self.has_copied(&decision),
+                Timing::Reviving => true,
+            })
+    }
+
+    /// Revived traces whose earlier spans can be fetched from among the dropped ones now.
+    #[must_use]
+    pub fn reviving(&self) -> Made {
+        let copied = *self.copied.borrow();
+        self.window.lock().reviving(copied.0)
+    }
+
+    /// That is done.
+    pub fn revived(&self, tenant: &TenantId, traces: &[(TraceId, Decision)]) {
+        self.window.lock().revived(tenant, traces);
+    }
+
+    /// Looks at what is known of a tenant's traffic, if anything is.
+    pub fn traffic<T>(&self, tenant: &TenantId, look: impl FnOnce(&Traffic) -> T) -> Option<T> {
+        self.window.lock().learned().get(tenant).map(look)
+    }
+
+    /// Writes what waits for the log and refuses everything after.
+    pub async fn close(&self) {
+        self.log.close().await;
+    }
+}

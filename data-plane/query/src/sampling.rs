@@ -1,0 +1,115 @@
+//! What sampling did and would do. Dropped traces can be read like others for a while, explained, brought back, and have policies tried on them.
+
+mod explain;
+pub(crate) mod head;
+mod recommend;
+mod restore;
+mod simulate;
+mod trial;
+
+use takt_ingest::Refusals;
+use takt_ingest::sampler::Arrivals;
+use takt_live::Live;
+use takt_model::{TenantId, TraceId};
+use takt_policy::trace_state::Told;
+use takt_store::Catalogue;
+use takt_trace::{SpanColumns, reorder};
+use takt_traceql::Static;
+
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+use crate::params::Invalid;
+use crate::request::time::Window;
+use crate::request::trace::TraceById;
+
+/// `with (dropped=true)` asks for what was dropped.
+const HINT: &str = "dropped";
+
+/// Where dropped traces are, those that are not decided yet, and those that were refused.
+#[derive(Debug, Clone)]
+pub struct Dropped {
+    pub live: Live,
+    pub catalogue: Catalogue,
+    pub arrivals: Arrivals,
+    pub refusals: Refusals,
+}
+
+/// The spans of a trace, each once, and why some may lack.
+struct Read {
+    spans: Option<SpanColumns>,
+    missing: Vec<String>,
+}
+
+impl Read {
+    fn whole(self) -> Result<Option<SpanColumns>, Failure> {
+        match self.missing.is_empty() {
+            true => Ok(self.spans),
+            false => Err(Failure::Unreadable(self.missing.join("; "))),
+        }
+    }
+}
+
+impl Frontend {
+    /// The same one for what was dropped, if a query asks for that and there is such a place.
+    pub(crate) fn asked_for(&self, query: &str) -> Result<Option<Self>, Failure> {
+        let wants_dropped = self.parse(query)?.hint(HINT) == Some(&Static::Bool(true));
+        Ok(self.dropped().filter(|_| wants_dropped))
+    }
+
+    /// All of this is about whole traces, and about those of one tenant.
+    pub(crate) fn one<'a>(&self, tenants: &'a [TenantId]) -> Result<&'a TenantId, Failure> {
+        let [tenant] = tenants else {
+            return Err(Invalid::rule("ask for one tenant at a time").into());
+        };
+        if !self.sees_all(tenants) {
+            return Err(Invalid::rule(
+                "what sampling did is shown to those only who see all spans of the tenant",
+            )
+            .into());
+        }
+        Ok(tenant)
+    }
+
+    /// Each cell samples by itself, so that nothing is here says nothing of a tenant in another.
+    pub(crate) fn all_here(&self, tenants: &[TenantId]) -> Result<(), Failure> {
+        match self.cells().reads(tenants)?.elsewhere.first() {
+            Some((cell, _)) => Err(Invalid::rule(format!(
+                "the tenant has spans in cell `{}`, which samples by itself: ask there",
+                cell.name()
+            ))
+            .into()),
+            None => Ok(()),
+        }
+    }
+
+    /// The spans of a trace that this process can read.
+    async fn spans_of(&self, tenant: &TenantId, id: TraceId) -> Result<Read, Failure> {
+        let request = TraceById {
+            id,
+            window: Window::Everything,
+        };
+        let tenants = std::slice::from_ref(tenant);
+        let window = request.window.range();
+        let (sources, running) = self.sources(tenants, window, Some(id)).await?;
+        let (fragments, _) = self
+            .fragments(&request, &sources, running.context())
+            .await?;
+        let parts = fragments.iter().filter_map(|part| {
+            let trace = part.columns.traces.find(id)?;
+            Some(reorder::select(&part.columns, &[trace]))
+        });
+        let parts: Vec<SpanColumns> = parts.collect();
+        Ok(Read {
+            missing: running.missing()?,
+            spans: (!parts.is_empty()).then(|| reorder::each_once(reorder::join(&parts))),
+        })
+    }
+}
+
+/// What the sampler wrote into each span of a trace.
+fn told(columns: &SpanColumns, trace: u32) -> impl Iterator<Item = Told> {
+    let codes = columns
+        .rows_of(trace)
+        .filter_map(|row| columns.trace_state.get(row));
+    codes.filter_map(|code| Told::of(columns.trace_states.text(code)))
+}

@@ -1,0 +1,294 @@
+//! What became of a trace and why, and what a tenant's policies have done and found.
+
+use std::collections::HashSet;
+
+use serde::Serialize;
+use takt_model::{TenantId, TraceId};
+use takt_policy::sampling::{PolicyId, Threshold, Vote};
+use takt_policy::trace_state::Back;
+use takt_sampling::{Anomaly, Day, Policies, Traffic};
+use takt_trace::SpanColumns;
+
+use super::told;
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+
+/// What became of a trace.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Explained {
+    #[serde(rename = "traceID")]
+    trace_id: String,
+    outcome: Outcome,
+    /// Seconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decided_at: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<Named>,
+    /// So many of the traces like this one are kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    share: Option<f64>,
+    /// It was dropped, and brought back.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    restored: bool,
+    /// By `policy`, for a span that came late.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    revived: bool,
+    /// Of the set of policies that decided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<u64>,
+    /// Spans of it were refused; their sender may have sent them again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused: Option<Refused>,
+    /// What could not be looked at.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trace: Option<Outline>,
+    /// Until when it can be read and brought back, in seconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kept_until: Option<u64>,
+    /// What the policies of now make of it.
+    policies: Vec<Opinion>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Outcome {
+    Kept,
+    Dropped,
+    Waiting,
+    Refused,
+    #[default]
+    Unknown,
+}
+
+#[derive(Debug, Serialize)]
+struct Refused {
+    at: u64,
+    reason: String,
+}
+
+#[derive(Debug, Serialize)]
+struct Named {
+    id: u32,
+    /// None if it is gone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Outline {
+    root_service_name: String,
+    root_trace_name: String,
+    start_time_unix_nano: String,
+    duration_ms: u64,
+    span_count: u32,
+    error_count: u32,
+    has_root: bool,
+    /// Spans that came after the decision, and those whose parent never came.
+    late_spans: usize,
+    missing_parents: usize,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Opinion {
+    #[serde(flatten)]
+    policy: Named,
+    /// `keep`, `drop`, `pass`, or `adapt`: it keeps as many as the other traffic allows.
+    effect: &'static str,
+    /// So many traces like this one it keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    share: Option<f64>,
+    is_shadow: bool,
+}
+
+/// Something unusual, and the policy that keeps more because of it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Found {
+    policy: Named,
+    #[serde(flatten)]
+    anomaly: Anomaly,
+}
+
+impl Frontend {
+    /// What became of a trace, and why.
+    ///
+    /// # Errors
+    /// When the caller sees a part of the spans only, or what is stored cannot be read.
+    pub(crate) async fn explain(
+        &self,
+        tenants: &[TenantId],
+        id: TraceId,
+    ) -> Result<Explained, Failure> {
+        let (tenant, view) = (self.one(tenants)?, self.view());
+        let policies = view.sampling.of(tenant).map(AsRef::as_ref);
+        let refused = self.refusals().and_then(|all| all.of(tenant, id));
+        let mut explained = Explained {
+            trace_id: id.to_string(),
+            refused: refused.map(|(at, reason)| Refused {
+                at: at.as_secs(),
+                reason,
+            }),
+            ..Explained::default()
+        };
+        // The sampler first: what leaves it meanwhile is found where it went.
+        if let Some(arrivals) = self.arrivals() {
+            if policies.is_some() && !arrivals.catch_up(self.settings().journal_wait).await {
+                explained
+                    .missing
+                    .push("the sampler is still reading the journal".to_owned());
+            }
+            let stays = !view.limits(tenant).dropped_retention.is_zero();
+            explained.outcome = match arrivals.about(tenant, id) {
+                (_, Some(decision))
+                    if !decision.is_kept && (!stays || arrivals.has_copied(&decision)) =>
+                {
+                    explained.decided(policies, decision.by, decision.threshold, decision.version);
+                    Outcome::Dropped
+                }
+                (_, Some(decision)) if !arrivals.has_copied(&decision) => Outcome::Waiting,
+                (true, _) => Outcome::Waiting,
+                (false, _) => Outcome::Unknown,
+            };
+        }
+        for (place, outcome) in [
+            (Some(self.clone()), Outcome::Kept),
+            (self.dropped(), Outcome::Dropped),
+        ] {
+            let Some(place) = place else { continue };
+            let read = place.spans_of(tenant, id).await?;
+            explained.missing.extend(read.missing);
+            let Some(spans) = read.spans else { continue };
+            explained.found(outcome, &spans, policies);
+            let retention = view.limits(tenant).dropped_retention.as_secs();
+            explained.kept_until = explained
+                .decided_at
+                .filter(|_| outcome == Outcome::Dropped)
+                .map(|at| at + retention);
+            if let Some(policies) = policies {
+                explained.policies = opinions(policies, &policies.opinions(&spans, 0, self.now()));
+            }
+            break;
+        }
+        if explained.outcome == Outcome::Unknown {
+            self.all_here(tenants)?;
+            if explained.refused.is_some() {
+                explained.outcome = Outcome::Refused;
+            }
+        }
+        Ok(explained)
+    }
+
+    /// What became of the traces of today and yesterday.
+    ///
+    /// # Errors
+    /// When the caller sees a part of the spans only.
+    pub(crate) fn days(&self, tenants: &[TenantId]) -> Result<Vec<Day>, Failure> {
+        self.of_traffic(tenants, |traffic| traffic.days(self.now().as_secs()))
+    }
+
+    fn of_traffic<T: Default>(
+        &self,
+        tenants: &[TenantId],
+        look: impl FnOnce(&Traffic) -> T,
+    ) -> Result<T, Failure> {
+        let tenant = self.one(tenants)?;
+        self.all_here(tenants)?;
+        Ok(self
+            .arrivals()
+            .and_then(|arrivals| arrivals.traffic(tenant, look))
+            .unwrap_or_default())
+    }
+
+    /// What the policies that a tenant has found to be unusual, the newest first.
+    ///
+    /// # Errors
+    /// When the caller sees a part of the spans only.
+    pub(crate) fn anomalies(&self, tenants: &[TenantId]) -> Result<Vec<Found>, Failure> {
+        let (tenant, view) = (self.one(tenants)?, self.view());
+        let found = self.of_traffic(tenants, Traffic::anomalies)?.into_iter();
+        let found = found.filter_map(|(id, anomaly)| {
+            let name = Some(view.sampling.of(tenant)?.name(id)?.to_owned());
+            Some(Found {
+                policy: Named { id: id.0, name },
+                anomaly,
+            })
+        });
+        Ok(found.collect())
+    }
+}
+
+impl Explained {
+    fn found(&mut self, outcome: Outcome, spans: &SpanColumns, policies: Option<&Policies>) {
+        self.outcome = outcome;
+        self.trace = Some(outline(spans));
+        if let Some(first) = told(spans, 0).min_by_key(|told| told.at) {
+            self.decided(policies, first.by, first.threshold, first.version);
+            self.decided_at = Some(first.at);
+            self.restored = first.back.is_some();
+            self.revived = first.back == Some(Back::Revived);
+        }
+    }
+
+    fn decided(
+        &mut self,
+        policies: Option<&Policies>,
+        by: Option<PolicyId>,
+        threshold: Threshold,
+        version: u64,
+    ) {
+        self.policy = by.map(|id| Named {
+            id: id.0,
+            name: policies.and_then(|all| all.name(id)).map(str::to_owned),
+        });
+        self.share = Some(threshold.share());
+        self.version = (version > 0).then_some(version);
+    }
+}
+
+fn outline(columns: &SpanColumns) -> Outline {
+    let summary = columns.summary(0);
+    let services = summary.services.iter();
+    let (spans, errors) = services.fold((0, 0), |(spans, errors), (_, more, failed)| {
+        (spans + more, errors + failed)
+    });
+    let ids: HashSet<_> = columns.span_id.iter().collect();
+    let parents = columns.parent_id.iter();
+    Outline {
+        has_root: parents.clone().any(|parent| parent.is_zero()),
+        missing_parents: parents
+            .filter(|parent| !parent.is_zero() && !ids.contains(parent))
+            .count(),
+        late_spans: told(columns, 0).filter(|told| told.is_late).count(),
+        root_service_name: summary.root_service,
+        root_trace_name: summary.root_name,
+        start_time_unix_nano: summary.start.to_string(),
+        duration_ms: summary.end.saturating_sub(summary.start) / 1_000_000,
+        span_count: spans,
+        error_count: errors,
+    }
+}
+
+fn opinions(policies: &Policies, opinions: &[takt_sampling::Opinion]) -> Vec<Opinion> {
+    let opinions = opinions.iter().map(|opinion| {
+        let (effect, kept) = match opinion.vote {
+            Vote::Keep(_) if opinion.is_adaptive => ("adapt", None),
+            Vote::Keep(threshold) => ("keep", Some(threshold.share())),
+            Vote::Drop => ("drop", None),
+            Vote::Pass => ("pass", None),
+        };
+        Opinion {
+            policy: Named {
+                id: opinion.policy.0,
+                name: policies.name(opinion.policy).map(str::to_owned),
+            },
+            effect,
+            share: kept,
+            is_shadow: opinion.is_shadow,
+        }
+    });
+    opinions.collect()
+}

@@ -1,0 +1,257 @@
+//! What would serve a tenant better. All that can be recommended is tried as shadows beside its policies, in one backtest (ADR 54).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_policy::carried_out::has_a_say;
+use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
+use takt_policy::sampling::{PolicyId, Threshold};
+use takt_sampling::Policies;
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::control::log::v1::PolicySpec;
+use takt_wire::takt::control::log::v1::policy_rule::Rule;
+
+use super::trial::{Trace, counts};
+use crate::failure::{self, Failure};
+use crate::frontend::Frontend;
+use crate::params::Invalid;
+use crate::work::Deadline;
+
+const DAY: Duration = Duration::from_hours(24);
+/// Fewer traces tell nothing.
+const LEAST_TRACES: usize = 100;
+/// Slow is what one trace in so many is, at most.
+const SLOW_ONE_IN: usize = 50;
+
+/// The policies of a tenant that have a say and, behind them, those that could be added.
+struct Candidates {
+    specs: Vec<PolicySpec>,
+    own: usize,
+    /// Of all its policies.
+    names: Vec<String>,
+}
+
+impl Frontend {
+    /// # Errors
+    /// As a query over the last day, and when the set is not carried out.
+    pub async fn recommend(
+        self,
+        set: wire::PolicySet,
+    ) -> Result<wire::ListRecommendationsResponse, tonic::Status> {
+        let advice = Deadline::after(self.settings().api_timeout)
+            .within(self.advise(set))
+            .await;
+        advice.map_err(|failure| failure::status(&failure))
+    }
+
+    async fn advise(
+        &self,
+        set: wire::PolicySet,
+    ) -> Result<wire::ListRecommendationsResponse, Failure> {
+        let tenant =
+            TenantId::new(&set.tenant).map_err(|error| Invalid::rule(error.to_string()))?;
+        self.view().admit(&tenant)?;
+        let _admitted = self.admit(&tenant)?;
+        let candidates = Arc::new(Candidates::beside(set));
+        let tried = Arc::clone(&candidates);
+        let tried = takt_kit::blocking(move || {
+            Policies::for_backtest((1..).map(PolicyId).zip(&tried.specs))
+        })
+        .await;
+        let tried = tried.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
+        let retention = self.view().limits(&tenant).dropped_retention;
+        let (end, since) = (
+            self.now(),
+            if candidates.own > 0 {
+                DAY.min(retention)
+            } else {
+                DAY
+            },
+        );
+        let start = UnixNano::from_secs(end.as_secs().saturating_sub(since.as_secs()));
+        self.trial(
+            &tenant,
+            TimeRange { start, end },
+            vec![Arc::new(tried)],
+            move |traces, _| candidates.advice(traces),
+        )
+        .await
+    }
+}
+
+impl Candidates {
+    fn beside(set: wire::PolicySet) -> Self {
+        let mut specs: Vec<_> = set
+            .policies
+            .into_iter()
+            .filter_map(|policy| policy.spec)
+            .collect();
+        let names = specs.iter().map(|spec| spec.name.clone()).collect();
+        specs.retain(has_a_say);
+        let mut this = Self {
+            own: specs.len(),
+            specs,
+            names,
+        };
+        for spec in SLOW_MILLIS
+            .into_iter()
+            .flat_map(Recommendation::all)
+            .flat_map(Recommendation::policies)
+        {
+            if this.shadow(&spec).is_none() {
+                this.specs.push(PolicySpec {
+                    shadow: true,
+                    ..spec
+                });
+            }
+        }
+        this
+    }
+
+    /// The one with the same rule.
+    fn shadow(&self, of: &PolicySpec) -> Option<PolicyId> {
+        let mut shadows = (1..).map(PolicyId).zip(&self.specs).skip(self.own);
+        shadows.find_map(|(id, spec)| (spec.rule == of.rule).then_some(id))
+    }
+
+    /// Tells of a trace whether a recommendation would keep or drop it.
+    fn concerns(&self, recommendation: Recommendation) -> impl Fn(&Trace) -> bool + use<> {
+        let policies = recommendation.policies();
+        let shadows: Vec<_> = policies
+            .iter()
+            .filter_map(|spec| self.shadow(spec))
+            .collect();
+        move |trace| {
+            trace.outcomes[0]
+                .shadows
+                .iter()
+                .any(|id| shadows.contains(id))
+        }
+    }
+
+    fn advice(&self, traces: &[Trace]) -> wire::ListRecommendationsResponse {
+        let is_rare = |millis: &u64| {
+            let is_slow = self.concerns(Recommendation::Slow(*millis));
+            traces.iter().filter(|trace| is_slow(trace)).count() * SLOW_ONE_IN <= traces.len()
+        };
+        let [.., slowest] = SLOW_MILLIS;
+        let all = Recommendation::all(SLOW_MILLIS.into_iter().find(is_rare).unwrap_or(slowest));
+        let kept = counts(
+            traces
+                .iter()
+                .filter(|trace| trace.outcomes[0].decision.is_kept),
+        );
+        let open = all
+            .into_iter()
+            .filter(|one| traces.len() >= LEAST_TRACES && self.is_open(*one));
+        let recommendations = open.filter_map(|one| {
+            let forecast = self.forecast(one, traces);
+            Some(wire::Recommendation {
+                id: one.to_string(),
+                message: reason(one, traces, kept, forecast)?,
+                policies: one.policies(),
+                forecast: Some(forecast),
+                dismissed: false,
+            })
+        });
+        wire::ListRecommendationsResponse {
+            recommendations: recommendations.collect(),
+            seen: Some(counts(traces)),
+            kept: Some(kept),
+        }
+    }
+
+    /// Who has such a policy already, with a budget or other numbers, has thought about it.
+    fn is_open(&self, recommendation: Recommendation) -> bool {
+        let is_like = |one: &PolicySpec, other: &PolicySpec| match [one, other]
+            .map(|spec| spec.rule.as_ref()?.rule.as_ref())
+        {
+            [Some(Rule::Latency(_)), Some(Rule::Latency(_))]
+            | [Some(Rule::Anomaly(_)), Some(Rule::Anomaly(_))] => true,
+            [one, other] => one == other,
+        };
+        let is_there = |spec: &PolicySpec| {
+            self.names.contains(&spec.name)
+                || self.specs[..self.own].iter().any(|own| is_like(own, spec))
+        };
+        recommendation.suits(self.own > 0) && !recommendation.policies().iter().any(is_there)
+    }
+
+    fn forecast(&self, recommendation: Recommendation, traces: &[Trace]) -> wire::TraceCounts {
+        let concerns = self.concerns(recommendation);
+        counts(traces.iter().filter(|trace| {
+            let now = trace.outcomes[0].decision;
+            match recommendation {
+                Recommendation::Start(_) => concerns(trace),
+                Recommendation::HealthChecks => now.is_kept && !concerns(trace),
+                _ => now.is_kept || concerns(trace) && !now.is_vetoed(),
+            }
+        }))
+    }
+}
+
+/// Why it is worth it, if it is.
+fn reason(
+    recommendation: Recommendation,
+    traces: &[Trace],
+    now: wire::TraceCounts,
+    then: wire::TraceCounts,
+) -> Option<String> {
+    let differ = now.traces.abs_diff(then.traces);
+    let (count, reason) = match recommendation {
+        Recommendation::Start(millis) => (
+            differ,
+            format!(
+                "Begin to sample: keep errors, what takes longer than {millis} ms, one trace an hour of each pattern of calls, and 10 % of the rest."
+            ),
+        ),
+        Recommendation::Errors => (
+            differ,
+            format!("Keep traces with an error: the policies of now drop {differ}."),
+        ),
+        Recommendation::Debug => (
+            differ,
+            format!(
+                "Keep traces that their senders flagged for debugging: the policies of now drop {differ}."
+            ),
+        ),
+        Recommendation::Slow(millis) => (
+            differ,
+            format!(
+                "Keep traces that take longer than {millis} ms: the policies of now drop {differ}."
+            ),
+        ),
+        Recommendation::Share => {
+            let decisions = traces.iter().map(|trace| trace.outcomes[0].decision);
+            let hopeless = decisions
+                .filter(|one| one.threshold == Threshold::NEVER && !one.is_vetoed())
+                .count() as u64;
+            (
+                hopeless,
+                format!(
+                    "Keep 1 % of the rest: metrics miss the traces that no policy would keep, which are {hopeless}."
+                ),
+            )
+        }
+        Recommendation::Patterns => {
+            let lost = then.patterns - now.patterns;
+            (
+                lost,
+                format!(
+                    "Keep one trace an hour of each pattern of calls: the policies of now lose {lost}."
+                ),
+            )
+        }
+        Recommendation::Anomalies => (
+            traces.len() as u64 - now.traces,
+            "Keep more while an operation is slower, fails more or calls less than usual."
+                .to_owned(),
+        ),
+        Recommendation::HealthChecks => (
+            differ,
+            format!("Drop health checks that went well: the policies of now keep {differ}."),
+        ),
+    };
+    (count > 0).then_some(reason)
+}

@@ -1,0 +1,175 @@
+//! Dropped traces brought back: because somebody asks, or because a late span has revived them.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use serde::Serialize;
+use takt_block::Spec;
+use takt_kit::Tasks;
+use takt_model::{TenantId, TraceId};
+use takt_policy::trace_state::{Back, Told};
+use takt_sampling::Decision;
+use takt_trace::dict::Dict;
+use takt_trace::{SpanColumns, reorder};
+
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+
+/// What was revived in so long a time shares a block, and so many tenants are served at once.
+const REVIVE_EVERY: Duration = Duration::from_secs(5);
+const REVIVED_AT_ONCE: usize = 4;
+/// Spans that take so much memory are written before more are fetched.
+const BLOCK_BYTES: usize = 16 << 20;
+
+/// What was brought back.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Restored {
+    traces: usize,
+    spans: usize,
+}
+
+impl Frontend {
+    /// Brings dropped traces back for good. Nothing is brought back that is there.
+    ///
+    /// # Errors
+    /// When the caller sees a part of the spans only, or the store refuses.
+    pub(crate) async fn restore(
+        &self,
+        tenants: &[TenantId],
+        ids: &[TraceId],
+    ) -> Result<Restored, Failure> {
+        let mut traces: Vec<_> = ids.iter().map(|id| (*id, None)).collect();
+        traces.sort_by_key(|(id, _)| *id);
+        traces.dedup();
+        let restored = self.bring_back(self.one(tenants)?, traces).await?;
+        if restored.traces == 0 {
+            self.all_here(tenants)?;
+        }
+        Ok(restored)
+    }
+
+    /// Brings back the earlier spans of revived traces, until stopped.
+    ///
+    /// # Errors
+    /// Never: the sampler remembers what is not done, and it is tried again.
+    pub async fn revive(self, tasks: Tasks) -> Result<(), Infallible> {
+        while let Some(arrivals) = self.arrivals() {
+            let round = async {
+                tokio::time::sleep(REVIVE_EVERY).await;
+                let tenants = futures::stream::iter(arrivals.reviving());
+                tenants
+                    .for_each_concurrent(REVIVED_AT_ONCE, |(tenant, traces)| {
+                        self.revive_of(tenant, traces)
+                    })
+                    .await;
+            };
+            tokio::select! {
+                () = tasks.stopped() => break,
+                () = round => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn revive_of(&self, tenant: TenantId, traces: Vec<(TraceId, Decision)>) {
+        let wanted: Vec<_> = traces
+            .iter()
+            .map(|(id, decision)| (*id, Some(*decision)))
+            .collect();
+        // Nothing is written for one who is being purged.
+        let is_there = self.view().admit(&tenant).is_ok();
+        if is_there && let Err(error) = self.bring_back(&tenant, wanted).await {
+            tracing::warn!(%tenant, %error, "revived traces lack their earlier spans; it is tried again");
+        } else if let Some(arrivals) = self.arrivals() {
+            arrivals.revived(&tenant, &traces);
+        }
+    }
+
+    /// Each trace with the decision that has revived it, if one has.
+    async fn bring_back(
+        &self,
+        tenant: &TenantId,
+        traces: Vec<(TraceId, Option<Decision>)>,
+    ) -> Result<Restored, Failure> {
+        let running = self.begin(std::slice::from_ref(tenant));
+        let mut held = running.context().lease();
+        let (mut restored, mut parts, mut bytes) = (Restored::default(), Vec::new(), 0);
+        for (id, revived) in traces {
+            let Some(mut spans) = self.not_kept(tenant, id).await? else {
+                continue;
+            };
+            mark(&mut spans, revived);
+            restored.traces += 1;
+            restored.spans += spans.len();
+            bytes += spans.memory();
+            held.hold(2 * bytes)?;
+            parts.push(spans);
+            if bytes >= BLOCK_BYTES {
+                self.put(tenant, std::mem::take(&mut parts)).await?;
+                bytes = 0;
+            }
+        }
+        if !parts.is_empty() {
+            self.put(tenant, parts).await?;
+        }
+        Ok(restored)
+    }
+
+    /// The dropped spans of a trace that are not among the kept ones.
+    async fn not_kept(
+        &self,
+        tenant: &TenantId,
+        id: TraceId,
+    ) -> Result<Option<SpanColumns>, Failure> {
+        let Some(place) = self.dropped() else {
+            return Ok(None);
+        };
+        // In this order: a span that goes to both places is kept first.
+        let Some(dropped) = place.spans_of(tenant, id).await?.whole()? else {
+            return Ok(None);
+        };
+        let Some(kept) = self.spans_of(tenant, id).await?.spans else {
+            return Ok(Some(dropped));
+        };
+        let there = kept.len();
+        let both = reorder::each_once(reorder::join(&[kept, dropped]));
+        let rows: Vec<u32> = (0..).take(both.len()).skip(there).collect();
+        Ok((!rows.is_empty()).then(|| reorder::pick(&both, &rows)))
+    }
+
+    async fn put(&self, tenant: &TenantId, parts: Vec<SpanColumns>) -> Result<(), Failure> {
+        let spec = Spec::new(takt_kit::ids::block(&**self.clock()), tenant.clone());
+        let encoded =
+            takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
+        let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
+        self.store().put_block(&encoded).await?;
+        self.catalogue().add(encoded.meta);
+        Ok(())
+    }
+}
+
+fn mark(spans: &mut SpanColumns, revived: Option<Decision>) {
+    let mut states = Dict::default();
+    for code in (0..).take(spans.trace_states.len()) {
+        let state = spans.trace_states.text(code);
+        let marked = Told::of(state).map(|told| match revived {
+            Some(Decision { by, version, .. }) => Told {
+                back: Some(Back::Revived),
+                by,
+                version,
+                ..told
+            },
+            None => Told {
+                back: Some(Back::Asked),
+                ..told
+            },
+        });
+        states.push(
+            marked
+                .map_or_else(|| state.to_owned(), |told| told.within(state))
+                .as_bytes(),
+        );
+    }
+    spans.trace_states = states;
+}

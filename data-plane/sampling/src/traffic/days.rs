@@ -1,0 +1,85 @@
+//! What policies did, by day in UTC.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Effect;
+
+const DAY: u64 = 24 * 3600;
+
+/// The traces that began on one day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Day {
+    /// Its midnight, in seconds since the Unix epoch.
+    pub start: u64,
+    pub traces: u64,
+    pub kept: u64,
+    /// A trace counts for the one policy that decided, and for each shadow that would have.
+    pub policies: Vec<OfPolicy>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfPolicy {
+    pub id: u32,
+    pub effect: Effect,
+    pub traces: u64,
+}
+
+/// The last two with traffic, the newer first.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Days([Day; 2]);
+
+impl Days {
+    pub(crate) fn of(&mut self, second: u64) -> &mut Day {
+        let start = second - second % DAY;
+        let at = self.0.iter().position(|day| day.start == start);
+        if at.is_none() {
+            self.0.swap(0, 1);
+            self.0[0] = Day {
+                start,
+                ..Day::default()
+            };
+        }
+        &mut self.0[at.unwrap_or(0)]
+    }
+
+    /// The day of a second and the one before.
+    pub(super) fn until(&self, second: u64) -> Vec<Day> {
+        let days = self
+            .0
+            .iter()
+            .filter(|day| (day.start..day.start + 2 * DAY).contains(&second));
+        days.cloned().collect()
+    }
+}
+
+impl Day {
+    pub(crate) fn add(&mut self, more: OfPolicy) {
+        match self
+            .policies
+            .binary_search_by_key(&(more.id, more.effect), |one| (one.id, one.effect))
+        {
+            Ok(at) => self.policies[at].traces += more.traces,
+            Err(at) => self.policies.insert(at, more),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn today_and_yesterday_are_told() {
+        let mut days = Days::default();
+        for second in [7 * DAY, 8 * DAY, 9 * DAY, 9 * DAY - 1] {
+            days.of(second).traces += 1;
+        }
+        let told = |day: u64| {
+            days.until(day * DAY)
+                .iter()
+                .map(|day| day.traces)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!([9, 10, 11].map(told), [vec![1, 2], vec![1], vec![]]);
+    }
+}

@@ -1,0 +1,185 @@
+//! Answers about sampling, for people.
+
+use std::fmt::Write as _;
+
+use chrono::{DateTime, SecondsFormat};
+use serde_json::Value;
+
+use crate::query::json::{items, number, text};
+
+/// Seconds since the Unix epoch, for people.
+fn moment(seconds: &Value) -> Option<String> {
+    Some(DateTime::from_timestamp(seconds.as_i64()?, 0)?.to_rfc3339_opts(SecondsFormat::Secs, true))
+}
+
+pub(super) fn anomalies(body: &Value) -> String {
+    let mut out = String::new();
+    for found in items(body, "anomalies") {
+        let [since, until] =
+            ["since", "until"].map(|field| moment(&found[field]).unwrap_or_default());
+        let [service, operation, why] =
+            ["service", "operation", "why"].map(|field| text(found, field));
+        let policy = text(&found["policy"], "name");
+        let _infallible = writeln!(
+            out,
+            "{since}  {service}: {operation}\n  {why}\n  `{policy}` keeps such traces until {until}"
+        );
+    }
+    if out.is_empty() {
+        out += "nothing unusual was found; it takes a policy of the type `anomaly` to look\n";
+    }
+    out
+}
+
+fn percent(of: &Value) -> Option<String> {
+    let percent = format!("{:.3}", 100.0 * of["share"].as_f64()?);
+    Some(format!(
+        "{} %",
+        percent.trim_end_matches('0').trim_end_matches('.')
+    ))
+}
+
+/// What became of a trace, when, and by whom.
+fn fate(body: &Value) -> String {
+    let at = moment(&body["decidedAt"])
+        .map(|at| format!(" at {at}"))
+        .unwrap_or_default();
+    let policy = &body["policy"];
+    let name = policy["name"]
+        .as_str()
+        .map_or_else(|| policy["id"].to_string(), str::to_owned);
+    let why = match (policy.is_null(), percent(body)) {
+        (_, None) => String::new(),
+        (true, _) => ", as no policy keeps such traces".to_owned(),
+        (false, Some(share)) => {
+            format!(" by policy `{name}`, which keeps {share} of traces like it")
+        }
+    };
+    match text(body, "outcome") {
+        "kept" if body["revived"] == true => format!("was dropped, and brought back by policy `{name}` for a span that came late"),
+        "kept" if body["restored"] == true => format!("was dropped{at}{why}, and brought back"),
+        "waiting" => "is not decided yet".to_owned(),
+        "unknown" => "is not known: it never came, was refused unread, or was dropped longer ago than such traces are kept".to_owned(),
+        outcome => format!("was {outcome}{at}{why}"),
+    }
+}
+
+/// What else is worth a line.
+fn remarks(body: &Value) -> Vec<String> {
+    let (trace, refused) = (&body["trace"], &body["refused"]);
+    let spans = |field, what| {
+        (number(trace, field) > 0).then(|| {
+            format!(
+                "spans that {what}: {} of {}",
+                trace[field], trace["spanCount"]
+            )
+        })
+    };
+    let remarks = [
+        body["version"]
+            .as_u64()
+            .map(|version| format!("the policies were those of revision {version}")),
+        moment(&refused["at"]).map(|at| {
+            format!(
+                "spans of it were refused at {at}: {}",
+                text(refused, "reason")
+            )
+        }),
+        (trace["hasRoot"] == false).then(|| "its root span has not come".to_owned()),
+        spans("lateSpans", "came after the decision"),
+        spans("missingParents", "lack their parent"),
+    ];
+    let missing = items(body, "missing").iter().filter_map(Value::as_str);
+    remarks
+        .into_iter()
+        .flatten()
+        .chain(missing.map(|why| format!("not everything: {why}")))
+        .collect()
+}
+
+pub(super) fn explained(body: &Value) -> String {
+    let id = text(body, "traceID");
+    let mut out = format!("{id} {}\n", fate(body));
+    for remark in remarks(body) {
+        let _infallible = writeln!(out, "  {remark}");
+    }
+    if let Some(until) = moment(&body["keptUntil"]) {
+        let _infallible = writeln!(
+            out,
+            "  until {until} it can be read, and brought back by `takt sampling restore {id}`"
+        );
+    }
+    for policy in items(body, "policies") {
+        let says = match (text(policy, "effect"), percent(policy)) {
+            ("keep", Some(share)) => format!("keeps {share}"),
+            ("adapt", _) => "keeps such traces or not, by what else comes".to_owned(),
+            ("drop", _) => "drops it".to_owned(),
+            _ => "does not concern it".to_owned(),
+        };
+        let shadow = if policy["isShadow"] == true {
+            " (a shadow)"
+        } else {
+            ""
+        };
+        let _infallible = writeln!(out, "  {}{shadow}: {says}", text(policy, "name"));
+    }
+    out
+}
+
+pub(super) fn simulated(body: &Value) -> String {
+    let mut out = String::new();
+    let row = |name: &str, of: &Value| {
+        let part = |field| {
+            let (part, all) = (number(of, field), number(&body["seen"], field));
+            #[expect(clippy::cast_precision_loss, reason = "for people")]
+            let percent = 100.0 * part as f64 / all.max(1) as f64;
+            format!("{part:>12} {percent:>5.1} %")
+        };
+        format!(
+            "{name:<10}{}{}{}\n",
+            part("traces"),
+            part("spans"),
+            part("bytes")
+        )
+    };
+    let _infallible = writeln!(
+        out,
+        "{:<10}{:>20}{:>20}{:>20}",
+        "", "TRACES", "SPANS", "BYTES"
+    );
+    out += &row("all", &body["seen"]);
+    out += &row("now kept", &body["now"]);
+    out += &row("with these", &body["kept"]);
+    let errors = &body["errors"];
+    let _infallible = writeln!(
+        out,
+        "\n{} of {} traces with an error are kept, and {} of {} patterns of calls",
+        number(errors, "kept"),
+        number(errors, "traces"),
+        number(&body["patterns"], "kept"),
+        number(&body["patterns"], "seen")
+    );
+    for policy in items(body, "policies") {
+        let (kept, alone) = (number(policy, "kept"), number(policy, "alone"));
+        let name = text(policy, "name");
+        let _infallible = writeln!(out, "  {name}: keeps {kept}, {alone} of them alone");
+    }
+    if let Some(share) = percent(body).filter(|share| share != "100 %") {
+        let _infallible = writeln!(
+            out,
+            "the newest {share} of the spans were looked at, and the numbers scaled up"
+        );
+    }
+    let lost = items(body, "kinds")
+        .iter()
+        .filter(|kind| number(kind, "kept") == 0);
+    for kind in lost {
+        let (service, name) = (text(kind, "rootServiceName"), text(kind, "rootTraceName"));
+        let _infallible = writeln!(
+            out,
+            "nothing is kept of {service}: {name} ({} traces)",
+            number(kind, "traces")
+        );
+    }
+    out
+}

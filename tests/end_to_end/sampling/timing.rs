@@ -1,0 +1,127 @@
+//! Traces that are decided before they are due, and after.
+
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use prost::Message as _;
+
+use super::*;
+
+/// No share keeps it.
+const TRACE: &str = "01010101010101010101010101010101";
+
+/// Span 1 is the parent of all others; number 0 is no id.
+async fn send_span(server: &Server, number: u8, has_failed: bool) {
+    let span = Span {
+        trace_id: vec![1; 16],
+        span_id: vec![number; 8],
+        parent_span_id: if number == 1 { Vec::new() } else { vec![1; 8] },
+        start_time_unix_nano: 1_700_000_000_000_000_000,
+        end_time_unix_nano: 1_700_000_000_001_000_000,
+        status: has_failed.then(|| Status {
+            code: 2,
+            ..Status::default()
+        }),
+        ..Span::default()
+    };
+    let scope_spans = vec![ScopeSpans {
+        spans: vec![span],
+        ..ScopeSpans::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        scope_spans,
+        ..ResourceSpans::default()
+    }];
+    let mut sender = server.sender().await.expect("OTLP is served");
+    let sent = sender
+        .send(TracesData { resource_spans }.encode_to_vec().into())
+        .await;
+    assert!(sent.is_ok() || number == 0, "{sent:?}");
+}
+
+async fn becomes(server: &Server, outcome: &str, spans: u32) -> Value {
+    let told = eventually(SOON, || async {
+        let told = get(server, &format!("/api/sampling/explain/{TRACE}")).await;
+        ensure!(
+            told["outcome"] == outcome && told["trace"]["spanCount"] == spans,
+            "{told}"
+        );
+        Ok(told)
+    });
+    told.await.expect("it comes to that")
+}
+
+#[tokio::test]
+async fn an_error_does_not_wait_and_what_came_before_it_follows_once() {
+    let dir = directory();
+    let mut server = start(&dir, "ingest: { decision_wait: 1m }\n").await;
+    keep_errors_and_half(&server).await;
+    send_span(&server, 0, false).await;
+    let told = ctl_sampling(&server, &["explain", TRACE, "2"]);
+    assert!(
+        told.contains("was refused")
+            && told.contains("invalid_span_id")
+            && told.contains("2 is not known"),
+        "{told}"
+    );
+    assert_eq!(
+        get(&server, "/api/refusals").await["refusals"][0]["spans"],
+        1
+    );
+
+    send_span(&server, 1, false).await;
+    send_span(&server, 2, true).await;
+    assert_eq!(
+        becomes(&server, "kept", 1).await["trace"]["missingParents"],
+        1
+    );
+    let trace = get(&server, &format!("/api/v2/traces/{TRACE}")).await;
+    assert!(
+        trace["message"]
+            .to_string()
+            .contains("earlier spans follow"),
+        "{trace}"
+    );
+
+    server.kill().expect("the server runs");
+    server
+        .configure(&format!("{}{QUICK}", crate::UNBOUNDED))
+        .expect("a file");
+    server.run().await.expect("the server starts again");
+    assert_eq!(
+        becomes(&server, "kept", 2).await["policy"]["name"],
+        "errors"
+    );
+    assert_eq!(server.stored(2, SOON).await.expect("blocks").spans, 2);
+}
+
+#[tokio::test]
+async fn a_late_error_revives_its_trace_also_through_a_crash() {
+    let dir = directory();
+    let mut server = start(&dir, QUICK).await;
+    keep_errors_and_half(&server).await;
+    send_span(&server, 1, false).await;
+    becomes(&server, "dropped", 1).await;
+    send_span(&server, 2, false).await;
+    assert_eq!(
+        becomes(&server, "dropped", 2).await["trace"]["lateSpans"],
+        1
+    );
+    send_span(&server, 3, true).await;
+    get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+    server.kill().expect("the server runs");
+    server.run().await.expect("the server starts again");
+    let told = becomes(&server, "kept", 3).await;
+    assert!(
+        told["revived"] == true && told["policy"]["name"] == "errors" && told["version"].is_u64(),
+        "{told}"
+    );
+    assert_eq!(server.stored(3, SOON).await.expect("blocks").spans, 3);
+    let count = get(
+        &server,
+        "/api/metrics/query?q={}|count_over_time()&since=87600h",
+    )
+    .await;
+    assert!(
+        count["series"][0]["value"].as_f64() < Some(0.5),
+        "those of the half stand for it: {count}"
+    );
+}
