@@ -133,7 +133,7 @@ async fn grafanas_clients_manage_the_policies_of_their_tenant_alone() {
             "create",
             "tuner",
             "--scopes",
-            "sampling:admin",
+            "adaptive-traces:admin",
             "--realms",
             "{tenant: single-tenant}",
         ],
