@@ -11,6 +11,7 @@ mod explain;
 mod flags;
 mod focus;
 mod licence;
+mod policies;
 mod rules;
 mod schema;
 mod show;
@@ -23,11 +24,11 @@ use std::io::Write as _;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand as _, value_parser};
-use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
 
 use call::{Client, Tls};
+pub(crate) use policies::{policy_set, policy_set_as_yaml};
 pub(crate) use table::harmless;
 pub(crate) use text::read_document;
 
@@ -49,37 +50,6 @@ const ADMIN_TOKEN: &str = "takt-data/control/admin.token";
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 anything else, 2 wrong arguments, 3 refused by a rule, \
     4 the server cannot answer now (a retry may help), 5 not allowed";
-
-/// A set of sampling policies as `takt ctl policy get-policy-set` prints it, encoded.
-///
-/// # Errors
-/// When the file cannot be read, or is something else.
-pub(crate) fn policy_set(file: &str) -> Result<Vec<u8>> {
-    let mut document = read_document(file)?;
-    if let Some(set) = document.get_mut("set") {
-        document = set.take();
-    }
-    Ok(flags::message(policy_set_type()?, document)?.encode_to_vec())
-}
-
-/// The other way round.
-pub(crate) fn policy_set_as_yaml(set: &[u8]) -> Result<String> {
-    let options = prost_reflect::SerializeOptions::new()
-        .use_proto_field_name(true)
-        .stringify_64_bit_integers(false);
-    let set = DynamicMessage::decode(policy_set_type()?, set)?;
-    Ok(serde_saphyr::to_string(&set.serialize_with_options(
-        serde_json::value::Serializer,
-        &options,
-    )?)?)
-}
-
-fn policy_set_type() -> Result<prost_reflect::MessageDescriptor> {
-    let set = Schema::built_in()?
-        .pool
-        .get_message_by_name("takt.admin.v1.PolicySet");
-    set.context("the built-in description of the API has no policies")
-}
 
 /// The arguments, matched against the contract.
 #[derive(Debug, Clone)]

@@ -128,7 +128,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
                 restored += number(&answer.body, "traces");
                 spans += number(&answer.body, "spans");
             }
-            format!("{restored} traces brought back, with {spans} spans\n")
+            match restored {
+                0 => "nothing to bring back: no such trace is among the dropped ones alone\n"
+                    .to_owned(),
+                1 => format!("1 trace brought back, with {spans} spans\n"),
+                _ => format!("{restored} traces brought back, with {spans} spans\n"),
+            }
         }
         Command::Simulate { file, since } => {
             let path = ["api", "sampling", "simulate"].map(str::to_owned);

@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::schema::{Noun, Schema, Verb, is_recursive};
-use super::text;
+use super::{policies, text};
 
 /// How deep fields of fields become flags of their own.
 const DEPTH_MAX: usize = 2;
@@ -213,6 +213,7 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
         let value = value(flag.field(), &values).with_context(|| format!("--{}", flag.name))?;
         put(&mut json, &flag.path, value)?;
     }
+    policies::fit(verb.method.name(), &mut json)?;
     message(verb.method.input(), json)
 }
 

@@ -74,7 +74,18 @@ fn people(message: &DynamicMessage) -> String {
             (Value::Message(inner), Kind::Message(of)) if of.full_name() == OUTCOME => {
                 text.push_str(&outcome(inner));
             }
-            (Value::Message(inner), _) if message.has_field(&field) => text.push_str(&one(inner)),
+            (Value::Message(inner), _) if message.has_field(&field) => {
+                if message
+                    .fields()
+                    .any(|(other, _)| other != field && other.kind() == field.kind())
+                {
+                    scalars.push([heading(&field), pairs(inner)]);
+                } else {
+                    text.push_str(&one(inner));
+                }
+            }
+            // Behind something else, nobody could tell of what there is none.
+            (Value::List(items), _) if items.is_empty() && !text.is_empty() => {}
             (Value::Message(_), _) => {}
             (Value::List(items), Kind::Message(of)) => text.push_str(&many(&of, items)),
             _ if value.is_default_for_field(&field) => {}
@@ -254,9 +265,11 @@ impl Rows {
 /// A column for every field that any of them has.
 fn many(of: &MessageDescriptor, items: &[Value]) -> String {
     let items: Vec<&DynamicMessage> = items.iter().filter_map(Value::as_message).collect();
-    let columns: Vec<FieldDescriptor> = for_people(of)
+    let mut columns: Vec<FieldDescriptor> = for_people(of)
         .filter(|field| items.iter().any(|item| item.has_field(field)))
         .collect();
+    // Sentences stand where they are not cut.
+    columns.sort_by_key(|field| field.name() == "message");
     if columns.is_empty() {
         return "none\n".to_owned();
     }

@@ -86,11 +86,38 @@ pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Re
                 (Kind::Enum(_) | Kind::Fixed64, Value::String(text)) => {
                     *value = parse(&kind, text).with_context(|| format!("`{name}`"))?;
                 }
+                (Kind::Uint32 | Kind::Uint64, Value::String(text))
+                    if text.parse::<u64>().is_err() =>
+                {
+                    *value = with_unit(field.name(), text)
+                        .with_context(|| format!("`{name}`"))?
+                        .into();
+                }
                 _ => {}
             }
         }
     }
     Ok(())
+}
+
+/// `1s` as nanoseconds and `12.5%` as billionths, in the fields that take those.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "it has no sign, and too much is refused later"
+)]
+fn with_unit(field: &str, text: &str) -> Result<u64> {
+    if field.ends_with("_ns") {
+        return Ok(takt_model::parse_duration(text)?.as_nanos().try_into()?);
+    }
+    let is_share = ["share", "false_discovery", "min_change"].contains(&field);
+    match text
+        .strip_suffix('%')
+        .and_then(|percent| percent.trim().parse::<f64>().ok())
+    {
+        Some(percent) if is_share && percent >= 0.0 => Ok((percent * 1e7).round() as u64),
+        _ => bail!("`{text}` is not a whole number"),
+    }
 }
 
 fn number(text: &str) -> Result<&str> {

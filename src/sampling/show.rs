@@ -26,7 +26,7 @@ pub(super) fn anomalies(body: &Value) -> String {
         );
     }
     if out.is_empty() {
-        out += "nothing unusual was found; it takes a policy of the type `anomaly` to look\n";
+        out += "no policy of the type `anomaly` has found anything unusual\n";
     }
     out
 }
@@ -45,18 +45,19 @@ fn fate(body: &Value) -> String {
         .map(|at| format!(" at {at}"))
         .unwrap_or_default();
     let policy = &body["policy"];
-    let name = policy["name"]
-        .as_str()
-        .map_or_else(|| policy["id"].to_string(), str::to_owned);
+    let name = policy["name"].as_str().map_or_else(
+        || format!("{} (deleted since)", policy["id"]),
+        |name| format!("`{name}`"),
+    );
     let why = match (policy.is_null(), percent(body)) {
         (_, None) => String::new(),
         (true, _) => ", as no policy keeps such traces".to_owned(),
         (false, Some(share)) => {
-            format!(" by policy `{name}`, which keeps {share} of traces like it")
+            format!(" by policy {name}, which keeps {share} of traces like it")
         }
     };
     match text(body, "outcome") {
-        "kept" if body["revived"] == true => format!("was dropped, and brought back by policy `{name}` for a span that came late"),
+        "kept" if body["revived"] == true => format!("was dropped, and brought back by policy {name} for a span that came late"),
         "kept" if body["restored"] == true => format!("was dropped{at}{why}, and brought back"),
         "waiting" => "is not decided yet".to_owned(),
         "unknown" => "is not known: it never came, was refused unread, or was dropped longer ago than such traces are kept".to_owned(),
@@ -109,6 +110,9 @@ pub(super) fn explained(body: &Value) -> String {
             "  until {until} it can be read, and brought back by `takt sampling restore {id}`"
         );
     }
+    if !items(body, "policies").is_empty() {
+        out += "  what the policies of now do with traces like it:\n";
+    }
     for policy in items(body, "policies") {
         let says = match (text(policy, "effect"), percent(policy)) {
             ("keep", Some(share)) => format!("keeps {share}"),
@@ -121,7 +125,7 @@ pub(super) fn explained(body: &Value) -> String {
         } else {
             ""
         };
-        let _infallible = writeln!(out, "  {}{shadow}: {says}", text(policy, "name"));
+        let _infallible = writeln!(out, "    {}{shadow}: {says}", text(policy, "name"));
     }
     out
 }
@@ -148,7 +152,7 @@ pub(super) fn simulated(body: &Value) -> String {
         "", "TRACES", "SPANS", "BYTES"
     );
     out += &row("all", &body["seen"]);
-    out += &row("now kept", &body["now"]);
+    out += &row("in force", &body["now"]);
     out += &row("with these", &body["kept"]);
     let errors = &body["errors"];
     let _infallible = writeln!(
@@ -162,7 +166,11 @@ pub(super) fn simulated(body: &Value) -> String {
     for policy in items(body, "policies") {
         let (kept, alone) = (number(policy, "kept"), number(policy, "alone"));
         let name = text(policy, "name");
-        let _infallible = writeln!(out, "  {name}: keeps {kept}, {alone} of them alone");
+        let _infallible = match (kept, number(policy, "dropped")) {
+            (_, 0) => writeln!(out, "  {name}: keeps {kept}, {alone} of them alone"),
+            (0, dropped) => writeln!(out, "  {name}: drops {dropped}"),
+            (_, dropped) => writeln!(out, "  {name}: keeps {kept}, drops {dropped}"),
+        };
     }
     if let Some(share) = percent(body).filter(|share| share != "100 %") {
         let _infallible = writeln!(

@@ -18,7 +18,7 @@ compaction: { cycle: 1s, compacted_block_retention: 0s }
 ";
 
 /// Files below a directory that have a text in them, compressed or not.
-fn files_with(dir: &Path, text: &[u8]) -> Vec<PathBuf> {
+pub(super) fn files_with(dir: &Path, text: &[u8]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {

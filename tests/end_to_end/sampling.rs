@@ -3,6 +3,7 @@
 mod canary;
 mod craft;
 mod head;
+mod isolation;
 mod timing;
 
 use std::collections::BTreeMap;
@@ -102,7 +103,7 @@ async fn is_conserved(server: &Server) -> anyhow::Result<()> {
     for part in ["kept_total", "dropped_total", "waiting"] {
         parts += metric(server, &format!("takt_sampler_spans_{part}")).await?;
     }
-    ensure!(parts == metric(server, "takt_sampler_spans_received_total").await?);
+    ensure!(parts > 0 && parts == metric(server, "takt_sampler_spans_received_total").await?);
     Ok(())
 }
 
@@ -183,6 +184,11 @@ async fn what_is_kept_is_the_same_however_often_the_process_dies() {
     metered.await.expect("all is reported");
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(used(&server)["received_spans"], all as u64);
+    let billed = used(&server)["kept_bytes"] as f64 / used(&server)["received_bytes"] as f64;
+    assert!(
+        (billed - kept as f64 / all as f64).abs() < 0.1,
+        "{billed} of the bytes count as kept"
+    );
     let stored = server.stored(kept, SOON).await.expect("still there");
     assert_eq!(stored.spans, kept, "nothing is stored twice");
 }
@@ -323,10 +329,10 @@ async fn dropped_traces_stay_for_a_while() {
     let restored = ctl_sampling(&server, &["restore", dropped]);
     assert_eq!(
         restored,
-        format!("1 traces brought back, with {} spans\n", of.spans)
+        format!("1 trace brought back, with {} spans\n", of.spans)
     );
     let again = ctl_sampling(&server, &["restore", dropped]);
-    assert_eq!(again, "0 traces brought back, with 0 spans\n");
+    assert!(again.starts_with("nothing to bring back"), "{again}");
     assert_eq!(explain(dropped).await["restored"], true);
     let after = count("{ } | count_over_time()").await;
     assert!((after - weighed).abs() < 0.5, "others stand for it");
@@ -342,7 +348,7 @@ async fn dropped_traces_stay_for_a_while() {
     let file = file.to_str().expect("a path");
     let told = ctl_sampling(&server, &["simulate", file, "--since", "87600h"]);
     let kept = sent.values().filter(|trace| trace.kept() > 0).count();
-    let rows: [usize; 2] = ["now kept", "with these"].map(|name| {
+    let rows: [usize; 2] = ["in force", "with these"].map(|name| {
         let row = told.lines().find_map(|line| line.strip_prefix(name));
         let traces = row.and_then(|row| row.split_whitespace().next()?.parse().ok());
         traces.expect("a number")
@@ -444,5 +450,11 @@ async fn the_page_about_sampling_works_as_written() {
     let kept = of("takt_sampler_spans_kept_total").await.unwrap();
     assert_eq!(received, shop().spans());
     assert!(2 * kept < received, "half the cost: {kept} of {received}");
+    assert!(
+        text.contains("105 of 105 traces with an error are kept"),
+        "{text}"
+    );
+    let forgotten = super::complaint(&server, &["policy", "replace-policy-set", "single-tenant"]);
+    assert!(forgotten.contains("`--file`"), "{forgotten}");
     println!("{text}");
 }

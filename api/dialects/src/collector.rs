@@ -30,7 +30,8 @@ fn remark(rule: &Rule, remarks: &mut Remarks) {
         Rule::NumericAttribute(_) => "Takt compares floats by value; the Collector takes all but integers for 0",
         Rule::BooleanAttribute(rule) if !rule.value => "only the Collector takes a text or a number for `false`",
         Rule::StringAttribute(rule) if rule.enabled_regex_matching || rule.values.contains(&String::new()) => "an empty attribute of a span can match only in Takt",
-        Rule::RateLimiting(_) | Rule::BytesLimiting(_) | Rule::Composite(_) => "beyond the budget the Collector keeps what comes first, and Takt a fair sample",
+        Rule::BytesLimiting(_) => "Takt counts bytes as they were sent and keeps a fair sample; the Collector counts each trace with resources of its own, and keeps what comes first",
+Rule::RateLimiting(_) | Rule::Composite(_) => "beyond the budget the Collector keeps what comes first, and Takt a fair sample",
         _ => return,
     });
 }

@@ -228,3 +228,13 @@ fn refinery_is_asked_vetoes_first_and_small_shares_last() {
         - {Name: probabilistic, SampleRate: 3}";
     assert_eq!(refinery(&specs), yaml(rules));
 }
+
+#[test]
+fn a_range_of_latencies_needs_no_root_span_in_refinery_and_vetoes_nothing() {
+    let range = "{threshold_ms: 5, upper_threshold_ms: 9}";
+    let veto = format!("drop_sub_policy: [{{type: latency, latency: {range}}}]");
+    let rules = refinery(&[policy("drop", &veto), policy("latency", range)]);
+    let any_span = "[{Field: duration_ms, Operator: '>', Value: 5}, {Field: duration_ms, Operator: '<=', Value: 9}]";
+    assert_eq!(rules[0]["Name"], "latency");
+    assert_eq!(rules[0]["Conditions"], yaml(any_span));
+}

@@ -6,7 +6,7 @@ use takt_stored::policy_rule::Rule;
 use takt_stored::{
     AnomalyDetector, AnomalyRule, DiversityRule, DropRule, Fingerprint, LatencyRule, NotRule,
     OttlConditionRule, OttlErrorMode, PolicyRule, PolicySpec, PolicyStage, ProbabilisticRule,
-    SpanStatus, StatusCodeRule, TraceqlRule,
+    SpanStatus, StatusCodeRule,
 };
 
 /// From how many milliseconds on a trace can be called slow.
@@ -15,7 +15,8 @@ pub const SLOW_MILLIS: [u64; 9] = [100, 200, 500, 1000, 2000, 5000, 10_000, 30_0
 const SECOND: u64 = 1_000_000_000;
 const PERCENT: u32 = 10_000_000;
 /// How the clients of OpenTracing and Jaeger ask that a trace be kept.
-const DEBUG: &str = r#"{ span.sampling.priority > 0 || span."jaeger-debug-id" != nil }"#;
+const DEBUG: &str =
+    r#"attributes["sampling.priority"] > 0 or attributes["jaeger-debug-id"] != nil"#;
 const HEALTH_CHECK: &str = r#"IsRootSpan() and IsMatch(name, "(/(health|healthz|healthcheck|livez|ready|readyz|ping)|Health/Check)$")"#;
 
 /// Numbers are of [`SLOW_MILLIS`].
@@ -112,9 +113,7 @@ impl Recommendation {
             }
             Self::Share => return vec![rest(1)],
             Self::Errors => errors(),
-            Self::Debug => Rule::Traceql(TraceqlRule {
-                query: DEBUG.to_owned(),
-            }),
+            Self::Debug => any_span(DEBUG),
             Self::Slow(millis) => Rule::Latency(LatencyRule {
                 above_ns: millis * 1_000_000,
                 up_to_ns: None,
@@ -166,16 +165,20 @@ fn anomalies() -> Rule {
     })
 }
 
-fn health_checks() -> Rule {
-    let checks = Rule::OttlCondition(OttlConditionRule {
+/// In OTTL, which a Collector takes, too.
+fn any_span(condition: &str) -> Rule {
+    Rule::OttlCondition(OttlConditionRule {
         error_mode: OttlErrorMode::Ignore.into(),
-        span: vec![HEALTH_CHECK.to_owned()],
+        span: vec![condition.to_owned()],
         span_event: Vec::new(),
-    });
+    })
+}
+
+fn health_checks() -> Rule {
     let went_well = Rule::Not(Box::new(NotRule {
         policy: Some(Box::new(message(errors()))),
     }));
     Rule::Drop(DropRule {
-        policies: [checks, went_well].map(message).into(),
+        policies: [any_span(HEALTH_CHECK), went_well].map(message).into(),
     })
 }

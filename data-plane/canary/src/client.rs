@@ -108,7 +108,9 @@ impl Client {
             .status()
         {
             StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(()),
-            status => Err(format!("tenant `{from}` asks for it and gets {status}")),
+            status => Err(format!(
+                "tenant `{from}` asks for it and gets {status}; without `multitenancy.enabled` all tenants are one"
+            )),
         }
     }
 

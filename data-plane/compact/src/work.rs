@@ -184,27 +184,14 @@ impl<S: Source> Worker<S> {
             Some(Kind::Compaction(merge)) => self.merge(&tenant, &merge, progress).await,
             Some(Kind::Retention(_)) => self.expire(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
-                let mut done = self.redact(&tenant, &redaction, progress).await?;
-                if let Some(dropped) = self.of_dropped()
-                    && !dropped
-                        .parts
-                        .catalogue
-                        .refresh(&tenant)
-                        .await?
-                        .metas
-                        .is_empty()
-                {
-                    let more = dropped.redact(&tenant, &redaction, progress).await?;
-                    done.blocks.extend(more.blocks);
-                    done.traces += more.traces;
-                    done.bytes_read += more.bytes_read;
-                    done.bytes_written += more.bytes_written;
-                    done.objects_deleted += more.objects_deleted;
-                }
-                Ok(done)
+                let _alone = self.hold_restores(&tenant).await;
+                self.redact(&tenant, &redaction, progress).await
             }
             Some(Kind::TenantPurge(_)) => {
+                let _alone = self.hold_restores(&tenant).await;
                 if let Some(dropped) = self.of_dropped() {
+                    // What waits for the sampler may still be dropped.
+                    self.flush().await?;
                     dropped.flush().await?;
                     dropped.delete_rest(&tenant).await?;
                 }
@@ -221,6 +208,19 @@ impl<S: Source> Worker<S> {
                 "this worker does not know such a job".to_owned(),
             )),
         }
+    }
+
+    /// Meanwhile no dropped trace is brought back.
+    async fn hold_restores(&self, tenant: &TenantId) -> Option<tokio::sync::OwnedMutexGuard<()>> {
+        Some(
+            self.parts
+                .lane
+                .arrivals
+                .as_ref()?
+                .restoring(tenant)
+                .lock_owned()
+                .await,
+        )
     }
 
     /// The same worker for what was dropped.

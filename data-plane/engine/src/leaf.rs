@@ -362,15 +362,19 @@ fn on_texts(texts: &Dict, test: &Test, guard: &Guard<'_>) -> Rows {
 }
 
 fn on_entries(entries: &Dict, guard: &Guard<'_>, holds: impl Fn(&[u8]) -> bool) -> Rows {
-    let mut codes = Bitmap::none(entries.len());
-    guard.each(
-        indexes(entries.len()).zip(entries.iter()),
-        |(code, bytes)| {
-            if holds(bytes) {
-                codes.insert(code);
-            }
-        },
-    )?;
+    /// A regular expression can take long for each byte, so the caller is asked by bytes and not by entries.
+    const EVERY_BYTES: usize = 32 << 10;
+    let (mut codes, mut bytes) = (Bitmap::none(entries.len()), EVERY_BYTES);
+    for (code, entry) in (0..).zip(entries.iter()) {
+        if bytes >= EVERY_BYTES {
+            guard.check()?;
+            bytes = 0;
+        }
+        bytes += entry.len() + 1;
+        if holds(entry) {
+            codes.insert(code);
+        }
+    }
     Ok(codes)
 }
 

@@ -44,8 +44,12 @@ fn shop(state: &str) -> SpanColumns {
     common::columns(&requests.collect::<Vec<_>>())
 }
 
-/// The only sample; infinite where there is none.
-fn ask(columns: &SpanColumns, query: &str, bound: Option<Bound>) -> f64 {
+/// The samples of the only series, in so many steps.
+fn series(columns: &SpanColumns, query: &str, bound: Option<Bound>, steps: u64) -> Vec<f64> {
+    let window = Interval {
+        step: WINDOW.step / steps,
+        ..WINDOW
+    };
     let Body::Metrics(expr) = parse(query).unwrap().body else {
         unreachable!("a metrics query")
     };
@@ -57,15 +61,21 @@ fn ask(columns: &SpanColumns, query: &str, bound: Option<Bound>) -> f64 {
         bound,
     };
     let (mut plans, scope) = (Vec::new(), Scope::new(TimeRange::ALL, &|| true));
-    expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, WINDOW, options).unwrap()));
+    expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, window, options).unwrap()));
     let partials: Vec<_> = plans
         .iter()
         .map(|plan| accumulate(columns, plan, &scope).unwrap())
         .collect();
     let series = evaluate(&expr, &plans, &partials, &scope).unwrap();
     series
-        .first()
-        .map_or(f64::INFINITY, |series| series.samples[0])
+        .into_iter()
+        .flat_map(|series| series.samples)
+        .collect()
+}
+
+/// Not a number, and so within no bounds, where there is no sample.
+fn ask(columns: &SpanColumns, query: &str, bound: Option<Bound>) -> f64 {
+    series(columns, query, bound, 1).pop().unwrap_or(f64::NAN)
 }
 
 fn bounds(columns: &SpanColumns, query: &str) -> [f64; 2] {
@@ -105,4 +115,34 @@ fn the_truth_is_within_the_bounds_in_95_percent_of_1000_samples_of_5_percent() {
         );
         assert!(held >= 950 && widths[500] <= widest, "{query}");
     }
+}
+
+/// In most of them nothing is kept by chance, and in many an error, which says nothing of the rest.
+#[test]
+fn bounds_hold_in_1000_short_steps_where_errors_are_kept_and_5_percent_of_the_rest() {
+    const STEPS: u64 = 1300;
+    let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
+    let has_error = |trace: &u32| {
+        whole
+            .rows_of(*trace)
+            .any(|row| whole.status[row as usize] == 2)
+    };
+    let (errors, mut rest): (Vec<_>, Vec<_>) = (0..).take(whole.traces.len()).partition(has_error);
+    let mut random = StdRng::seed_from_u64(1);
+    rest.retain(|_| random.random_bool(0.05));
+    let kept = reorder::join(&[
+        reorder::select(&whole, &errors),
+        reorder::select(&weighed, &rest),
+    ]);
+    let [lower, upper] =
+        [Bound::Lower, Bound::Upper].map(|bound| series(&kept, "{ } | rate()", Some(bound), STEPS));
+    let truth = series(&whole, "{ } | rate()", None, STEPS);
+    let busy = truth.iter().enumerate().filter(|(_, truth)| **truth > 0.0);
+    let (all, held) = (
+        busy.clone().count(),
+        busy.filter(|(at, truth)| (lower[*at]..=upper[*at]).contains(truth))
+            .count(),
+    );
+    println!("short steps: {held} of {all}");
+    assert!(all > 900 && held * 100 >= all * 95);
 }

@@ -19,6 +19,8 @@ use crate::rows::Key;
 pub struct Sampling {
     tail: Map<TenantId, Arc<Policies>>,
     head: Map<TenantId, Arc<Head>>,
+    /// Who has a set without policies: what was sampled before is still there.
+    emptied: Map<TenantId, ()>,
 }
 
 impl Sampling {
@@ -34,6 +36,14 @@ impl Sampling {
         self.head.get(tenant)
     }
 
+    /// Whether a tenant's spans stand for others, because it samples or did.
+    #[must_use]
+    pub fn weighs(&self, tenant: &TenantId) -> bool {
+        self.tail.contains_key(tenant)
+            || self.head.contains_key(tenant)
+            || self.emptied.contains_key(tenant)
+    }
+
     /// Takes a row in; none takes it away.
     pub(crate) fn tell(&mut self, key: &Key, row: Option<&Bytes>) -> Result<(), UpdateError> {
         if key.resource != i32::from(Resource::PolicySet) {
@@ -42,7 +52,11 @@ impl Sampling {
         let tenant = TenantId::new(&key.tenant)?;
         self.tail.remove(&tenant);
         self.head.remove(&tenant);
+        self.emptied.remove(&tenant);
         if let Some(Row::PolicySet(set)) = row.map(shown).transpose()?.flatten() {
+            if set.policies.is_empty() && set.version > 0 {
+                self.emptied.insert(tenant.clone(), ());
+            }
             if let Some(head) = Head::new(
                 set.policies
                     .iter()

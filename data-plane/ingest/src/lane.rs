@@ -30,7 +30,7 @@ pub struct Lane {
     /// What could not be in a block.
     pub set_aside: SetAside,
     /// Where spans wait for a sampler before they come here, if there is one.
-    arrivals: Option<Arrivals>,
+    pub arrivals: Option<Arrivals>,
     log: Arc<dyn Log>,
     /// Where the log ended when this process took it.
     taken_to: Offset,
@@ -132,8 +132,10 @@ impl Lane {
     /// Brings everything that was acknowledged before this call into blocks, and out of the log. False when that takes longer.
     pub async fn flush(&self, at_most: Duration) -> bool {
         // A trace that is not due yet takes as long as it takes: it is no sign that anything is stuck.
-        if let Some(arrivals) = &self.arrivals {
-            arrivals.settled().await;
+        if let Some(arrivals) = &self.arrivals
+            && arrivals.flush().await.is_err()
+        {
+            return false;
         }
         let flushed = async {
             let to = self.log.part().await?;

@@ -7,6 +7,7 @@
 //! restart goes on behind the last copy and decides nothing twice (ADR 49). Spans that are sure to be kept are copied when they are first read (ADR 53).
 //! What is decided, and when, is [`takt_sampling`]'s.
 
+mod allowance;
 mod arrivals;
 mod copy;
 mod learned;
@@ -29,6 +30,7 @@ use takt_trace::scan::room;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use allowance::Allowances;
 pub use arrivals::Arrivals;
 use copy::{Copier, Copies, ahead_of};
 pub use metrics::Metrics;
@@ -75,7 +77,8 @@ pub struct Sampler {
     copied: watch::Sender<Offset>,
     /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
     unsettled: VecDeque<(Offset, usize)>,
-    forgotten: Offset,
+    forgotten: watch::Sender<Offset>,
+    allowances: Arc<Mutex<Allowances>>,
 }
 
 /// Why a sampler gave up.
@@ -103,7 +106,8 @@ impl Sampler {
             read: watch::Sender::new(from),
             copied: watch::Sender::new(from),
             unsettled: VecDeque::new(),
-            forgotten: from,
+            forgotten: watch::Sender::new(from),
+            allowances: Arc::default(),
             parts,
         };
         let arrivals = Arrivals {
@@ -111,6 +115,8 @@ impl Sampler {
             log: Arc::clone(&sampler.parts.arrivals.log),
             read: sampler.read.subscribe(),
             copied: sampler.copied.subscribe(),
+            forgotten: sampler.forgotten.subscribe(),
+            restoring: Arc::default(),
             window: Arc::clone(&sampler.window),
         };
         (sampler, arrivals)
@@ -199,6 +205,7 @@ impl Sampler {
         let size = |record: &Record| (record.offset, record.size());
         self.unsettled.extend(records.iter().map(size));
         let arriving = Arriving {
+            allowances: Arc::clone(&self.allowances),
             window: Arc::clone(&self.window),
             view: self.parts.view.clone(),
             meter: self.parts.meter.clone().map(|meter| (log.id(), meter)),
@@ -290,7 +297,7 @@ impl Sampler {
     async fn forget(&mut self) {
         let (arrivals, decisions) = (&self.parts.arrivals.log, &self.parts.decisions.log);
         let copied = *self.copied.borrow();
-        if copied <= self.forgotten {
+        if copied <= *self.forgotten.borrow() {
             return;
         }
         if let Some(meter) = self.parts.meter.clone()
@@ -305,7 +312,7 @@ impl Sampler {
             forgotten = forgotten.and(decisions.forget(Offset(before)).await);
         }
         match forgotten {
-            Ok(()) => self.forgotten = copied,
+            Ok(()) => self.forgotten.send_modify(|forgotten| *forgotten = copied),
             Err(error) => {
                 tracing::warn!(%error, "the journal is not told what was sampled and keeps it")
             }
@@ -333,6 +340,7 @@ async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> boo
 
 /// What arrivals are taken in with.
 struct Arriving {
+    allowances: Arc<Mutex<Allowances>>,
     window: Arc<Mutex<Window>>,
     view: ViewHandle,
     meter: Option<(LogId, Meter)>,
@@ -369,17 +377,21 @@ impl Arriving {
                     offset: record.offset.0,
                     received: record.received,
                     rows: spans,
+                    bytes: record.body.len() as u64,
                 });
                 self.metrics.arrived(tenant, count);
                 if let Some((log, meter)) = &self.meter {
                     meter.record(*log, record, count, &view);
                 }
             }
-            ahead.extend(
-                self.window
-                    .lock()
-                    .arrive(tenant, policies, &columns, &arrivals),
-            );
+            let (sets, count) = (self.window.lock().sets(tenant, policies), rows(&columns));
+            let spans = self.allowances.lock().spend(tenant, count, |still| {
+                sets.probe(&columns, &arrivals, still)
+            });
+            if spans.are_unjudged() {
+                self.metrics.unjudged(tenant, count.into());
+            }
+            ahead.extend(self.window.lock().arrive(&spans));
         }
         records.retain(|record| ahead.binary_search(&record.offset.0).is_ok());
         records

@@ -187,7 +187,7 @@ impl Frontend {
     }
 
     /// None where nothing is metered.
-    fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
+    pub(crate) fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
         let parts = &self.inner.parts;
         Some(Bill {
             meter: parts.live.meter()?.clone(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use takt_cells::Places;
-use takt_engine::{Interval, MetricsOptions, MetricsPlan, Partial, Series, Value, evaluate};
+use takt_engine::{Bound, Interval, MetricsOptions, MetricsPlan, Partial, Series, Value, evaluate};
 use takt_model::{Route, TenantId, TimeRange, UnixNano};
 use takt_traceql::{Body, Hint, MetricsExpr, Query, Static};
 use takt_wire::tempopb::{
@@ -32,6 +32,9 @@ pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 const BOUND: &str = "bound";
 const WEIGHED: &str =
     "traces are sampled, so these are estimates: each span counts for as many as it stands for";
+const SALTED: &str = "a sampling policy has a `hash_salt`: what it keeps has no weight, so counts are too low by what it drops";
+const GAPS: &str =
+    "where too few traces were kept to bound a quantile there is no value: take a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
 
@@ -112,9 +115,8 @@ impl Frontend {
         let mut missing = Vec::new();
         let places = self.places_of_series(tenants, &mut missing)?;
         let parts = parts(&query, &request);
-        if self.weigh(tenants, &mut query) {
-            warnings.push(WEIGHED.to_owned());
-        }
+        self.weigh(tenants, &mut query);
+        warnings.extend(self.about_weights(tenants, &query, &places)?);
         let window = request.aligned();
         let interval = Interval {
             start: window.start.0,
@@ -122,13 +124,6 @@ impl Frontend {
             step: request.step,
         };
         let options = self.metrics_options(&query, &request);
-        if query.hint(BOUND).is_some() && (options.bound.is_none() || !places.elsewhere.is_empty())
-        {
-            return Err(Invalid::rule(
-                r#"`bound` is "lower" or "upper", and is told of this cell's spans alone"#,
-            )
-            .into());
-        }
         let (frontend, question, asked) = self.within_sight(tenants, query, interval, options)?;
         if places.cells() > 1 && !question.is_span_local() {
             warnings.push(EACH_ALONE.to_owned());
@@ -161,20 +156,41 @@ impl Frontend {
         })
     }
 
-    /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise. True if they do unasked.
-    pub(crate) fn weigh(&self, tenants: &[TenantId], query: &mut Query) -> bool {
+    /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise.
+    pub(crate) fn weigh(&self, tenants: &[TenantId], query: &mut Query) {
         let view = self.view();
-        let mut tenants = tenants.iter();
-        let is_sampled = tenants.any(|tenant| view.sampling.of(tenant).is_some());
-        let is_weighed = (is_sampled || query.hint(BOUND).is_some())
-            && query.hints.iter().all(|hint| hint.name != EXTRAPOLATE);
-        if is_weighed {
+        let is_sampled = tenants.iter().any(|tenant| view.sampling.weighs(tenant));
+        if (is_sampled || query.hint(BOUND).is_some()) && query.hint(EXTRAPOLATE).is_none() {
             query.hints.push(Hint {
                 name: EXTRAPOLATE.to_owned(),
                 value: Static::Bool(true),
             });
         }
-        is_weighed
+    }
+
+    /// What to say of them beforehand. Bounds that would not hold are refused.
+    fn about_weights(
+        &self,
+        tenants: &[TenantId],
+        query: &Query,
+        places: &Places,
+    ) -> Result<Option<String>, Invalid> {
+        let view = self.view();
+        let mut sets = tenants.iter().filter_map(|tenant| view.sampling.of(tenant));
+        let is_weighed =
+            sets.clone().next().is_some() && query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
+        let said = match (query.hint(BOUND), sets.any(|set| set.are_salted())) {
+            (None, is_salted) => is_weighed.then_some(if is_salted { SALTED } else { WEIGHED }),
+            (Some(_), true) => return Err(Invalid::rule(SALTED)),
+            (Some(_), _) if !places.elsewhere.is_empty() => {
+                return Err(Invalid::rule(
+                    "other cells tell no `bound`: ask each by itself",
+                ));
+            }
+            (Some(Static::String(name)), _) if Bound::named(name).is_some() => Some(GAPS),
+            (Some(_), _) => return Err(Invalid::rule(r#"`bound` is "lower" or "upper""#)),
+        };
+        Ok(said.map(str::to_owned))
     }
 
     /// Who is asked. Where two cells have the same spans, it is those that have the newest alone.
@@ -214,7 +230,11 @@ impl Frontend {
         let metrics = ask(query.clone())?;
         let condition = self.condition(tenants);
         // A sample is told with how many spans it is of, and those are counted first.
-        let is_plain = options.sample.is_none() && !metrics.compares() && !metrics.names_children();
+        // Bounds go by the weights of spans that do not match, too.
+        let is_plain = options.sample.is_none()
+            && options.bound.is_none()
+            && !metrics.compares()
+            && !metrics.names_children();
         let condition = condition.filter(|_| is_plain && metrics.is_span_local());
         let Some(condition) = condition else {
             return Ok((self.clone(), Question::Metrics(metrics), None));
@@ -464,7 +484,7 @@ fn error_of_weights(partials: &[Partial]) -> Option<String> {
         .filter_map(|partial| partial.sampling.error_of_weights());
     let percent = 100.0 * errors.reduce(f64::max)?;
     Some(format!(
-        r#"the count of all matching spans is within {percent:.1} % with a confidence of 95 %, and `with (bound="lower")` or "upper" tells that of each sample"#
+        r#"the estimated number of matching spans is within {percent:.1} % with a confidence of 95 %; counts and quantiles are bounded step by step `with (bound="lower")` and "upper""#
     ))
 }
 

@@ -44,9 +44,14 @@ impl Backtest {
         }
     }
 
-    /// Takes in the spans of some traces, by their ordinals in `columns` and with the time at which each came.
-    pub fn add(&mut self, columns: &SpanColumns, traces: &[(u32, UnixNano)]) {
-        let probed = self.policies.probes.over(columns);
+    /// Takes in the spans of some traces, by their ordinals in `columns` and with the time at which each came. Once `still` says no, they are not judged.
+    pub fn add(
+        &mut self,
+        columns: &SpanColumns,
+        traces: &[(u32, UnixNano)],
+        still: &dyn Fn() -> bool,
+    ) {
+        let probed = self.policies.probes.over(columns, still);
         for (ordinal, came) in traces {
             let id = columns.traces.id[*ordinal as usize];
             let begin = || (u64::MAX, self.policies.probes.begin(id));

@@ -15,6 +15,7 @@ const UNKNOWN: u64 = 1 << 61;
 /// Version and offset follow; earlier builds wrote none.
 const LONG: u64 = 1 << 60;
 const TIMING_SHIFT: u32 = 58;
+const ASKED_FOR: u64 = 1 << 57;
 const THRESHOLD: u64 = (1 << 57) - 1;
 
 named! {
@@ -41,6 +42,8 @@ pub struct Decision {
     /// Of the set of policies.
     pub version: u64,
     pub timing: Timing,
+    /// It is revived because somebody asked, and not for a span.
+    pub is_asked_for: bool,
     /// The offset in the log of arrivals from which on spans find it made: they are late, or go ahead.
     pub from: u64,
 }
@@ -85,6 +88,7 @@ impl Decision {
         weight: Weight::Untouched,
         version: 0,
         timing: Timing::Due,
+        is_asked_for: false,
         from: u64::MAX,
     };
 
@@ -106,13 +110,12 @@ impl Decision {
     }
 
     /// Whether its spans in the record at an offset are copied without waiting.
-    #[must_use]
-    pub fn goes_ahead(&self, offset: u64) -> bool {
+    pub(crate) fn goes_ahead(&self, offset: u64) -> bool {
         self.timing != Timing::Due && offset >= self.from
     }
 
     pub(crate) fn may_revive(&self, offset: u64) -> bool {
-        !self.is_kept && self.timing == Timing::Due && !self.is_vetoed() && offset >= self.from
+        !self.is_kept && self.timing == Timing::Due && offset >= self.from
     }
 
     /// What becomes of a span among those that are kept, when its record is first read.
@@ -121,11 +124,21 @@ impl Decision {
         match (self.goes_ahead(span.offset), self.is_kept) {
             (false, _) => Choice::LeaveOut,
             (true, true) => self.kept(span),
-            (true, false) => Choice::With(self.told(span, Some(Back::Revived)).within(span.state)),
+            (true, false) => Choice::With(self.told(span, Some(self.back())).within(span.state)),
         }
     }
 
-    /// And when its record is due.
+    /// Why it is here, if it was dropped.
+    #[must_use]
+    pub fn back(&self) -> Back {
+        if self.is_asked_for {
+            Back::Asked
+        } else {
+            Back::Revived
+        }
+    }
+
+    /// What becomes of a span among those that are kept, when its record is due.
     #[must_use]
     pub fn due(&self, span: Stamp<'_>) -> Choice {
         match self.is_kept && !self.goes_ahead(span.offset) {
@@ -195,7 +208,8 @@ pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
             Weight::Unknown => UNKNOWN,
         };
         let kept = if decision.is_kept { KEPT } else { 0 };
-        let flags = weight | kept | LONG | (decision.timing as u64) << TIMING_SHIFT;
+        let asked_for = if decision.is_asked_for { ASKED_FOR } else { 0 };
+        let flags = weight | asked_for | kept | LONG | (decision.timing as u64) << TIMING_SHIFT;
         out.extend_from_slice(&trace.0);
         out.extend_from_slice(&(decision.threshold.get() | flags).to_le_bytes());
         let by = decision.by.map_or(0, |policy| policy.0);
@@ -237,6 +251,7 @@ pub fn decode(mut bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '
             weight,
             version,
             timing,
+            is_asked_for: bits & ASKED_FOR != 0,
             from,
         };
         Some((trace, decision))
@@ -267,6 +282,7 @@ mod tests {
             version: 17,
             timing: Timing::Reviving,
             from: 99,
+            is_asked_for: true,
         };
         let all = [
             (TraceId([1; 16]), half()),

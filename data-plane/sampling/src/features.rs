@@ -46,6 +46,8 @@ pub(crate) struct Features {
     pub(crate) rows: Vec<Row>,
     /// It was kept early, and waits only so that policies learn from it.
     pub(crate) is_decided: bool,
+    /// Some of its spans were not asked, so it is kept.
+    pub(crate) is_unjudged: bool,
 }
 
 /// The hash of a service and a span's name.
@@ -65,21 +67,33 @@ pub(crate) struct Row {
 pub(crate) struct Probed<'a> {
     probes: &'a Probes,
     pub(crate) columns: &'a SpanColumns,
-    tests: Vec<Prepared<'a>>,
+    /// None if they took too long.
+    tests: Option<Vec<Prepared<'a>>>,
     /// Hashes, by code.
     services: Vec<u64>,
     names: Vec<u64>,
+    /// For how many bytes 1,024 of a span count.
+    bytes_per_kib: u64,
 }
 
 impl Probes {
-    pub(crate) fn over<'a>(&'a self, columns: &'a SpanColumns) -> Probed<'a> {
+    pub(crate) fn over<'a>(
+        &'a self,
+        columns: &'a SpanColumns,
+        still: &dyn Fn() -> bool,
+    ) -> Probed<'a> {
         let hashes = |dict: &Dict| dict.iter().map(fnv).collect();
         Probed {
             probes: self,
             columns,
-            tests: self.tests.iter().map(|test| test.over(columns)).collect(),
+            tests: self
+                .tests
+                .iter()
+                .map(|test| test.over(columns, still))
+                .collect(),
             services: hashes(&columns.resources.services),
             names: hashes(&columns.names),
+            bytes_per_kib: 1024,
         }
     }
 
@@ -98,11 +112,25 @@ impl Probes {
             values: Vec::new(),
             rows: Vec::new(),
             is_decided: false,
+            is_unjudged: false,
         }
     }
 }
 
 impl Probed<'_> {
+    pub(crate) fn is_cut_short(&self) -> bool {
+        self.tests.is_none()
+    }
+
+    /// The spans came in requests of so many bytes.
+    pub(crate) fn sent_as(self, bytes: u64) -> Self {
+        let own: u64 = self.columns.traces.bytes.iter().sum();
+        Self {
+            bytes_per_kib: (1024 * bytes).div_ceil(own.max(1)).max(1024),
+            ..self
+        }
+    }
+
     /// Takes in a span of a trace that was begun by the same probes.
     pub(crate) fn add(&self, trace: &mut Features, row: u32) {
         let (columns, at) = (self.columns, row as usize);
@@ -111,7 +139,9 @@ impl Probed<'_> {
         trace.end = trace.end.max(start.saturating_add(duration));
         trace.spans += 1;
         let (table, ordinal) = (&columns.traces, columns.trace[at] as usize);
-        trace.bytes += table.bytes[ordinal] / u64::from(table.spans[ordinal].max(1));
+        trace.bytes += table.bytes[ordinal] * self.bytes_per_kib
+            / 1024
+            / u64::from(table.spans[ordinal].max(1));
         let state = Some(state(columns, row)).filter(|state| !state.is_empty());
         if let Some(brought) = state.and_then(trace_state::randomness) {
             trace.randomness = brought;
@@ -120,7 +150,8 @@ impl Probed<'_> {
         trace.sampled_by = trace
             .sampled_by
             .min(sampled_by.unwrap_or(Threshold::ALWAYS));
-        for (number, holds) in self.tests.iter().enumerate() {
+        trace.is_unjudged |= self.is_cut_short();
+        for (number, holds) in self.tests.iter().flatten().enumerate() {
             if !trace.has(number) && holds(row) {
                 trace.satisfied[number / 64] |= 1 << (number % 64);
             }
@@ -131,6 +162,10 @@ impl Probed<'_> {
         }
         self.add_values(trace, row, is_root);
         if self.probes.needs_rows && trace.rows.len() < MOST_ROWS {
+            // Doubling would leave a third of the room empty.
+            if trace.rows.len() == trace.rows.capacity() {
+                trace.rows.reserve_exact(trace.rows.len() / 4 + 4);
+            }
             trace.rows.push(Row {
                 id: columns.span_id[at],
                 parent: columns.parent_id[at],

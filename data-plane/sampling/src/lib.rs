@@ -28,4 +28,4 @@ pub use policies::{Hindered, Opinion, Policies, check};
 pub use traffic::Traffic;
 pub use traffic::anomaly::{Anomaly, Symptom};
 pub use traffic::days::{Day, OfPolicy};
-pub use window::{Arrival, Decided, Learned, Made, Settings, Tally, Window};
+pub use window::{Arrival, Decided, Learned, Made, Sets, Settings, Spans, Tally, Window};

@@ -142,6 +142,14 @@ impl Policies {
         })
     }
 
+    /// Whether some traces are kept by a hash with a salt, and so have no weight.
+    #[must_use]
+    pub fn are_salted(&self) -> bool {
+        self.policies
+            .iter()
+            .any(|policy| !policy.is_shadow && policy.rule.is_salted())
+    }
+
     /// What a policy is called.
     #[must_use]
     pub fn name(&self, id: PolicyId) -> Option<&str> {
@@ -151,11 +159,17 @@ impl Policies {
             .map(|policy| policy.name.as_str())
     }
 
-    /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep.
+    /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep. Worthless once `still` says no.
     #[must_use]
-    pub fn opinions(&self, columns: &SpanColumns, ordinal: u32, at: UnixNano) -> Vec<Opinion> {
+    pub fn opinions(
+        &self,
+        columns: &SpanColumns,
+        ordinal: u32,
+        at: UnixNano,
+        still: &dyn Fn() -> bool,
+    ) -> Vec<Opinion> {
         let mut trace = self.probes.begin(columns.traces.id[ordinal as usize]);
-        let probed = self.probes.over(columns);
+        let probed = self.probes.over(columns, still);
         columns
             .rows_of(ordinal)
             .for_each(|row| probed.add(&mut trace, row));
@@ -197,9 +211,11 @@ impl Policies {
         let counts = counts.into_iter().zip(traces);
         counts
             .map(|(count, trace)| {
-                count.map_or(Decision::UNTOUCHED, |count| {
-                    count.decision(trace, self.version)
-                })
+                count
+                    .filter(|_| !trace.is_unjudged)
+                    .map_or(Decision::UNTOUCHED, |count| {
+                        count.decision(trace, self.version)
+                    })
             })
             .collect()
     }
@@ -216,9 +232,20 @@ impl Policies {
         })
     }
 
-    /// The policy that keeps a trace for its late spans alone, unless another drops it for them.
-    pub(crate) fn revives(&self, late: &Features, second: u64) -> Option<PolicyId> {
-        self.must_keep(late, second, |rule| !rule.must_drop(late))
+    /// The policy that keeps a trace for its late spans alone, unless another drops it for them. A veto is taken back only where they disprove it.
+    pub(crate) fn revives(
+        &self,
+        late: &Features,
+        second: u64,
+        is_vetoed: bool,
+    ) -> Option<PolicyId> {
+        self.must_keep(late, second, |rule| {
+            if is_vetoed {
+                rule.cannot_drop(late)
+            } else {
+                !rule.must_drop(late)
+            }
+        })
     }
 
     fn must_keep(

@@ -163,6 +163,12 @@ impl Rule {
         is_so(&Action::Pass)
     }
 
+    pub(crate) fn is_salted(&self) -> bool {
+        self.cases
+            .iter()
+            .any(|(_, action)| matches!(action, Action::Keep(keep) if !keep.salted.is_empty()))
+    }
+
     pub(crate) fn may_drop(&self) -> bool {
         self.cases
             .iter()

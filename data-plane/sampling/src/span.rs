@@ -59,8 +59,36 @@ pub(crate) fn status(status: SpanStatus) -> Option<u8> {
 }
 
 impl SpanTest {
-    pub(crate) fn over<'a>(&'a self, columns: &'a SpanColumns) -> Prepared<'a> {
-        match self {
+    /// What may take long is asked here of all rows, as long as `still` agrees; none if it did not.
+    pub(crate) fn over<'a>(
+        &'a self,
+        columns: &'a SpanColumns,
+        still: &dyn Fn() -> bool,
+    ) -> Option<Prepared<'a>> {
+        let holds = self.prepare(columns, still)?;
+        if !matches!(
+            self,
+            Self::Attribute {
+                is: Is::Pattern(_),
+                ..
+            } | Self::Compare(_)
+                | Self::Ottl(_)
+        ) {
+            return Some(holds);
+        }
+        let rows = (0..)
+            .take(columns.len())
+            .map(|row| still().then(|| holds(row)));
+        let rows: Vec<bool> = rows.collect::<Option<_>>()?;
+        Some(Box::new(move |row| rows[row as usize]))
+    }
+
+    fn prepare<'a>(
+        &'a self,
+        columns: &'a SpanColumns,
+        still: &dyn Fn() -> bool,
+    ) -> Option<Prepared<'a>> {
+        Some(match self {
             Self::Status(wanted) => Box::new(|row| wanted.contains(&columns.status[row as usize])),
             Self::Attribute { key, is } => {
                 let (of_spans, of_resources) = (
@@ -96,15 +124,17 @@ impl SpanTest {
             Self::Ottl(condition) => Box::new(|row| condition.holds(columns, row)),
             Self::Filter(filter) => {
                 let found =
-                    takt_engine::find(columns, filter, &Scope::new(TimeRange::ALL, &|| true));
-                let found = found.expect("a scope without bounds stops nothing");
+                    takt_engine::find(columns, filter, &Scope::new(TimeRange::ALL, still)).ok()?;
                 Box::new(move |row| found.has(row))
             }
             Self::All(tests) => {
-                let tests: Vec<_> = tests.iter().map(|test| test.over(columns)).collect();
+                let tests: Vec<_> = tests
+                    .iter()
+                    .map(|test| test.over(columns, still))
+                    .collect::<Option<_>>()?;
                 Box::new(move |row| tests.iter().all(|holds| holds(row)))
             }
-        }
+        })
     }
 }
 

@@ -21,6 +21,7 @@ use takt_policy::sampling::{PolicyId, Vote};
 
 use crate::features::Features;
 use crate::{Decision, Effect, OfPolicy, Timing, Traffic};
+pub use arrive::{Sets, Spans};
 use memory::Memory;
 pub use memory::{Decided, Made};
 use waiting::{Batch, Place, Waiting};
@@ -28,6 +29,8 @@ use waiting::{Batch, Place, Waiting};
 /// Between two records no more time passes than this: the time in which nobody listened is no time that a trace has
 /// waited. Whoever listens and hears nothing says so more often, by [`Window::pass`].
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
+/// So many revived traces of a tenant are brought back before other tenants have their turn.
+const REVIVED_AT_ONCE: usize = 2000;
 /// What a trace takes that waits, in tables that may be half empty, and what a decision does.
 const TRACE_BYTES: usize = 2 * (size_of::<Features>() + size_of::<(TraceId, Place)>());
 const DECISION_BYTES: usize = 2 * size_of::<(TraceId, Decision)>();
@@ -50,6 +53,8 @@ pub struct Arrival {
     pub received: UnixNano,
     /// Its spans.
     pub rows: Range<u32>,
+    /// Its length. Budgets count what stands around spans, as bills do.
+    pub bytes: u64,
 }
 
 /// What is waited for, and what was decided.
@@ -231,7 +236,8 @@ impl Window {
         let all = self.memory.reviving.iter().map(|(tenant, traces)| {
             let ready = traces
                 .iter()
-                .filter(|(_, decision)| decision.from <= before);
+                .filter(|(_, decision)| decision.from <= before)
+                .take(REVIVED_AT_ONCE);
             (
                 tenant.clone(),
                 ready.map(|(trace, decision)| (*trace, *decision)).collect(),
@@ -240,7 +246,24 @@ impl Window {
         all.collect()
     }
 
-    /// They are brought back.
+    /// Somebody has brought a dropped trace back: the spans that still come of it are to follow.
+    pub fn restored(&mut self, tenant: &TenantId, trace: TraceId) {
+        if let Some(dropped) = self.decided(tenant).of(trace)
+            && dropped.may_revive(u64::MAX)
+            && self.memory.admit_revival(tenant)
+        {
+            let from = self.ahead_from.max(self.read.unwrap_or(0));
+            let restored = Decision {
+                timing: Timing::Reviving,
+                is_asked_for: true,
+                from,
+                ..dropped
+            };
+            self.memory.make(tenant, vec![(trace, restored)]);
+        }
+    }
+
+    /// Their earlier spans are brought back.
     pub fn revived(&mut self, tenant: &TenantId, traces: &[(TraceId, Decision)]) {
         let timing = Timing::Revived;
         let done = traces.iter().map(|(trace, decision)| {

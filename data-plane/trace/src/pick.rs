@@ -27,9 +27,17 @@ pub struct Picked {
     pub kept: u64,
     pub left_out: u64,
     /// What the left out spans took, with their part of no other message.
-    pub left_out_bytes: usize,
+    left_out_bytes: usize,
     /// And the others, before they were changed.
-    pub kept_bytes: usize,
+    kept_bytes: usize,
+}
+
+impl Picked {
+    /// Which part of a request of so many bytes was picked. What stands around spans is shared among them by their size.
+    #[must_use]
+    pub fn part_of(&self, bytes: usize) -> usize {
+        bytes.saturating_mul(self.kept_bytes) / (self.kept_bytes + self.left_out_bytes).max(1)
+    }
 }
 
 /// Copies what `choose` wants of an encoded `ExportTraceServiceRequest`. It is asked of each span, with the trace and the trace state.
@@ -163,6 +171,8 @@ mod tests {
                 _ => Choice::With(format!("{state}x")),
             };
             let picked = pick(&request.encode_to_vec(), choose).unwrap();
+            let others = pick(&request.encode_to_vec(), |trace, _| if trace.0[15] % modulus == 0 { Choice::AsItIs } else { Choice::LeaveOut }).unwrap();
+            prop_assert!(spans(&request) == 0 || (999..=1000).contains(&(picked.part_of(1000) + others.part_of(1000))));
             let mut expected = request;
             let all = spans(&expected);
             for resource in &mut expected.resource_spans {

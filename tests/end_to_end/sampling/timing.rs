@@ -9,8 +9,8 @@ use super::*;
 const TRACE: &str = "01010101010101010101010101010101";
 
 /// Span 1 is the parent of all others; number 0 is no id.
-async fn send_span(server: &Server, number: u8, has_failed: bool) {
-    let span = Span {
+pub(super) fn span(number: u8, has_failed: bool) -> Span {
+    Span {
         trace_id: vec![1; 16],
         span_id: vec![number; 8],
         parent_span_id: if number == 1 { Vec::new() } else { vec![1; 8] },
@@ -21,20 +21,31 @@ async fn send_span(server: &Server, number: u8, has_failed: bool) {
             ..Status::default()
         }),
         ..Span::default()
-    };
+    }
+}
+
+async fn send_span(server: &Server, number: u8, has_failed: bool) {
+    send_spans(server, "single-tenant", vec![span(number, has_failed)]).await;
+}
+
+pub(super) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) {
     let scope_spans = vec![ScopeSpans {
-        spans: vec![span],
+        spans,
         ..ScopeSpans::default()
     }];
     let resource_spans = vec![ResourceSpans {
         scope_spans,
         ..ResourceSpans::default()
     }];
-    let mut sender = server.sender().await.expect("OTLP is served");
+    let mut sender = server
+        .sender()
+        .await
+        .expect("OTLP is served")
+        .tenant(tenant);
     let sent = sender
         .send(TracesData { resource_spans }.encode_to_vec().into())
         .await;
-    assert!(sent.is_ok() || number == 0, "{sent:?}");
+    sent.expect("the request is taken");
 }
 
 async fn becomes(server: &Server, outcome: &str, spans: u32) -> Value {
@@ -123,5 +134,27 @@ async fn a_late_error_revives_its_trace_also_through_a_crash() {
     assert!(
         count["series"][0]["value"].as_f64() < Some(0.5),
         "those of the half stand for it: {count}"
+    );
+}
+
+#[tokio::test]
+async fn a_trace_that_was_brought_back_is_billed_and_followed_by_its_late_spans() {
+    let dir = directory();
+    let server = start(&dir, QUICK).await;
+    keep_errors_and_half(&server).await;
+    send_span(&server, 1, false).await;
+    becomes(&server, "dropped", 1).await;
+    send_span(&server, 2, false).await;
+    ctl_sampling(&server, &["restore", TRACE]);
+    let billed = eventually(SOON, || async {
+        ensure!(used(&server).get("kept_bytes") > Some(&0));
+        Ok(())
+    });
+    billed.await.expect("it is kept");
+    send_span(&server, 3, false).await;
+    let told = becomes(&server, "kept", 3).await;
+    assert!(
+        told["restored"] == true && told["revived"].is_null(),
+        "{told}"
     );
 }

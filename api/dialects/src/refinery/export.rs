@@ -104,11 +104,17 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
             _ => asked.push(part),
         }
     }
-    let is_range = |rule: &&Rule| matches!(rule, Rule::NumericAttribute(rule) if rule.min_value.and(rule.max_value).is_some());
-    match (asked.iter().any(is_range), asked.len(), place) {
+    let is_range = |rule: &&Rule| match rule {
+        Rule::NumericAttribute(rule) => rule.min_value.and(rule.max_value).is_some(),
+        Rule::Latency(rule) => rule.up_to_ns.is_some(),
+        _ => false,
+    };
+    match (asked.iter().any(is_range), &asked[..], place) {
         (false, ..) => {}
-        (true, 1, _) => action["Scope"] = json!("span"),
-        (true, _, Place::Veto) => return Err(no_counterpart("and: numeric_attribute")),
+        (true, [Rule::NumericAttribute(_)], _) => action["Scope"] = json!("span"),
+        (true, _, Place::Veto) => {
+            return Err(Error::new("different spans could meet the two bounds"));
+        }
         (true, ..) => remarks.say("different spans may meet the two bounds, so more may be kept"),
     }
     let conditions = asked.iter().map(|rule| conditions(rule, remarks));
@@ -132,13 +138,8 @@ fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
         Rule::Latency(rule) => {
             remarks.say("Refinery knows how long spans took, not traces: one that is slow only as a whole does not match");
             let most = rule.up_to_ns.map(|most| in_units(most, MILLISECOND));
-            let field = if most.is_some() {
-                "root.duration_ms"
-            } else {
-                "duration_ms"
-            };
             (
-                field,
+                "duration_ms",
                 vec![
                     (">", in_units(rule.above_ns, MILLISECOND)),
                     ("<=", json!(most)),

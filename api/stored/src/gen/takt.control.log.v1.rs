@@ -3589,7 +3589,7 @@ impl OttlErrorMode {
 pub enum MatchScope {
     /// Different spans may satisfy different conditions.
     Unspecified = 0,
-    /// Different spans may satisfy different conditions: a negative one holds as soon as any span lacks the value.
+    /// Different spans may satisfy different conditions: a negative one holds as soon as any span has another value or, but for `NOT_EQUAL`, none.
     AnySpan = 1,
     /// One span must satisfy all conditions.
     SameSpan = 2,

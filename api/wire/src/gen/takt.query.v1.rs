@@ -398,6 +398,9 @@ pub struct Sampling {
     pub weight: f64,
     #[prost(double, tag = "6")]
     pub variance: f64,
+    /// The greatest weight of any span that was looked at, if bounds are asked for.
+    #[prost(double, tag = "7")]
+    pub heaviest: f64,
 }
 /// Generated client implementations.
 pub mod querier_service_client {

@@ -154,6 +154,9 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
     } else if nothing(&asks) {
         let message = "it matches no trace at all; raise its share or delete it";
         findings.push(found(spec, Oddity::Unreachable, message));
+    } else if said(&spec.rule).any(is_percent) {
+        let message = "it keeps at most one trace in ten million: shares are billionths, and 30 % is 300000000";
+        findings.push(found(spec, Oddity::Unreachable, message));
     } else if is_broad(&asks) {
         let does = if drops(spec) { "drops" } else { "keeps" };
         let message = format!("it {does} every trace or nearly every one");
@@ -165,6 +168,11 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
         findings.push(found(spec, Oddity::PatternAsText, message));
     }
     Ok(findings)
+}
+
+/// A share that somebody took for a percentage.
+fn is_percent(rule: &Rule) -> bool {
+    matches!(rule, Rule::Probabilistic(rule) if rule.share <= 100)
 }
 
 fn drops(spec: &Spec) -> bool {

@@ -39,7 +39,57 @@ impl<S: Source> Worker<S> {
         let only = BlockId(Uuid::from_slice(&job.block).unwrap_or_default());
         let only = (!only.0.is_nil()).then_some(only);
         let began = self.parts.clock.now();
-        self.flush().await?;
+        // A trace may lie in part among the kept ones, and in part among the dropped.
+        let dropped = self.of_dropped();
+        let places: Vec<&Self> = [self].into_iter().chain(&dropped).collect();
+        for place in &places {
+            place.flush().await?;
+        }
+        self.ensure_is_known(tenant, only).await?;
+        let ids = job
+            .trace_ids
+            .iter()
+            .filter_map(|id| id.as_slice().try_into().ok());
+        let asked: Arc<BTreeSet<TraceId>> = Arc::new(ids.map(TraceId).collect());
+        let mut found = BTreeSet::new();
+        for place in &places {
+            found.extend(if job.query.is_empty() {
+                place.present(tenant, &asked, only).await?
+            } else {
+                let selector = Selector::new(&job.query, window).map_err(Failure::Wrong)?;
+                place
+                    .found(tenant, Arc::new(selector), window, only, progress)
+                    .await?
+            });
+        }
+        let mut result = log::JobResult {
+            traces: found.len() as u64,
+            ..log::JobResult::default()
+        };
+        let traces = if job.query.is_empty() {
+            asked
+        } else {
+            Arc::new(found)
+        };
+        let mut ended = Ok(());
+        for place in &places {
+            ended = ended.and(if job.dry_run {
+                place.ensure_all_were_read(tenant, &result, "found").await
+            } else {
+                place
+                    .take_out(tenant, (&traces, only), began, progress, &mut result)
+                    .await
+            });
+        }
+        ended.and(Ok(result))
+    }
+
+    /// A name that is mistyped must not read as "nothing found".
+    async fn ensure_is_known(
+        &self,
+        tenant: &TenantId,
+        only: Option<BlockId>,
+    ) -> Result<(), Failure> {
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let is_known = || self.parts.view.load().tenants.contains_key(tenant);
         if listed.metas.is_empty()
@@ -50,48 +100,33 @@ impl<S: Source> Worker<S> {
                 .await?
                 .is_empty()
         {
-            let nothing = format!("nothing is stored of a tenant `{tenant}`");
-            return Err(Failure::Wrong(nothing));
+            return Err(Failure::Wrong(format!(
+                "nothing is stored of a tenant `{tenant}`"
+            )));
         }
-        let ids = job
-            .trace_ids
-            .iter()
-            .filter_map(|id| id.as_slice().try_into().ok());
-        let mut traces: BTreeSet<TraceId> = ids.map(TraceId).collect();
-        if !job.query.is_empty() {
-            let selector = Selector::new(&job.query, window).map_err(Failure::Wrong)?;
-            traces = self
-                .found(tenant, Arc::new(selector), window, only, progress)
-                .await?;
-        }
-        let mut result = log::JobResult {
-            traces: traces.len() as u64,
-            ..log::JobResult::default()
-        };
-        let traces = Arc::new(traces);
-        for round in 0..ROUNDS {
-            let holders = self.holders(tenant, &traces, only).await?;
-            if round == 0 && job.query.is_empty() {
-                result.traces = self.present(tenant, &holders, &traces, only).await?;
-            }
-            if job.dry_run {
-                self.ensure_all_were_read(tenant, &result, "found").await?;
-                return Ok(result);
-            }
+        Ok(())
+    }
+
+    async fn take_out(
+        &self,
+        tenant: &TenantId,
+        (traces, only): (&Arc<BTreeSet<TraceId>>, Option<BlockId>),
+        began: UnixNano,
+        progress: &Progress,
+        result: &mut log::JobResult,
+    ) -> Result<(), Failure> {
+        for _ in 0..ROUNDS {
+            let holders = self.holders(tenant, traces, only).await?;
             if holders.is_empty() {
-                self.take_from_set_aside(tenant, only, &traces).await?;
-                self.leave_nothing(tenant, began, &mut result).await?;
-                return Ok(result);
+                self.take_from_set_aside(tenant, only, traces).await?;
+                return self.leave_nothing(tenant, began, result).await;
             }
             progress.of(holders.len());
             for meta in holders {
-                let gone = Arc::clone(&traces);
+                let gone = Arc::clone(traces);
                 let choose = move |columns: SpanColumns| without(&columns, &gone);
                 let expires = meta.takt.expires;
-                match self
-                    .replace(tenant, &[meta], expires, choose, &mut result)
-                    .await
-                {
+                match self.replace(tenant, &[meta], expires, choose, result).await {
                     // Whatever took the place of one that is gone is among the holders of the next round.
                     Ok(()) | Err(RewriteError::Gone(_) | RewriteError::LeftOut(_)) => {
                         progress.one();
@@ -114,7 +149,7 @@ impl<S: Source> Worker<S> {
     ) -> Result<(), Failure> {
         // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
         let tidied = self.parts.catalogue.tidy(tenant, Duration::ZERO).await?;
-        result.objects_deleted = tidied.deleted;
+        result.objects_deleted += tidied.deleted;
         self.ensure_all_were_read(tenant, result, "taken out")
             .await?;
         // Begun before, it may have them: a worker writes it, or has died.
@@ -268,14 +303,13 @@ impl<S: Source> Worker<S> {
         Ok(holders)
     }
 
-    /// How many of the traces there are, in some blocks and beside them.
+    /// Which of the traces there are, in blocks and beside them.
     async fn present(
         &self,
         tenant: &TenantId,
-        holders: &[Arc<Meta>],
         traces: &Arc<BTreeSet<TraceId>>,
         only: Option<BlockId>,
-    ) -> Result<u64, Failure> {
+    ) -> Result<BTreeSet<TraceId>, Failure> {
         let asked = Arc::clone(traces);
         let find = move |_: &Spans, mut columns: SpanColumns| {
             columns.traces.id.retain(|trace| asked.contains(trace));
@@ -283,12 +317,12 @@ impl<S: Source> Worker<S> {
         };
         let set_aside = self.set_aside(tenant, only, find).await?;
         let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
-        for meta in holders {
+        for meta in &self.holders(tenant, traces, only).await? {
             let opened = self.parts.catalogue.store().opened(meta).await?;
             let found = traces.iter().filter(|trace| opened.find(**trace).is_some());
             present.extend(found);
         }
-        Ok(present.len() as u64)
+        Ok(present)
     }
 }
 

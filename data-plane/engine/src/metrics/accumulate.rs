@@ -59,6 +59,10 @@ pub fn accumulate(
     if plan.sample().is_some() || plan.weighs() {
         let clusters = sampling::count_matched(&run, &mut partial.sampling)?;
         if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
+            let heaviest = &mut partial.sampling.heaviest;
+            search.guard.each(candidates.iter(), |row| {
+                *heaviest = heaviest.max(weights.of(row))
+            })?;
             weights.clusters = Some(clusters);
             let mut variances = plan.empty();
             run.fill(&mut variances)?;

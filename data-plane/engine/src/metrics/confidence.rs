@@ -3,6 +3,8 @@
 //! A trace is kept as a whole, so one of weight `w` that adds `y` spans to a count adds `w (w − 1) y²` to its variance (Horvitz and Thompson;
 //! Särndal, Swensson and Wretman, Model Assisted Survey Sampling, 1992, section 3.5). Each span adds `w (w − 1) n` instead, with `n` the
 //! matching spans of its trace: the same where all of them count for one sample, and more where they do not.
+//!
+//! Kept traces tell nothing of a kind of which none was kept. So there is always room for as many as can [go unseen](super::Sampling::unseen).
 
 use super::partial::{Cells, Partial};
 use super::quantile::quantile;
@@ -17,6 +19,13 @@ const VARIANCES: u32 = 1 << 31;
 pub enum Bound {
     Lower,
     Upper,
+}
+
+/// A bound, and how many spans of a sample may have gone unseen.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Margin {
+    pub(super) bound: Bound,
+    pub(super) unseen: f64,
 }
 
 type Numbers = [(u32, f64)];
@@ -38,14 +47,21 @@ impl Bound {
             Self::Upper => Self::Lower,
         }
     }
+}
+
+impl Margin {
+    /// Of a step without spans.
+    pub(super) fn of_nothing(self) -> f64 {
+        self.of_count(0.0, 0.0)
+    }
 
     /// Of a score interval: the variance is taken to grow with the true count, so few traces leave more room above than below.
     fn of_count(self, count: f64, variance: f64) -> f64 {
-        let shift = Z * Z * variance / count / 2.0;
+        let shift = Z * Z * variance / count.max(1.0) / 2.0;
         let spread = (Z * Z * variance + shift * shift).sqrt();
-        match self {
-            Self::Lower => count + shift - spread,
-            Self::Upper => count + shift + spread,
+        match self.bound {
+            Bound::Lower => count + shift - spread,
+            Bound::Upper => count + self.unseen.max(shift + spread),
         }
     }
 
@@ -80,11 +96,11 @@ impl Bound {
             of_rank += variance(variances, first + exponent)
                 * (below * (1.0 - fraction).powi(2) + (1.0 - below) * fraction.powi(2));
         }
-        let off = Z * of_rank.sqrt() / total;
-        match self {
-            Self::Lower => quantile(fraction - off, buckets),
-            Self::Upper if fraction + off > 1.0 => f64::NAN,
-            Self::Upper => quantile(fraction + off, buckets),
+        let off = |share: f64| (Z * of_rank.sqrt()).max(share * self.unseen) / total;
+        match self.bound {
+            Bound::Lower => quantile(fraction - off(1.0 - fraction), buckets),
+            Bound::Upper if fraction + off(fraction) > 1.0 => f64::NAN,
+            Bound::Upper => quantile(fraction + off(fraction), buckets),
         }
     }
 }

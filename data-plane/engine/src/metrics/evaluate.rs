@@ -4,7 +4,7 @@ use takt_trace::Value;
 use takt_traceql::{BinaryOp, Function, MetricsExpr};
 
 use super::MetricsPlan;
-use super::confidence::{self, Bound};
+use super::confidence::{self, Bound, Margin};
 use super::kernel::BUCKETS;
 use super::measure::{SECOND, is_duration};
 use super::operators::{Operand, binary, stage};
@@ -83,6 +83,8 @@ fn of_partial(
     if let Function::Compare(compare) = &plan.query.function {
         return super::compare::series(plan, compare, partial, guard);
     }
+    let unseen = partial.sampling.unseen();
+    let bound = bound.map(|bound| Margin { bound, unseen });
     let nothing = Group {
         key: Vec::new(),
         cells: Cells::Counts(Vec::new()),
@@ -116,8 +118,7 @@ fn of_partial(
         _ => groups
             .into_iter()
             .map(|(group, examples)| {
-                let bounded = bound.map(|bound| bound.of_counts(&group.cells));
-                let samples = samples(plan, bounded.as_ref().unwrap_or(&group.cells));
+                let samples = samples(plan, &group.cells, bound);
                 let examples = examples.into_iter().map(|example| (example, example.value));
                 let series = Series {
                     labels: labels(plan, &group.key, true),
@@ -155,7 +156,7 @@ pub(super) fn unit(duration: bool) -> f64 {
 }
 
 /// One sample for each step.
-fn samples(plan: &MetricsPlan, cells: &Cells) -> Vec<f64> {
+fn samples(plan: &MetricsPlan, cells: &Cells, bound: Option<Margin>) -> Vec<f64> {
     let steps = plan.interval.steps();
     #[expect(
         clippy::cast_precision_loss,
@@ -166,8 +167,10 @@ fn samples(plan: &MetricsPlan, cells: &Cells) -> Vec<f64> {
         Function::Rate => plan.scale() / seconds,
         _ => plan.scale(),
     };
-    match cells {
-        Cells::Counts(counts) => dense(steps, 0.0, counts, |count| count * scale),
+    let bounded = bound.map(|bound| bound.of_counts(cells));
+    let none = bound.map_or(0.0, Margin::of_nothing) * scale;
+    match bounded.as_ref().unwrap_or(cells) {
+        Cells::Counts(counts) => dense(steps, none, counts, |count| count * scale),
         Cells::Least(values) | Cells::Greatest(values) => dense(steps, f64::NAN, values, |v| v),
         Cells::Means(means) => match plan.query.function {
             Function::AvgOverTime(_) => dense(steps, f64::NAN, means, |mean: Mean| {
@@ -264,7 +267,7 @@ fn by_step(cells: &Cells) -> Vec<(u32, Vec<(u32, f64)>)> {
 fn quantile_series(
     plan: &MetricsPlan,
     groups: Vec<Told<'_>>,
-    (quantiles, bound): (&[f64], Option<Bound>),
+    (quantiles, bound): (&[f64], Option<Margin>),
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
@@ -277,7 +280,7 @@ fn quantile_series(
     for (group, examples) in groups {
         let steps = by_step(&group.cells);
         for (at, fraction) in quantiles.iter().enumerate() {
-            let mut samples = vec![0.0; plan.interval.steps()];
+            let mut samples = vec![bound.map_or(0.0, |_| f64::NAN); plan.interval.steps()];
             for (step, buckets) in &steps {
                 let value = match bound {
                     None => quantile(*fraction, buckets),
@@ -324,7 +327,7 @@ fn nearest(levels: &[f64], value: f64) -> usize {
 fn histogram_series(
     plan: &MetricsPlan,
     groups: Vec<Told<'_>>,
-    bound: Option<Bound>,
+    bound: Option<Margin>,
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
@@ -342,7 +345,8 @@ fn histogram_series(
             let within = |value: f64| value <= upper && value > upper / 2.0;
             let mut labels = labels(plan, &group.key, false);
             labels.push((BUCKET.to_owned(), Some(Value::Float(upper))));
-            let samples = dense(plan.interval.steps(), 0.0, &counts, |n| n * plan.scale());
+            let none = bound.map_or(0.0, Margin::of_nothing);
+            let samples = dense(plan.interval.steps(), none, &counts, |n| n * plan.scale());
             let examples = examples.iter().filter(|example| within(example.value));
             // A bucket counts, so its examples stand by the count.
             let examples = examples.map(|example| (*example, f64::NAN));

@@ -23,6 +23,8 @@ pub struct Sampling {
     /// The weight of the spans that were counted, and its variance.
     pub weight: f64,
     pub variance: f64,
+    /// The greatest weight of any span that was looked at, matching or not, if bounds are asked for.
+    pub heaviest: f64,
 }
 
 impl Sampling {
@@ -33,6 +35,18 @@ impl Sampling {
         self.squares += other.squares;
         self.weight += other.weight;
         self.variance += other.variance;
+        self.heaviest = self.heaviest.max(other.heaviest);
+    }
+
+    /// How many matching spans can have been dropped without one like them being kept. Of `k` traces with a weight of `w`, none is kept with
+    /// a probability below `exp(-k / w)`, which is 2.5 % at `k = w ln 40`.
+    pub(super) fn unseen(&self) -> f64 {
+        let of_a_trace = (self.squares / self.matched).max(1.0);
+        if self.heaviest > 1.0 {
+            self.heaviest * 40_f64.ln() * of_a_trace
+        } else {
+            0.0
+        }
     }
 
     /// By how much the weight of all counted spans may be off, as a fraction of it; `None` where none was kept by chance.
@@ -95,11 +109,9 @@ pub(super) fn count_matched(run: &Run<'_>, sampling: &mut Sampling) -> Result<Ve
     let trace = |row: u32| columns.trace[row as usize] as usize;
     let mut counts = vec![0u32; columns.traces.len()];
     guard.each(rows(), |row| counts[trace(row)] += 1)?;
-    if run.plan.sample().is_some() {
-        for count in counts.iter().copied().map(f64::from) {
-            sampling.matched += count;
-            sampling.squares += count * count;
-        }
+    for count in counts.iter().copied().map(f64::from) {
+        sampling.matched += count;
+        sampling.squares += count * count;
     }
     if let Some(weights) = &run.weights {
         guard.each(rows(), |row| {

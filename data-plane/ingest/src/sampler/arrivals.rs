@@ -1,10 +1,11 @@
 //! A sampler as others see it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_journal::{Intake, Log, Offset};
+use takt_journal::{AppendError, Intake, Log, Offset};
 use takt_model::{TenantId, TraceId};
 use takt_sampling::{Decision, Made, Timing, Traffic, Window};
 use tokio::sync::watch;
@@ -17,16 +18,39 @@ pub struct Arrivals {
     pub(super) log: Arc<dyn Log>,
     pub(super) read: watch::Receiver<Offset>,
     pub(super) copied: watch::Receiver<Offset>,
+    pub(super) forgotten: watch::Receiver<Offset>,
+    pub(super) restoring: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
     pub(super) window: Arc<Mutex<Window>>,
 }
 
 impl Arrivals {
-    /// Waits until everything that was acknowledged before this call is decided, and what is kept of it in the log of spans.
-    pub async fn settled(&self) {
-        self.at_end(&self.copied).await;
+    /// Waits until everything that was acknowledged before this call is decided, copied, and gone from the log of arrivals.
+    pub(crate) async fn flush(&self) -> Result<(), AppendError> {
+        let to = self.log.part().await?;
+        self.at_end(&self.forgotten).await;
+        let forgotten = *self.forgotten.borrow();
+        self.log.forget(forgotten).await?;
+        if forgotten < to {
+            Err(AppendError::Closed)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Waits until the sampler knows of all that. False when that takes longer.
+    /// Held by whoever brings a tenant's traces back or takes them out: else one could be brought back twice, or when it is to be gone.
+    #[must_use]
+    pub fn restoring(&self, tenant: &TenantId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut all = self.restoring.lock();
+        all.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(all.entry(tenant.clone()).or_default())
+    }
+
+    /// Has the spans that still come of a trace follow those that were brought back.
+    pub fn restored(&self, tenant: &TenantId, trace: TraceId) {
+        self.window.lock().restored(tenant, trace);
+    }
+
+    /// Waits until the sampler has read everything that was acknowledged before this call. False when that takes longer.
     pub async fn catch_up(&self, at_most: Duration) -> bool {
         tokio::time::timeout(at_most, self.at_end(&self.read))
             .await
@@ -63,7 +87,7 @@ impl Arrivals {
             .is_some_and(|decision| match decision.timing {
                 Timing::Due | Timing::Revived => false,
                 Timing::Early => !self.has_copied(&decision),
-                Timing::Reviving => true,
+                Timing::Reviving => !decision.is_asked_for,
             })
     }
 

@@ -40,12 +40,7 @@ impl Copier {
         let copies = records.iter().filter_map(|record| {
             let window = self.window.lock();
             let picked = self.pick(record, window.decided(&record.tenant), Decision::ahead);
-            let mut picked = picked.ok().filter(|picked| picked.kept > 0)?;
-            note_size(
-                &mut picked.request,
-                record.body.len() - picked.left_out_bytes,
-            );
-            Some(self.copy(record, ahead_of(self.source), picked.request))
+            self.kept(record, ahead_of(self.source), picked.ok()?)
         });
         copies.collect()
     }
@@ -56,14 +51,13 @@ impl Copier {
         for record in records {
             let window = self.window.lock();
             let decided = window.decided(&record.tenant);
-            let (mut dropped, mut went_ahead) = (0, false);
+            let mut dropped = 0;
             let picked = self.pick(record, decided, |decision, stamp| {
                 dropped += u64::from(!decision.is_kept);
-                went_ahead |= decision.goes_ahead(stamp.offset);
                 decision.due(stamp)
             });
             // The distributor has scanned every record that it acknowledged; one by other hands is the live store's to tell of.
-            let Ok(mut picked) = picked else {
+            let Ok(picked) = picked else {
                 copies
                     .kept
                     .push(self.copy(record, self.source, record.body.to_vec()));
@@ -74,18 +68,7 @@ impl Copier {
                 picked.kept + picked.left_out - dropped,
                 dropped,
             );
-            if picked.kept > 0 {
-                // What stands around the spans is billed once.
-                let billed = if went_ahead {
-                    picked.kept_bytes
-                } else {
-                    record.body.len() - picked.left_out_bytes
-                };
-                note_size(&mut picked.request, billed);
-                copies
-                    .kept
-                    .push(self.copy(record, self.source, picked.request));
-            }
+            copies.kept.extend(self.kept(record, self.source, picked));
             let stay = !self.view.limits(&record.tenant).dropped_retention.is_zero();
             if stay && dropped > 0 && record.offset >= self.dropped_from {
                 let picked = self.pick(record, decided, Decision::dropped);
@@ -115,6 +98,13 @@ impl Copier {
                 },
             )
         })
+    }
+
+    /// With what it is billed as.
+    fn kept(&self, of: &Record, log: LogId, mut picked: Picked) -> Option<Append> {
+        let billed = picked.part_of(of.body.len());
+        note_size(&mut picked.request, billed);
+        (picked.kept > 0).then(|| self.copy(of, log, picked.request))
     }
 
     fn copy(&self, of: &Record, log: LogId, body: Vec<u8>) -> Append {

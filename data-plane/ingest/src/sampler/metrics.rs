@@ -31,6 +31,7 @@ pub struct Metrics {
     kept: Family<Tenant, Counter>,
     dropped: Family<Tenant, Counter>,
     waiting: Family<Tenant, Gauge>,
+    unjudged: Family<Tenant, Counter>,
     by_policy: Family<OfPolicy, Counter>,
     gone: Counter,
     traces_waiting: Gauge,
@@ -102,6 +103,7 @@ impl Metrics {
         );
         registry.register("takt_sampler_traces_reviving", "Dropped traces that a late span has revived, and whose earlier spans are still to be brought back", metrics.reviving.clone());
         registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped in spite of a late span, as too many of their tenant's were being revived", metrics.not_revived.clone());
+        registry.register("takt_sampler_spans_unjudged", "Spans whose traces are kept because the conditions of their tenant's policies take too long", metrics.unjudged.clone());
         metrics
     }
 
@@ -135,6 +137,15 @@ impl Metrics {
         counters
             .waiting
             .dec_by(i64::try_from(kept + dropped).unwrap_or(i64::MAX));
+    }
+
+    pub(super) fn unjudged(&self, tenant: &TenantId, spans: u64) {
+        let label = Tenant {
+            tenant: self.of(tenant).name.clone(),
+        };
+        if self.unjudged.get_or_create_owned(&label).inc_by(spans) == 0 {
+            tracing::warn!(%tenant, "the conditions of sampling policies take too long, and traces are kept unjudged: simplify their regular expressions");
+        }
     }
 
     pub(super) fn gone(&self, records: usize) {

@@ -410,6 +410,7 @@ fn accumulated(partial: Partial) -> proto::Accumulated {
             squares: partial.sampling.squares,
             weight: partial.sampling.weight,
             variance: partial.sampling.variance,
+            heaviest: partial.sampling.heaviest,
         }),
     }
 }
@@ -436,6 +437,7 @@ fn partial(accumulated: proto::Accumulated, empty: Partial) -> Result<Partial, F
             squares: sampling.squares,
             weight: sampling.weight,
             variance: sampling.variance,
+            heaviest: sampling.heaviest,
         },
         ..empty
     })

@@ -12,6 +12,7 @@ use takt_trace::SpanColumns;
 use super::told;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::work::QueryContext;
 
 /// What became of a trace.
 #[derive(Debug, Default, Serialize)]
@@ -168,8 +169,15 @@ impl Frontend {
                 .decided_at
                 .filter(|_| outcome == Outcome::Dropped)
                 .map(|at| at + retention);
-            if let Some(policies) = policies {
-                explained.policies = opinions(policies, &policies.opinions(&spans, 0, self.now()));
+            if let Some(policies) = view.sampling.of(tenant).cloned() {
+                let (running, now) = (self.begin(tenants), self.now());
+                let ask = move |context: &QueryContext| {
+                    Ok(opinions(
+                        &policies,
+                        &policies.opinions(&spans, 0, now, &|| context.still()),
+                    ))
+                };
+                explained.policies = self.workers().run(running.context(), ask).await?;
             }
             break;
         }

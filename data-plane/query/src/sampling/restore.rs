@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use serde::Serialize;
 use takt_block::Spec;
+use takt_ingest::sampler::Arrivals;
 use takt_kit::Tasks;
+use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
 use takt_policy::trace_state::{Back, Told};
 use takt_sampling::Decision;
@@ -42,7 +44,12 @@ impl Frontend {
         let mut traces: Vec<_> = ids.iter().map(|id| (*id, None)).collect();
         traces.sort_by_key(|(id, _)| *id);
         traces.dedup();
-        let restored = self.bring_back(self.one(tenants)?, traces).await?;
+        let (tenant, Some(arrivals)) = (self.one(tenants)?, self.arrivals()) else {
+            return Ok(Restored::default());
+        };
+        let _alone = arrivals.restoring(tenant).lock_owned().await;
+        let restored = self.bring_back(tenant, traces).await?;
+        ids.iter().for_each(|id| arrivals.restored(tenant, *id));
         if restored.traces == 0 {
             self.all_here(tenants)?;
         }
@@ -60,7 +67,7 @@ impl Frontend {
                 let tenants = futures::stream::iter(arrivals.reviving());
                 tenants
                     .for_each_concurrent(REVIVED_AT_ONCE, |(tenant, traces)| {
-                        self.revive_of(tenant, traces)
+                        self.revive_of(arrivals, tenant, traces)
                     })
                     .await;
             };
@@ -72,7 +79,16 @@ impl Frontend {
         Ok(())
     }
 
-    async fn revive_of(&self, tenant: TenantId, traces: Vec<(TraceId, Decision)>) {
+    async fn revive_of(
+        &self,
+        arrivals: &Arrivals,
+        tenant: TenantId,
+        traces: Vec<(TraceId, Decision)>,
+    ) {
+        // Nobody else is to wait for a redaction.
+        let Ok(_alone) = arrivals.restoring(&tenant).try_lock_owned() else {
+            return;
+        };
         let wanted: Vec<_> = traces
             .iter()
             .map(|(id, decision)| (*id, Some(*decision)))
@@ -81,7 +97,7 @@ impl Frontend {
         let is_there = self.view().admit(&tenant).is_ok();
         if is_there && let Err(error) = self.bring_back(&tenant, wanted).await {
             tracing::warn!(%tenant, %error, "revived traces lack their earlier spans; it is tried again");
-        } else if let Some(arrivals) = self.arrivals() {
+        } else {
             arrivals.revived(&tenant, &traces);
         }
     }
@@ -139,12 +155,16 @@ impl Frontend {
     }
 
     async fn put(&self, tenant: &TenantId, parts: Vec<SpanColumns>) -> Result<(), Failure> {
+        let bytes = parts.iter().flat_map(|part| &part.traces.bytes).sum();
         let spec = Spec::new(takt_kit::ids::block(&**self.clock()), tenant.clone());
         let encoded =
             takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
         let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
         self.store().put_block(&encoded).await?;
         self.catalogue().add(encoded.meta);
+        if let Some(bill) = self.bill(std::slice::from_ref(tenant)) {
+            bill.add(Dimension::KeptBytes, bytes);
+        }
         Ok(())
     }
 }
@@ -154,8 +174,8 @@ fn mark(spans: &mut SpanColumns, revived: Option<Decision>) {
     for code in (0..).take(spans.trace_states.len()) {
         let state = spans.trace_states.text(code);
         let marked = Told::of(state).map(|told| match revived {
-            Some(Decision { by, version, .. }) => Told {
-                back: Some(Back::Revived),
+            Some(decision @ Decision { by, version, .. }) => Told {
+                back: Some(decision.back()),
                 by,
                 version,
                 ..told

@@ -10,7 +10,7 @@ use serde::Serialize;
 use takt_model::{TenantId, TimeRange};
 use takt_policy::sampling::PolicyId;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
-use takt_sampling::Policies;
+use takt_sampling::{Decision, Policies};
 use takt_wire::takt::admin::v1::{PolicySet, TraceCounts};
 
 use super::trial::{Trace, counts, scaled};
@@ -55,6 +55,8 @@ struct OfPolicy {
     kept: u64,
     /// Of those, what no other keeps.
     alone: u64,
+    /// By its veto.
+    dropped: u64,
 }
 
 /// What came of it. But for the patterns, numbers are scaled up to all traces.
@@ -147,6 +149,10 @@ impl Simulated {
                 .filter(move |trace| trace.outcomes[set].decision.is_kept)
         };
         let (seen, kept) = (counts(traces), counts(kept_by(0)));
+        let vetoes = traces
+            .iter()
+            .map(|trace| trace.outcomes[0].decision)
+            .filter(Decision::is_vetoed);
         let policies = (1..).map(PolicyId).zip(names).map(|(id, name)| {
             let own = kept_by(0)
                 .map(|trace| &trace.outcomes[0].kept_by)
@@ -158,6 +164,10 @@ impl Simulated {
                 name,
                 kept: all(kept),
                 alone: all(alone),
+                dropped: all(vetoes
+                    .clone()
+                    .filter(|decision| decision.by == Some(id))
+                    .count() as u64),
             }
         });
         let kinds = kinds(traces)

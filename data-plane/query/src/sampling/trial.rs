@@ -78,7 +78,9 @@ impl Frontend {
         let (mut held, mut passed_over) = (context.lease(), 0);
         for (place, sources, running) in &pictures {
             for segment in &sources.segments {
-                let gather = move |columns: &SpanColumns, _: &QueryContext| Ok(trial.with(columns));
+                let gather = move |columns: &SpanColumns, context: &QueryContext| {
+                    Ok(trial.with(columns, context))
+                };
                 trial = in_segment(place, segment, context, gather).await?;
                 held.hold(trial.memory())?;
             }
@@ -95,7 +97,7 @@ impl Frontend {
                 let columns = place.store().spans(meta).await?;
                 trial = self
                     .workers()
-                    .run(context, move |_| Ok(trial.with(&columns)))
+                    .run(context, move |context| Ok(trial.with(&columns, context)))
                     .await?;
             }
             running.missing()?;
@@ -161,7 +163,7 @@ fn spans_within(meta: &Meta, start: UnixNano, end: UnixNano) -> u64 {
 }
 
 impl Trial {
-    fn with(mut self, columns: &SpanColumns) -> Self {
+    fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Self {
         let mut within = Vec::new();
         for (ordinal, start) in (0..).zip(&columns.traces.start) {
             let told = told(columns, ordinal).next();
@@ -186,7 +188,7 @@ impl Trial {
             }
         }
         for backtest in &mut self.backtests {
-            backtest.add(columns, &within);
+            backtest.add(columns, &within, &|| context.still());
         }
         self
     }

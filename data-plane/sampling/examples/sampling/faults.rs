@@ -53,8 +53,10 @@ pub(crate) struct Trace {
 /// When which trace comes.
 pub(crate) type Stream = Vec<(u64, usize)>;
 
-/// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`.
-pub(crate) fn compare(directory: &Path) {
+/// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`, from `rca_data` of Nezha's repository. True if Takt keeps at most 5 % of each
+/// filled stream, and in that 95 % of the faults and every pattern.
+pub(crate) fn compare(directory: &Path) -> bool {
+    let mut is_met = true;
     println!(
         "\n| stream | policies | traces kept | of faults | of patterns |\n|---|---|---|---|---|"
     );
@@ -67,11 +69,11 @@ pub(crate) fn compare(directory: &Path) {
         ] {
             for (name, kept) in [
                 (
-                    "Collector: above 2 s, and 4 %",
+                    "as the Collector documents it: above 2 s, and 4 %",
                     others::collector(&traces, &stream, 2000, 0.04),
                 ),
                 (
-                    "Refinery: dynamic, one in 20",
+                    "as Refinery documents it: dynamic, one in 20",
                     others::refinery(&traces, &stream, 20.0),
                 ),
                 (
@@ -79,13 +81,16 @@ pub(crate) fn compare(directory: &Path) {
                     run(&mut traces, &stream, &sets::unusual(0.01)),
                 ),
             ] {
-                println!(
-                    "| {shop}, {how} | {name} | {} |",
-                    score(&traces, &stream, &kept)
-                );
+                let score = score(&traces, &stream, &kept);
+                let cells = score.map(|(percent, all)| format!("{percent:.1} % of {all}"));
+                println!("| {shop}, {how} | {name} | {} |", cells.join(" | "));
+                if how == "filled" && name.starts_with("Takt") {
+                    is_met &= score[0].0 <= 5.0 && score[1].0 >= 95.0 && score[2].0 >= 100.0;
+                }
             }
         }
     }
+    is_met
 }
 
 fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize> {
@@ -104,7 +109,8 @@ fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize>
         .collect()
 }
 
-fn score(traces: &[Trace], stream: &Stream, kept: &[usize]) -> String {
+/// Of traces, faults and patterns: the percentage that is kept, and how many there are.
+fn score(traces: &[Trace], stream: &Stream, kept: &[usize]) -> [(f64, usize); 3] {
     let healthy = traces.iter().filter(|trace| !trace.passes_fault);
     let mut healthy: Vec<_> = healthy.map(|trace| trace.nanos).collect();
     healthy.sort_unstable();
@@ -120,10 +126,8 @@ fn score(traces: &[Trace], stream: &Stream, kept: &[usize]) -> String {
         ]
     };
     let all: Vec<_> = stream.iter().map(|(_, at)| *at).collect();
-    let parts = count(kept).into_iter().zip(count(&all));
-    let parts =
-        parts.map(|(kept, all)| format!("{:.1} % of {all}", 100.0 * kept as f64 / all as f64));
-    parts.collect::<Vec<_>>().join(" | ")
+    let (kept, all) = (count(kept), count(&all));
+    std::array::from_fn(|at| (100.0 * kept[at] as f64 / all[at] as f64, all[at]))
 }
 
 /// At the mean rate of the recorded minutes.

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::decoded;
 
-/// Dropped traces have a block every five minutes, 288 a day; here that is every half second.
-const ROUNDS: u64 = 288;
+/// Dropped traces have a block every 150 seconds, 576 a day; here that is every half second.
+const ROUNDS: u64 = 576;
 const PAUSE: Duration = Duration::from_millis(500);
 const CONFIG: &str = "ingest: { decision_wait: 1s, max_block_age: 100ms, trace_idle: 50ms }
 compaction: { enabled: false }
@@ -44,7 +44,7 @@ pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
     let (mut sender, mut ids) = (server.sender().await.unwrap(), Vec::new());
     for salt in 1..=ROUNDS {
         for request in
-            (0..corpus.len() / 2).map(|index| corpus.request(index, Replay { salt, shift: 0 }))
+            (0..corpus.len() / 4).map(|index| corpus.request(index, Replay { salt, shift: 0 }))
         {
             ids.extend(decoded(&request).traces.id);
             sender.send(request).await.unwrap();

@@ -1,6 +1,6 @@
 //! What deciding costs, and what is kept of faults that were injected: `make bench-sampling [NEZHA=DIR]`.
 //!
-//! Fails below 200,000 spans a second, above 64 bytes for a span that waits, or above 5 ms to explain a trace.
+//! Fails below 200,000 spans a second, above 64 bytes for a span that waits, above 5 ms to explain 99 % of traces, or where the faults' goal is missed.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -53,8 +53,10 @@ async fn main() -> ExitCode {
         }
     }
     seem_complete(&corpus);
-    if let Some(directory) = std::env::args_os().nth(2) {
-        faults::compare(directory.as_ref());
+    if let Some(directory) = std::env::args_os().nth(2)
+        && !faults::compare(directory.as_ref())
+    {
+        exit = ExitCode::FAILURE;
     }
     if let Some(takt) = std::env::args_os().nth(1)
         && index::explain(takt.as_ref(), &corpus).await > Duration::from_millis(5)
@@ -151,9 +153,11 @@ fn arrive(
     let record = Arrival {
         offset,
         received: UnixNano::from_secs(second),
+        bytes: 0,
         rows: 0..u32::try_from(columns.len()).unwrap(),
     };
-    window.arrive(&TenantId::single(), Some(set), columns, &[record]);
+    let sets = window.sets(&TenantId::single(), Some(set));
+    window.arrive(&sets.probe(columns, &[record], &|| true));
 }
 
 fn finish(window: &mut Window, last: u64) {

@@ -129,7 +129,7 @@ fn shop() -> Vec<Span> {
 pub(crate) fn features(policies: &Policies, spans: Vec<Span>, traffic: &mut Traffic) -> Features {
     let columns = columns(spans);
     let (probed, mut trace) = (
-        policies.probes.over(&columns),
+        policies.probes.over(&columns, &|| true),
         policies.probes.begin(columns.traces.id[0]),
     );
     for row in columns.rows_of(0) {

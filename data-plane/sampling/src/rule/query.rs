@@ -8,26 +8,37 @@ use crate::span::SpanTest;
 const FILTERS_ONLY: &str = "a policy asks each span as it comes: it takes filters with `&&`, `||` and `!` between them, \
     and neither `|` nor operators like `>>`";
 
+/// Each operator between filters is a level of recursion.
+const MOST_LEVELS: usize = 64;
+
 impl Reader {
     pub(super) fn query(&mut self, text: &str) -> Result<Condition, String> {
         let pipeline = takt_traceql::parse_search(text).map_err(|error| error.explain(text))?;
-        self.pipeline(pipeline)
+        self.pipeline(pipeline, 0)
     }
 
-    fn pipeline(&mut self, pipeline: Pipeline) -> Result<Condition, String> {
+    fn pipeline(&mut self, pipeline: Pipeline, level: usize) -> Result<Condition, String> {
         match <[Stage; 1]>::try_from(pipeline.stages) {
-            Ok([Stage::Spansets(spansets)]) => self.spansets(spansets),
+            Ok([Stage::Spansets(spansets)]) => self.spansets(spansets, level),
             _ => Err(FILTERS_ONLY.to_owned()),
         }
     }
 
-    fn spansets(&mut self, spansets: Spansets) -> Result<Condition, String> {
+    fn spansets(&mut self, spansets: Spansets, level: usize) -> Result<Condition, String> {
+        if level > MOST_LEVELS {
+            return Err(format!(
+                "it has more than {MOST_LEVELS} filters in a row: say several things within one"
+            ));
+        }
         Ok(match spansets {
             Spansets::Filter(filter) => self.any_span(test(filter)?),
             Spansets::Without(filter) => self.any_span(test(filter)?).inverted(true),
-            Spansets::Pipeline(pipeline) => self.pipeline(*pipeline)?,
+            Spansets::Pipeline(pipeline) => self.pipeline(*pipeline, level + 1)?,
             Spansets::Binary { op, left, right } => {
-                let both = vec![self.spansets(*left)?, self.spansets(*right)?];
+                let both = vec![
+                    self.spansets(*left, level + 1)?,
+                    self.spansets(*right, level + 1)?,
+                ];
                 match op {
                     SpansetOp::And => Condition::All(both),
                     SpansetOp::Or => Condition::Any(both),

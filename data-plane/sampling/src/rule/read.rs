@@ -50,7 +50,7 @@ impl Reader {
         ];
         let budgets = most
             .into_iter()
-            .filter_map(|(unit, most)| Some(self.budget(unit, most? as f64, None)));
+            .filter_map(|(unit, most)| Some(self.budget(unit, most? as f64, most)));
         Ok(Rule {
             cases,
             budgets: budgets.collect(),

@@ -79,6 +79,7 @@ struct Trial {
     /// Of its longest span.
     micros: u32,
     has_failed: bool,
+    is_root: bool,
 }
 
 /// What one trace shows.
@@ -118,10 +119,18 @@ impl Detector {
                 let root = candidate.trace.root.unwrap_or_default();
                 self.is_new(baselines, now, (names, sharing), root, shown)
             };
+            // One operation that is slowed makes its callers slow, before that shows of them.
+            let mut all = shown
+                .trials
+                .iter()
+                .filter_map(|trial| baselines.series.get(&trial.operation));
+            let is_slowed = all.any(|series| series.is_slowed(now));
             for trial in &shown.trials {
                 if let Some(series) = baselines.series.get_mut(&trial.operation) {
                     is_wanted |= series.wants(self, now, trial, &shown.edges);
-                    series.learn(now, trial, &shown.edges);
+                    if !is_slowed {
+                        series.learn(now, trial, &shown.edges);
+                    }
                 }
             }
             is_wanted
@@ -263,6 +272,7 @@ impl Shown {
             operation: rows[0].operation,
             micros: rows.iter().map(|row| row.micros).fold(0, u32::max),
             has_failed: rows.iter().any(|row| row.has_failed),
+            is_root: trace.root == Some(rows[0].operation),
         });
         let mut edges = trace.edges();
         edges.dedup();

@@ -10,47 +10,88 @@ use super::{Arrival, Window};
 use crate::features::Probed;
 use crate::{Decision, Policies, Timing};
 
-/// Spans of a tenant, probed for the policies of now and for those that waiting traces began under.
-struct Spans<'a> {
-    tenant: &'a TenantId,
+/// The policies that a tenant's waiting traces began under, and last those of now.
+#[derive(Debug)]
+pub struct Sets {
+    tenant: TenantId,
+    all: Vec<Arc<Policies>>,
+    has_current: bool,
+}
+
+/// Records whose spans were asked what these want to know.
+#[expect(missing_debug_implementations, reason = "it is made of closures")]
+pub struct Spans<'a> {
+    sets: &'a Sets,
     columns: &'a SpanColumns,
-    probed: &'a [(&'a Arc<Policies>, Probed<'a>)],
-    now: Option<&'a (&'a Arc<Policies>, Probed<'a>)>,
+    records: &'a [Arrival],
+    probed: Vec<(&'a Arc<Policies>, Probed<'a>)>,
+}
+
+impl Sets {
+    /// Takes as long as the policies' conditions do, and needs no window. Once `still` says no, the traces of these spans will be kept unjudged.
+    #[must_use]
+    pub fn probe<'a>(
+        &'a self,
+        columns: &'a SpanColumns,
+        records: &'a [Arrival],
+        still: &dyn Fn() -> bool,
+    ) -> Spans<'a> {
+        let bytes = records.iter().map(|record| record.bytes).sum();
+        let probed = self
+            .all
+            .iter()
+            .map(|set| (set, set.probes.over(columns, still).sent_as(bytes)));
+        Spans {
+            sets: self,
+            columns,
+            records,
+            probed: probed.collect(),
+        }
+    }
+}
+
+impl<'a> Spans<'a> {
+    #[must_use]
+    pub fn are_unjudged(&self) -> bool {
+        self.probed.iter().any(|(_, probed)| probed.is_cut_short())
+    }
+
+    fn current(&self) -> Option<&(&'a Arc<Policies>, Probed<'a>)> {
+        self.probed.last().filter(|_| self.sets.has_current)
+    }
 }
 
 impl Window {
-    /// Takes in records of a tenant, whose spans are in `columns`. What is due when one came is decided without it. There are no
-    /// policies if they have gone since the spans were sent. Returns the offsets of the records with spans that [go ahead](Decision::ahead).
-    pub fn arrive(
-        &mut self,
-        tenant: &TenantId,
-        policies: Option<&Arc<Policies>>,
-        columns: &SpanColumns,
-        records: &[Arrival],
-    ) -> Vec<u64> {
-        let waiting = self.tenants.get(tenant).into_iter();
-        let sets = waiting.flat_map(super::Waiting::policies).chain(policies);
-        let mut sets: Vec<Arc<Policies>> = sets.cloned().collect();
-        sets.dedup_by(|one, other| Arc::ptr_eq(one, other));
-        let probed: Vec<_> = sets
-            .iter()
-            .map(|set| (set, set.probes.over(columns)))
-            .collect();
-        let spans = Spans {
-            tenant,
-            columns,
-            probed: &probed,
-            now: probed.last().filter(|_| policies.is_some()),
-        };
+    /// What a tenant's next spans are to be probed for. There are no policies if they have gone since the spans were sent.
+    #[must_use]
+    pub fn sets(&self, tenant: &TenantId, policies: Option<&Arc<Policies>>) -> Sets {
+        let waiting = self
+            .tenants
+            .get(tenant)
+            .into_iter()
+            .flat_map(super::Waiting::policies);
+        let mut all: Vec<_> = waiting.chain(policies).cloned().collect();
+        all.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        Sets {
+            tenant: tenant.clone(),
+            all,
+            has_current: policies.is_some(),
+        }
+    }
+
+    /// Takes them in. What is due when a record came is decided without it. Returns the offsets of the records with spans that
+    /// [go ahead](Decision::ahead).
+    pub fn arrive(&mut self, spans: &Spans<'_>) -> Vec<u64> {
+        let tenant = &spans.sets.tenant;
         let mut ahead = Vec::new();
-        for record in records {
+        for record in spans.records {
             self.pass(record.received);
-            let (has_early, decided) = self.wait(&spans, record);
-            let has_followers = self.follow(&spans, record.offset, &decided);
+            let (has_early, decided) = self.wait(spans, record);
+            let has_followers = self.follow(spans, record.offset, &decided);
             if (has_early || has_followers) && record.offset >= self.ahead_from {
                 ahead.push(record.offset);
             }
-            if let Some((_, probed)) = spans.now.filter(|(set, _)| set.watches_operations) {
+            if let Some((_, probed)) = spans.current().filter(|(set, _)| set.watches_operations) {
                 let known = &mut self.learned.entry(tenant.clone()).or_default().operations;
                 record.rows.clone().for_each(|row| known.note(probed, row));
             }
@@ -61,11 +102,9 @@ impl Window {
 
     /// Adds spans to the traces that wait. Returns whether one of those is kept early, and the rows of all others.
     fn wait(&mut self, spans: &Spans<'_>, record: &Arrival) -> (bool, Vec<(u32, Decision)>) {
-        let Spans {
-            tenant, columns, ..
-        } = spans;
+        let (tenant, columns) = (&spans.sets.tenant, spans.columns);
         let second = self.enter(tenant, record.offset);
-        let waiting = self.tenants.entry((*tenant).clone()).or_default();
+        let waiting = self.tenants.entry(tenant.clone()).or_default();
         let (before, first_new) = (waiting.bytes, waiting.end());
         let (mut touched, mut decided) = (Vec::new(), Vec::new());
         for row in record.rows.clone() {
@@ -75,13 +114,13 @@ impl Window {
             } else if let Some(decision) = self.memory.renew(tenant, trace) {
                 decided.push((row, decision));
                 continue;
-            } else if let Some((policies, _)) = spans.now {
+            } else if let Some((policies, _)) = spans.current() {
                 waiting.begin(trace, second, policies)
             } else {
                 self.memory.make(tenant, vec![(trace, Decision::UNTOUCHED)]);
                 continue;
             };
-            waiting.add(place, spans.probed, row);
+            waiting.add(place, &spans.probed, row);
             touched.push(place);
         }
         self.bytes += waiting.bytes - before;
@@ -107,13 +146,11 @@ impl Window {
 
     /// Revives dropped traces for what their late spans show. Returns whether any of the rows goes ahead.
     fn follow(&mut self, spans: &Spans<'_>, offset: u64, decided: &[(u32, Decision)]) -> bool {
-        let Spans {
-            tenant, columns, ..
-        } = spans;
+        let (tenant, columns) = (&spans.sets.tenant, spans.columns);
         let mut goes_ahead = decided
             .iter()
             .any(|(_, decision)| decision.goes_ahead(offset));
-        let Some((policies, probed)) = spans.now else {
+        let Some((policies, probed)) = spans.current() else {
             return goes_ahead;
         };
         let mut late = BTreeMap::new();
@@ -128,7 +165,7 @@ impl Window {
             probed.add(trace, *row);
         }
         for (id, (trace, dropped)) in late {
-            if let by @ Some(_) = policies.revives(&trace, self.now.as_secs())
+            if let by @ Some(_) = policies.revives(&trace, self.now.as_secs(), dropped.is_vetoed())
                 && self.memory.admit_revival(tenant)
             {
                 let (from, version) = (offset.max(self.ahead_from), policies.version);

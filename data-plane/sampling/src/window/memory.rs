@@ -9,7 +9,7 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use crate::{Decision, Timing};
 
 /// So many revived traces of a tenant wait for their earlier spans at most.
-const MOST_REVIVING: usize = 2000;
+const MOST_REVIVING: usize = 20_000;
 
 type Decisions = HashMap<TraceId, Decision, RandomState>;
 /// Decisions by tenant.

@@ -81,7 +81,8 @@ impl Run {
             return;
         };
         let record = whole(self.read as u64, *came, columns);
-        self.to_go_ahead.extend(self.window.arrive(
+        self.to_go_ahead.extend(arrive(
+            &mut self.window,
             &TenantId::single(),
             Some(&self.policies),
             columns,
@@ -176,12 +177,24 @@ impl Run {
     }
 }
 
+fn arrive(
+    window: &mut Window,
+    tenant: &TenantId,
+    set: Option<&Arc<Policies>>,
+    columns: &SpanColumns,
+    records: &[Arrival],
+) -> Vec<u64> {
+    let sets = window.sets(tenant, set);
+    window.arrive(&sets.probe(columns, records, &|| true))
+}
+
 fn whole(offset: u64, received: UnixNano, columns: &SpanColumns) -> [Arrival; 1] {
     let rows = 0..u32::try_from(columns.len()).unwrap();
     [Arrival {
         offset,
         received,
         rows,
+        bytes: 0,
     }]
 }
 
@@ -252,7 +265,7 @@ if when > 2 {
 }
 
 #[test]
-fn a_trace_is_kept_early_only_when_no_veto_can_come() {
+fn vetoes_hold_up_early_decisions_and_revivals_until_they_are_disproved() {
     use takt_stored::policy_rule::Rule;
     let not = |inner| {
         Rule::Not(Box::new(takt_stored::NotRule {
@@ -265,11 +278,11 @@ fn a_trace_is_kept_early_only_when_no_veto_can_come() {
             max_spans,
         })
     };
-    for (veto, is_early) in [
-        (not(errors()), true),
-        (spans(1, Some(1)), true),
-        (spans(3, None), false),
-        (spans(1, Some(2)), false),
+    for (veto, is_early, is_revived) in [
+        (not(errors()), true, true),
+        (spans(1, Some(1)), true, true),
+        (spans(3, None), false, true),
+        (spans(1, Some(2)), false, false),
     ] {
         let mut run = Run::new(&[(0, vec![(1, true), (1, false)])], 10);
         let veto = policy(Rule::Drop(takt_stored::DropRule {
@@ -278,6 +291,18 @@ fn a_trace_is_kept_early_only_when_no_veto_can_come() {
         run.policies = Arc::new(policies(&[policy(errors()), veto.clone()]));
         run.read();
         assert_eq!(!run.to_go_ahead.is_empty(), is_early, "{veto:?}");
+
+        // The same spans, late.
+        let set = run.policies;
+        let mut run = Run::new(
+            &[(0, vec![(1, false)]), (120, vec![(1, true), (1, false)])],
+            10,
+        );
+        run.policies = set;
+        run.read();
+        (1001..1012).for_each(|second| run.window.pass(UnixNano::from_secs(second)));
+        run.read();
+        assert_eq!(!run.to_go_ahead.is_empty(), is_revived, "{veto:?}");
     }
 }
 
@@ -306,12 +331,24 @@ fn a_flood_is_decided_early_and_forgotten_and_nobody_else_is() {
         UnixNano::from_secs(10_000 + second)
     });
     let one = columns(vec![span(1)]);
-    window.arrive(&quiet, Some(&set), &one, &whole(0, at(0), &one));
+    arrive(
+        &mut window,
+        &quiet,
+        Some(&set),
+        &one,
+        &whole(0, at(0), &one),
+    );
     for second in 1..60_u8 {
         let mut spans: Vec<_> = (1..100).map(span).collect();
         spans.iter_mut().for_each(|span| span.trace_id[0] = second);
         let (many, second) = (columns(spans), u64::from(second));
-        window.arrive(&loud, Some(&set), &many, &whole(second, at(second), &many));
+        arrive(
+            &mut window,
+            &loud,
+            Some(&set),
+            &many,
+            &whole(second, at(second), &many),
+        );
         window.forget(at(second), second);
         assert_eq!(window.is_waiting(&quiet, first), second <= WAIT);
         assert!(window.waiting() <= 20 && window.remembered() < 2500);

@@ -102,3 +102,37 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn long_chains_are_refused_or_asked_and_overflow_no_stack() {
+    let chain = |part: &str, by: &str| vec![part; 990].join(by);
+    assert!(
+        check(&traceql(&chain("{}", "||")))
+            .unwrap_err()
+            .contains("in a row")
+    );
+    let others = [
+        traceql(&format!("{{{}}}", chain(".a", "||"))),
+        ottl(&chain("1<2", " or ").repeat(20)),
+        ottl(&format!("{}>0", chain("1-1-1-1-1-1-1-1", "-"))),
+    ];
+    for set in others.chunks(1).filter(|set| check(&set[0]).is_ok()) {
+        decide(set, shop());
+    }
+}
+
+#[test]
+fn keys_and_cases_know_the_fields_that_refinery_makes_of_a_span() {
+    use takt_trace::ValueRef;
+    let columns = columns(shop());
+    let field = |row, name| crate::span::attribute(&columns, row, name);
+    assert_eq!(field(1, "duration_ms"), Some(ValueRef::Float(100.0)));
+    assert_eq!(
+        [0, 1].map(|row| field(row, "error")),
+        [None, Some(ValueRef::Bool(true))]
+    );
+    assert_eq!(
+        [0, 1].map(|row| field(row, "trace.parent_id").is_some()),
+        [false, true]
+    );
+}

@@ -16,7 +16,8 @@ const PRESENT: f64 = 30.0;
 /// What an hour leaves of the counts before it, if they are more than [`PLENTY`].
 const HOURLY: f64 = 0.8;
 const PLENTY: f64 = 2000.0;
-/// Durations beyond these quantiles are kept during an alarm, are evidence for one, and are kept without one.
+/// Durations beyond these quantiles are kept during an alarm, are evidence for one, and are kept without one. A trace has many
+/// operations and one root, so a root is kept when it is slow.
 const SLOWISH: f64 = 0.9;
 const SLOW: f64 = 0.99;
 const OUTLIER: f64 = 0.999;
@@ -84,6 +85,11 @@ impl Series {
         self.each_outcome(trial, edges, |watch, is_hit| watch.present.add(is_hit));
     }
 
+    /// Whether it is slower than usual at present.
+    pub(super) fn is_slowed(&self, now: u64) -> bool {
+        !self.slow.is_learning(now)
+    }
+
     /// Counts it as what is usual, but for what stands out at present: a fault must not become its own baseline.
     pub(super) fn learn(&mut self, now: u64, trial: &Trial, edges: &Edges) {
         if self.slow.is_learning(now) {
@@ -129,8 +135,13 @@ impl Series {
         let is_on = |watch: &Watch| now < watch.alarm_until;
         let limit = self.limits.and_then(|limits| match is_on(&self.slow) {
             true => Some(limits.slowish),
-            false => (rule.0.confirm_ns == 0 && rule.looks_for(Symptom::Latency))
-                .then_some(limits.outlier),
+            false => (rule.0.confirm_ns == 0 && rule.looks_for(Symptom::Latency)).then_some(
+                if trial.is_root {
+                    limits.slow
+                } else {
+                    limits.outlier
+                },
+            ),
         });
         let lacks = |callee: &Operation| edges.binary_search(&(trial.operation, *callee)).is_err();
         limit.is_some_and(|limit| u64::from(trial.micros) > limit)

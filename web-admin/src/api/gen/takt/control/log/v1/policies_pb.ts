@@ -2233,7 +2233,7 @@ export enum MatchScope {
   UNSPECIFIED = 0,
 
   /**
-   * Different spans may satisfy different conditions: a negative one holds as soon as any span lacks the value.
+   * Different spans may satisfy different conditions: a negative one holds as soon as any span has another value or, but for `NOT_EQUAL`, none.
    *
    * @generated from enum value: MATCH_SCOPE_ANY_SPAN = 1;
    */
