@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/policies.proto.
  */
 export const file_takt_admin_v1_policies: GenFile = /*@__PURE__*/
-  fileDesc("Chx0YWt0L2FkbWluL3YxL3BvbGljaWVzLnByb3RvEg10YWt0LmFkbWluLnYxIowBCgZQb2xpY3kSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgNEi0KBHNwZWMYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMSEgoKY3JlYXRlZF9hdBgEIAEoBhISCgpjaGFuZ2VkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQiVQoJUG9saWN5U2V0Eg4KBnRlbmFudBgBIAEoCRInCghwb2xpY2llcxgCIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5Eg8KB3ZlcnNpb24YAyABKAQiVQoMV2FudGVkUG9saWN5Eg8KAmlkGAEgASgNSACIAQESLQoEc3BlYxgCIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlY0IFCgNfaWQilgEKEFBvbGljeURpZmZlcmVuY2USJAoFYWRkZWQYASADKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRItCgdyZW1vdmVkGAIgAygLMhwudGFrdC5hZG1pbi52MS5SZW1vdmVkUG9saWN5Ei0KB2NoYW5nZWQYAyADKAsyHC50YWt0LmFkbWluLnYxLkNoYW5nZWRQb2xpY3kiKQoNUmVtb3ZlZFBvbGljeRIKCgJpZBgBIAEoDRIMCgRuYW1lGAIgASgJImgKDUNoYW5nZWRQb2xpY3kSJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSMAoGZmllbGRzGAIgAygOMiAudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lGaWVsZCJvCg1Qb2xpY3lGaW5kaW5nEikKBGNvZGUYASABKA4yGy50YWt0LmFkbWluLnYxLlBvbGljeU9kZGl0eRIOCgZwb2xpY3kYAiABKAkSEgoKYmVjYXVzZV9vZhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJIiUKE0dldFBvbGljeVNldFJlcXVlc3QSDgoGdGVuYW50GAEgASgJIj0KFEdldFBvbGljeVNldFJlc3BvbnNlEiUKA3NldBgBIAEoCzIYLnRha3QuYWRtaW4udjEuUG9saWN5U2V0In8KF1JlcGxhY2VQb2xpY3lTZXRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRItCghwb2xpY2llcxgDIAMoCzIbLnRha3QuYWRtaW4udjEuV2FudGVkUG9saWN5Is8BChhSZXBsYWNlUG9saWN5U2V0UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgNzZXQYAiABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldBIzCgpkaWZmZXJlbmNlGAMgASgLMh8udGFrdC5hZG1pbi52MS5Qb2xpY3lEaWZmZXJlbmNlEi4KCGZpbmRpbmdzGAQgAygLMhwudGFrdC5hZG1pbi52MS5Qb2xpY3lGaW5kaW5nIlkKFExpbnRQb2xpY3lTZXRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIxCghwb2xpY2llcxgCIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyJHChVMaW50UG9saWN5U2V0UmVzcG9uc2USLgoIZmluZGluZ3MYASADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmci+AEKE0xpc3RQb2xpY2llc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEgwKBHR5cGUYBCABKAkSDQoFb3duZXIYBSABKAkSEwoGc2hhZG93GAYgASgISACIAQESPgoGbGFiZWxzGAcgAygLMi4udGFrdC5hZG1pbi52MS5MaXN0UG9saWNpZXNSZXF1ZXN0LkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCQoHX3NoYWRvdyJYChRMaXN0UG9saWNpZXNSZXNwb25zZRInCghwb2xpY2llcxgBIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIyChBHZXRQb2xpY3lSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZwb2xpY3kYAiABKAkiOgoRR2V0UG9saWN5UmVzcG9uc2USJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kiewoTQ3JlYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSLQoEc3BlYxgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyKWAQoUQ3JlYXRlUG9saWN5UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZwb2xpY3kYAiABKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRIuCghmaW5kaW5ncxgDIAMoCzIcLnRha3QuYWRtaW4udjEuUG9saWN5RmluZGluZyKLAQoTVXBkYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJEi0KBHNwZWMYBCABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMilgEKFFVwZGF0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGcG9saWN5GAIgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSLgoIZmluZGluZ3MYAyADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmciXAoTRGVsZXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJImYKFERlbGV0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoDc2V0GAIgASgLMhgudGFrdC5hZG1pbi52MS5Qb2xpY3lTZXQiGAoWTGlzdFBvbGljeVR5cGVzUmVxdWVzdCJDChdMaXN0UG9saWN5VHlwZXNSZXNwb25zZRIoCgV0eXBlcxgBIAMoCzIZLnRha3QuYWRtaW4udjEuUG9saWN5VHlwZSJbCgpQb2xpY3lUeXBlEgwKBG5hbWUYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIuCgZmaWVsZHMYAyADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCLGAQoPUG9saWN5VHlwZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRIQCghyZXBlYXRlZBgDIAEoCBIQCghvcHRpb25hbBgEIAEoCBITCgtkZXNjcmlwdGlvbhgFIAEoCRIuCgZ2YWx1ZXMYBiADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVWYWx1ZRIuCgZmaWVsZHMYByADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCI0Cg9Qb2xpY3lUeXBlVmFsdWUSDAoEbmFtZRgBIAEoCRITCgtkZXNjcmlwdGlvbhgCIAEoCSrcAgoMUG9saWN5T2RkaXR5Eh0KGVBPTElDWV9PRERJVFlfVU5TUEVDSUZJRUQQABIZChVQT0xJQ1lfT0RESVRZX0lOVkFMSUQQARIfChtQT0xJQ1lfT0RESVRZX0NPTlRSQURJQ1RPUlkQAhIZChVQT0xJQ1lfT0RESVRZX0VYUElSRUQQAxIbChdQT0xJQ1lfT0RESVRZX0RVUExJQ0FURRAEEhoKFlBPTElDWV9PRERJVFlfU0hBRE9XRUQQBRIdChlQT0xJQ1lfT0RESVRZX1VOUkVBQ0hBQkxFEAYSFwoTUE9MSUNZX09ERElUWV9CUk9BRBAHEiEKHVBPTElDWV9PRERJVFlfUEFUVEVSTl9BU19URVhUEAgSHwobUE9MSUNZX09ERElUWV9LRUVQU19OT1RISU5HEAkSIQodUE9MSUNZX09ERElUWV9OT1RfQ0FSUklFRF9PVVQQCjK/BgoNUG9saWN5U2VydmljZRJXCgxHZXRQb2xpY3lTZXQSIi50YWt0LmFkbWluLnYxLkdldFBvbGljeVNldFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkdldFBvbGljeVNldFJlc3BvbnNlEmMKEFJlcGxhY2VQb2xpY3lTZXQSJi50YWt0LmFkbWluLnYxLlJlcGxhY2VQb2xpY3lTZXRSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5SZXBsYWNlUG9saWN5U2V0UmVzcG9uc2USWgoNTGludFBvbGljeVNldBIjLnRha3QuYWRtaW4udjEuTGludFBvbGljeVNldFJlcXVlc3QaJC50YWt0LmFkbWluLnYxLkxpbnRQb2xpY3lTZXRSZXNwb25zZRJXCgxMaXN0UG9saWNpZXMSIi50YWt0LmFkbWluLnYxLkxpc3RQb2xpY2llc1JlcXVlc3QaIy50YWt0LmFkbWluLnYxLkxpc3RQb2xpY2llc1Jlc3BvbnNlEk4KCUdldFBvbGljeRIfLnRha3QuYWRtaW4udjEuR2V0UG9saWN5UmVxdWVzdBogLnRha3QuYWRtaW4udjEuR2V0UG9saWN5UmVzcG9uc2USVwoMQ3JlYXRlUG9saWN5EiIudGFrdC5hZG1pbi52MS5DcmVhdGVQb2xpY3lSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5DcmVhdGVQb2xpY3lSZXNwb25zZRJXCgxVcGRhdGVQb2xpY3kSIi50YWt0LmFkbWluLnYxLlVwZGF0ZVBvbGljeVJlcXVlc3QaIy50YWt0LmFkbWluLnYxLlVwZGF0ZVBvbGljeVJlc3BvbnNlElcKDERlbGV0ZVBvbGljeRIiLnRha3QuYWRtaW4udjEuRGVsZXRlUG9saWN5UmVxdWVzdBojLnRha3QuYWRtaW4udjEuRGVsZXRlUG9saWN5UmVzcG9uc2USYAoPTGlzdFBvbGljeVR5cGVzEiUudGFrdC5hZG1pbi52MS5MaXN0UG9saWN5VHlwZXNSZXF1ZXN0GiYudGFrdC5hZG1pbi52MS5MaXN0UG9saWN5VHlwZXNSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common, file_takt_control_log_v1_policies]);
+  fileDesc("Chx0YWt0L2FkbWluL3YxL3BvbGljaWVzLnByb3RvEg10YWt0LmFkbWluLnYxIowBCgZQb2xpY3kSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgNEi0KBHNwZWMYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMSEgoKY3JlYXRlZF9hdBgEIAEoBhISCgpjaGFuZ2VkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQiVQoJUG9saWN5U2V0Eg4KBnRlbmFudBgBIAEoCRInCghwb2xpY2llcxgCIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5Eg8KB3ZlcnNpb24YAyABKAQiVQoMV2FudGVkUG9saWN5Eg8KAmlkGAEgASgNSACIAQESLQoEc3BlYxgCIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlY0IFCgNfaWQilgEKEFBvbGljeURpZmZlcmVuY2USJAoFYWRkZWQYASADKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRItCgdyZW1vdmVkGAIgAygLMhwudGFrdC5hZG1pbi52MS5SZW1vdmVkUG9saWN5Ei0KB2NoYW5nZWQYAyADKAsyHC50YWt0LmFkbWluLnYxLkNoYW5nZWRQb2xpY3kiKQoNUmVtb3ZlZFBvbGljeRIKCgJpZBgBIAEoDRIMCgRuYW1lGAIgASgJImgKDUNoYW5nZWRQb2xpY3kSJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSMAoGZmllbGRzGAIgAygOMiAudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lGaWVsZCJvCg1Qb2xpY3lGaW5kaW5nEikKBGNvZGUYASABKA4yGy50YWt0LmFkbWluLnYxLlBvbGljeU9kZGl0eRIOCgZwb2xpY3kYAiABKAkSEgoKYmVjYXVzZV9vZhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJIiUKE0dldFBvbGljeVNldFJlcXVlc3QSDgoGdGVuYW50GAEgASgJIj0KFEdldFBvbGljeVNldFJlc3BvbnNlEiUKA3NldBgBIAEoCzIYLnRha3QuYWRtaW4udjEuUG9saWN5U2V0In8KF1JlcGxhY2VQb2xpY3lTZXRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRItCghwb2xpY2llcxgDIAMoCzIbLnRha3QuYWRtaW4udjEuV2FudGVkUG9saWN5Is8BChhSZXBsYWNlUG9saWN5U2V0UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgNzZXQYAiABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldBIzCgpkaWZmZXJlbmNlGAMgASgLMh8udGFrdC5hZG1pbi52MS5Qb2xpY3lEaWZmZXJlbmNlEi4KCGZpbmRpbmdzGAQgAygLMhwudGFrdC5hZG1pbi52MS5Qb2xpY3lGaW5kaW5nIlkKFExpbnRQb2xpY3lTZXRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIxCghwb2xpY2llcxgCIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyJHChVMaW50UG9saWN5U2V0UmVzcG9uc2USLgoIZmluZGluZ3MYASADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmci+AEKE0xpc3RQb2xpY2llc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEgwKBHR5cGUYBCABKAkSDQoFb3duZXIYBSABKAkSEwoGc2hhZG93GAYgASgISACIAQESPgoGbGFiZWxzGAcgAygLMi4udGFrdC5hZG1pbi52MS5MaXN0UG9saWNpZXNSZXF1ZXN0LkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCQoHX3NoYWRvdyJYChRMaXN0UG9saWNpZXNSZXNwb25zZRInCghwb2xpY2llcxgBIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIyChBHZXRQb2xpY3lSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZwb2xpY3kYAiABKAkiOgoRR2V0UG9saWN5UmVzcG9uc2USJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kiewoTQ3JlYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSLQoEc3BlYxgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyKWAQoUQ3JlYXRlUG9saWN5UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZwb2xpY3kYAiABKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRIuCghmaW5kaW5ncxgDIAMoCzIcLnRha3QuYWRtaW4udjEuUG9saWN5RmluZGluZyKLAQoTVXBkYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJEi0KBHNwZWMYBCABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMilgEKFFVwZGF0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGcG9saWN5GAIgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSLgoIZmluZGluZ3MYAyADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmciXAoTRGVsZXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJImYKFERlbGV0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoDc2V0GAIgASgLMhgudGFrdC5hZG1pbi52MS5Qb2xpY3lTZXQiGAoWTGlzdFBvbGljeVR5cGVzUmVxdWVzdCJDChdMaXN0UG9saWN5VHlwZXNSZXNwb25zZRIoCgV0eXBlcxgBIAMoCzIZLnRha3QuYWRtaW4udjEuUG9saWN5VHlwZSJbCgpQb2xpY3lUeXBlEgwKBG5hbWUYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIuCgZmaWVsZHMYAyADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCLGAQoPUG9saWN5VHlwZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRIQCghyZXBlYXRlZBgDIAEoCBIQCghvcHRpb25hbBgEIAEoCBITCgtkZXNjcmlwdGlvbhgFIAEoCRIuCgZ2YWx1ZXMYBiADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVWYWx1ZRIuCgZmaWVsZHMYByADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCI0Cg9Qb2xpY3lUeXBlVmFsdWUSDAoEbmFtZRgBIAEoCRITCgtkZXNjcmlwdGlvbhgCIAEoCSKhAQoOUmVjb21tZW5kYXRpb24SCgoCaWQYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIxCghwb2xpY2llcxgDIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYxIsCghmb3JlY2FzdBgEIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMSEQoJZGlzbWlzc2VkGAUgASgIIl0KC1RyYWNlQ291bnRzEg4KBnRyYWNlcxgBIAEoBBINCgVzcGFucxgCIAEoBBINCgVieXRlcxgDIAEoBBIOCgZlcnJvcnMYBCABKAQSEAoIcGF0dGVybnMYBSABKAQiPwoaTGlzdFJlY29tbWVuZGF0aW9uc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCWRpc21pc3NlZBgCIAEoCCKpAQobTGlzdFJlY29tbWVuZGF0aW9uc1Jlc3BvbnNlEjYKD3JlY29tbWVuZGF0aW9ucxgBIAMoCzIdLnRha3QuYWRtaW4udjEuUmVjb21tZW5kYXRpb24SKAoEc2VlbhgCIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMSKAoEa2VwdBgDIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMiawoaQXBwbHlSZWNvbW1lbmRhdGlvblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEhYKDnJlY29tbWVuZGF0aW9uGAMgASgJIp0BChtBcHBseVJlY29tbWVuZGF0aW9uUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgNzZXQYAiABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldBIuCghmaW5kaW5ncxgDIAMoCzIcLnRha3QuYWRtaW4udjEuUG9saWN5RmluZGluZyJtChxEaXNtaXNzUmVjb21tZW5kYXRpb25SZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIWCg5yZWNvbW1lbmRhdGlvbhgDIAEoCSJICh1EaXNtaXNzUmVjb21tZW5kYXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lKtwCCgxQb2xpY3lPZGRpdHkSHQoZUE9MSUNZX09ERElUWV9VTlNQRUNJRklFRBAAEhkKFVBPTElDWV9PRERJVFlfSU5WQUxJRBABEh8KG1BPTElDWV9PRERJVFlfQ09OVFJBRElDVE9SWRACEhkKFVBPTElDWV9PRERJVFlfRVhQSVJFRBADEhsKF1BPTElDWV9PRERJVFlfRFVQTElDQVRFEAQSGgoWUE9MSUNZX09ERElUWV9TSEFET1dFRBAFEh0KGVBPTElDWV9PRERJVFlfVU5SRUFDSEFCTEUQBhIXChNQT0xJQ1lfT0RESVRZX0JST0FEEAcSIQodUE9MSUNZX09ERElUWV9QQVRURVJOX0FTX1RFWFQQCBIfChtQT0xJQ1lfT0RESVRZX0tFRVBTX05PVEhJTkcQCRIhCh1QT0xJQ1lfT0RESVRZX05PVF9DQVJSSUVEX09VVBAKMo8JCg1Qb2xpY3lTZXJ2aWNlElcKDEdldFBvbGljeVNldBIiLnRha3QuYWRtaW4udjEuR2V0UG9saWN5U2V0UmVxdWVzdBojLnRha3QuYWRtaW4udjEuR2V0UG9saWN5U2V0UmVzcG9uc2USYwoQUmVwbGFjZVBvbGljeVNldBImLnRha3QuYWRtaW4udjEuUmVwbGFjZVBvbGljeVNldFJlcXVlc3QaJy50YWt0LmFkbWluLnYxLlJlcGxhY2VQb2xpY3lTZXRSZXNwb25zZRJaCg1MaW50UG9saWN5U2V0EiMudGFrdC5hZG1pbi52MS5MaW50UG9saWN5U2V0UmVxdWVzdBokLnRha3QuYWRtaW4udjEuTGludFBvbGljeVNldFJlc3BvbnNlElcKDExpc3RQb2xpY2llcxIiLnRha3QuYWRtaW4udjEuTGlzdFBvbGljaWVzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdFBvbGljaWVzUmVzcG9uc2USTgoJR2V0UG9saWN5Eh8udGFrdC5hZG1pbi52MS5HZXRQb2xpY3lSZXF1ZXN0GiAudGFrdC5hZG1pbi52MS5HZXRQb2xpY3lSZXNwb25zZRJXCgxDcmVhdGVQb2xpY3kSIi50YWt0LmFkbWluLnYxLkNyZWF0ZVBvbGljeVJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkNyZWF0ZVBvbGljeVJlc3BvbnNlElcKDFVwZGF0ZVBvbGljeRIiLnRha3QuYWRtaW4udjEuVXBkYXRlUG9saWN5UmVxdWVzdBojLnRha3QuYWRtaW4udjEuVXBkYXRlUG9saWN5UmVzcG9uc2USVwoMRGVsZXRlUG9saWN5EiIudGFrdC5hZG1pbi52MS5EZWxldGVQb2xpY3lSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5EZWxldGVQb2xpY3lSZXNwb25zZRJgCg9MaXN0UG9saWN5VHlwZXMSJS50YWt0LmFkbWluLnYxLkxpc3RQb2xpY3lUeXBlc1JlcXVlc3QaJi50YWt0LmFkbWluLnYxLkxpc3RQb2xpY3lUeXBlc1Jlc3BvbnNlEmwKE0xpc3RSZWNvbW1lbmRhdGlvbnMSKS50YWt0LmFkbWluLnYxLkxpc3RSZWNvbW1lbmRhdGlvbnNSZXF1ZXN0GioudGFrdC5hZG1pbi52MS5MaXN0UmVjb21tZW5kYXRpb25zUmVzcG9uc2USbAoTQXBwbHlSZWNvbW1lbmRhdGlvbhIpLnRha3QuYWRtaW4udjEuQXBwbHlSZWNvbW1lbmRhdGlvblJlcXVlc3QaKi50YWt0LmFkbWluLnYxLkFwcGx5UmVjb21tZW5kYXRpb25SZXNwb25zZRJyChVEaXNtaXNzUmVjb21tZW5kYXRpb24SKy50YWt0LmFkbWluLnYxLkRpc21pc3NSZWNvbW1lbmRhdGlvblJlcXVlc3QaLC50YWt0LmFkbWluLnYxLkRpc21pc3NSZWNvbW1lbmRhdGlvblJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_policies]);
 
 /**
  * A rule about which traces of a tenant are kept.
@@ -857,6 +857,265 @@ export const PolicyTypeValueSchema: GenMessage<PolicyTypeValue> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 27);
 
 /**
+ * Policies that a tenant would be better off with.
+ *
+ * @generated from message takt.admin.v1.Recommendation
+ */
+export type Recommendation = Message<"takt.admin.v1.Recommendation"> & {
+  /**
+   * Says all of it, as `errors` or `slow-2000ms`: the same id always adds the same policies.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * What to do and why, for people.
+   *
+   * @generated from field: string message = 2;
+   */
+  message: string;
+
+  /**
+   * What is added.
+   *
+   * @generated from field: repeated takt.control.log.v1.PolicySpec policies = 3;
+   */
+  policies: PolicySpec[];
+
+  /**
+   * What would have been kept with them.
+   *
+   * @generated from field: takt.admin.v1.TraceCounts forecast = 4;
+   */
+  forecast?: TraceCounts | undefined;
+
+  /**
+   * Somebody did not want to hear of its kind.
+   *
+   * @generated from field: bool dismissed = 5;
+   */
+  dismissed: boolean;
+};
+
+/**
+ * Describes the message takt.admin.v1.Recommendation.
+ * Use `create(RecommendationSchema)` to create a new message.
+ */
+export const RecommendationSchema: GenMessage<Recommendation> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 28);
+
+/**
+ * Some of the traces that were looked at.
+ *
+ * @generated from message takt.admin.v1.TraceCounts
+ */
+export type TraceCounts = Message<"takt.admin.v1.TraceCounts"> & {
+  /**
+   * How many.
+   *
+   * @generated from field: uint64 traces = 1;
+   */
+  traces: bigint;
+
+  /**
+   * Their spans.
+   *
+   * @generated from field: uint64 spans = 2;
+   */
+  spans: bigint;
+
+  /**
+   * Their size as OTLP.
+   *
+   * @generated from field: uint64 bytes = 3;
+   */
+  bytes: bigint;
+
+  /**
+   * Those with a span that failed.
+   *
+   * @generated from field: uint64 errors = 4;
+   */
+  errors: bigint;
+
+  /**
+   * In how many different ways operations call each other in them.
+   *
+   * @generated from field: uint64 patterns = 5;
+   */
+  patterns: bigint;
+};
+
+/**
+ * Describes the message takt.admin.v1.TraceCounts.
+ * Use `create(TraceCountsSchema)` to create a new message.
+ */
+export const TraceCountsSchema: GenMessage<TraceCounts> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 29);
+
+/**
+ * @generated from message takt.admin.v1.ListRecommendationsRequest
+ */
+export type ListRecommendationsRequest = Message<"takt.admin.v1.ListRecommendationsRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * Also those that were dismissed.
+   *
+   * @generated from field: bool dismissed = 2;
+   */
+  dismissed: boolean;
+};
+
+/**
+ * Describes the message takt.admin.v1.ListRecommendationsRequest.
+ * Use `create(ListRecommendationsRequestSchema)` to create a new message.
+ */
+export const ListRecommendationsRequestSchema: GenMessage<ListRecommendationsRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 30);
+
+/**
+ * @generated from message takt.admin.v1.ListRecommendationsResponse
+ */
+export type ListRecommendationsResponse = Message<"takt.admin.v1.ListRecommendationsResponse"> & {
+  /**
+   * The most pressing first.
+   *
+   * @generated from field: repeated takt.admin.v1.Recommendation recommendations = 1;
+   */
+  recommendations: Recommendation[];
+
+  /**
+   * What was looked at: the traces of the last day, kept and dropped; of very many, the newest.
+   *
+   * @generated from field: takt.admin.v1.TraceCounts seen = 2;
+   */
+  seen?: TraceCounts | undefined;
+
+  /**
+   * What the policies of now keep of that.
+   *
+   * @generated from field: takt.admin.v1.TraceCounts kept = 3;
+   */
+  kept?: TraceCounts | undefined;
+};
+
+/**
+ * Describes the message takt.admin.v1.ListRecommendationsResponse.
+ * Use `create(ListRecommendationsResponseSchema)` to create a new message.
+ */
+export const ListRecommendationsResponseSchema: GenMessage<ListRecommendationsResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 31);
+
+/**
+ * @generated from message takt.admin.v1.ApplyRecommendationRequest
+ */
+export type ApplyRecommendationRequest = Message<"takt.admin.v1.ApplyRecommendationRequest"> & {
+  /**
+   * @generated from field: takt.admin.v1.Change change = 1;
+   */
+  change?: Change | undefined;
+
+  /**
+   * @generated from field: string tenant = 2;
+   */
+  tenant: string;
+
+  /**
+   * Its id.
+   *
+   * @generated from field: string recommendation = 3;
+   */
+  recommendation: string;
+};
+
+/**
+ * Describes the message takt.admin.v1.ApplyRecommendationRequest.
+ * Use `create(ApplyRecommendationRequestSchema)` to create a new message.
+ */
+export const ApplyRecommendationRequestSchema: GenMessage<ApplyRecommendationRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 32);
+
+/**
+ * @generated from message takt.admin.v1.ApplyRecommendationResponse
+ */
+export type ApplyRecommendationResponse = Message<"takt.admin.v1.ApplyRecommendationResponse"> & {
+  /**
+   * @generated from field: takt.admin.v1.Outcome outcome = 1;
+   */
+  outcome?: Outcome | undefined;
+
+  /**
+   * @generated from field: takt.admin.v1.PolicySet set = 2;
+   */
+  set?: PolicySet | undefined;
+
+  /**
+   * What is odd about the set now.
+   *
+   * @generated from field: repeated takt.admin.v1.PolicyFinding findings = 3;
+   */
+  findings: PolicyFinding[];
+};
+
+/**
+ * Describes the message takt.admin.v1.ApplyRecommendationResponse.
+ * Use `create(ApplyRecommendationResponseSchema)` to create a new message.
+ */
+export const ApplyRecommendationResponseSchema: GenMessage<ApplyRecommendationResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 33);
+
+/**
+ * @generated from message takt.admin.v1.DismissRecommendationRequest
+ */
+export type DismissRecommendationRequest = Message<"takt.admin.v1.DismissRecommendationRequest"> & {
+  /**
+   * @generated from field: takt.admin.v1.Change change = 1;
+   */
+  change?: Change | undefined;
+
+  /**
+   * @generated from field: string tenant = 2;
+   */
+  tenant: string;
+
+  /**
+   * Its id.
+   *
+   * @generated from field: string recommendation = 3;
+   */
+  recommendation: string;
+};
+
+/**
+ * Describes the message takt.admin.v1.DismissRecommendationRequest.
+ * Use `create(DismissRecommendationRequestSchema)` to create a new message.
+ */
+export const DismissRecommendationRequestSchema: GenMessage<DismissRecommendationRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 34);
+
+/**
+ * @generated from message takt.admin.v1.DismissRecommendationResponse
+ */
+export type DismissRecommendationResponse = Message<"takt.admin.v1.DismissRecommendationResponse"> & {
+  /**
+   * @generated from field: takt.admin.v1.Outcome outcome = 1;
+   */
+  outcome?: Outcome | undefined;
+};
+
+/**
+ * Describes the message takt.admin.v1.DismissRecommendationResponse.
+ * Use `create(DismissRecommendationResponseSchema)` to create a new message.
+ */
+export const DismissRecommendationResponseSchema: GenMessage<DismissRecommendationResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_policies, 35);
+
+/**
  * What may be wrong with a policy that is valid.
  *
  * @generated from enum takt.admin.v1.PolicyOddity
@@ -1044,6 +1303,36 @@ export const PolicyService: GenService<{
     methodKind: "unary";
     input: typeof ListPolicyTypesRequestSchema;
     output: typeof ListPolicyTypesResponseSchema;
+  },
+  /**
+   * What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+   *
+   * @generated from rpc takt.admin.v1.PolicyService.ListRecommendations
+   */
+  listRecommendations: {
+    methodKind: "unary";
+    input: typeof ListRecommendationsRequestSchema;
+    output: typeof ListRecommendationsResponseSchema;
+  },
+  /**
+   * Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+   *
+   * @generated from rpc takt.admin.v1.PolicyService.ApplyRecommendation
+   */
+  applyRecommendation: {
+    methodKind: "unary";
+    input: typeof ApplyRecommendationRequestSchema;
+    output: typeof ApplyRecommendationResponseSchema;
+  },
+  /**
+   * Has recommendations of its kind left out from now on. They can still be applied.
+   *
+   * @generated from rpc takt.admin.v1.PolicyService.DismissRecommendation
+   */
+  dismissRecommendation: {
+    methodKind: "unary";
+    input: typeof DismissRecommendationRequestSchema;
+    output: typeof DismissRecommendationResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_takt_admin_v1_policies, 0);

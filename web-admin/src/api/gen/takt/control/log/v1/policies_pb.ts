@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/control/log/v1/policies.proto.
  */
 export const file_takt_control_log_v1_policies: GenFile = /*@__PURE__*/
-  fileDesc("CiJ0YWt0L2NvbnRyb2wvbG9nL3YxL3BvbGljaWVzLnByb3RvEhN0YWt0LmNvbnRyb2wubG9nLnYxIqsCCgtQb2xpY3lFdmVudBI1CgdjcmVhdGVkGAEgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lDcmVhdGVkSAASNQoHY2hhbmdlZBgCIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5Q2hhbmdlZEgAEjUKB2RlbGV0ZWQYAyABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeURlbGV0ZWRIABI1CgdleHBpcmVkGAQgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lFeHBpcmVkSAASNwoHY2xlYXJlZBgFIAEoCzIkLnRha3QuY29udHJvbC5sb2cudjEuUG9saWNpZXNDbGVhcmVkSABCBwoFZXZlbnQiXgoNUG9saWN5Q3JlYXRlZBIOCgZ0ZW5hbnQYASABKAkSDgoGcG9saWN5GAIgASgNEi0KBHNwZWMYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMikAEKDVBvbGljeUNoYW5nZWQSDgoGdGVuYW50GAEgASgJEg4KBnBvbGljeRgCIAEoDRItCgRzcGVjGAMgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjEjAKBmZpZWxkcxgEIAMoDjIgLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5RmllbGQiPQoNUG9saWN5RGVsZXRlZBIOCgZ0ZW5hbnQYASABKAkSDgoGcG9saWN5GAIgASgNEgwKBG5hbWUYAyABKAkiPQoNUG9saWN5RXhwaXJlZBIOCgZ0ZW5hbnQYASABKAkSDgoGcG9saWN5GAIgASgNEgwKBG5hbWUYAyABKAkiIQoPUG9saWNpZXNDbGVhcmVkEg4KBnRlbmFudBgBIAEoCSI+CghQb2xpY2llcxIyCgRzZXRzGAEgAygLMiQudGFrdC5jb250cm9sLmxvZy52MS5TdG9yZWRQb2xpY3lTZXQidQoPU3RvcmVkUG9saWN5U2V0Eg4KBnRlbmFudBgBIAEoCRIzCghwb2xpY2llcxgCIAMoCzIhLnRha3QuY29udHJvbC5sb2cudjEuU3RvcmVkUG9saWN5EgwKBGxhc3QYAyABKA0SDwoHdmVyc2lvbhgEIAEoBCKGAQoMU3RvcmVkUG9saWN5Eg4KBnBvbGljeRgBIAEoDRItCgRzcGVjGAIgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjEhIKCmNyZWF0ZWRfYXQYAyABKAYSEgoKY2hhbmdlZF9hdBgEIAEoBhIPCgd2ZXJzaW9uGAUgASgEIqoECgpQb2xpY3lTcGVjEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDQoFb3duZXIYAyABKAkSOwoGbGFiZWxzGAQgAygLMisudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjLkxhYmVsc0VudHJ5Eg4KBnNoYWRvdxgFIAEoCBIvCgVzdGFnZRgGIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3RhZ2USFgoJc3RhcnRzX2F0GAcgASgGSACIAQESFwoKZXhwaXJlc19hdBgIIAEoBkgBiAEBEjAKB3dpbmRvd3MYCSADKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLldlZWtXaW5kb3cSIQoUbWF4X3NwYW5zX3Blcl9zZWNvbmQYCiABKARIAogBARIhChRtYXhfYnl0ZXNfcGVyX3NlY29uZBgLIAEoBEgDiAEBEhYKDnJlY29tbWVuZGF0aW9uGAwgASgJEi0KBHJ1bGUYDSABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVJ1bGUaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfc3RhcnRzX2F0Qg0KC19leHBpcmVzX2F0QhcKFV9tYXhfc3BhbnNfcGVyX3NlY29uZEIXChVfbWF4X2J5dGVzX3Blcl9zZWNvbmQiNAoKV2Vla1dpbmRvdxITCgtmcm9tX21pbnV0ZRgBIAEoDRIRCgl0b19taW51dGUYAiABKA0ingsKClBvbGljeVJ1bGUSPgoNYWx3YXlzX3NhbXBsZRgBIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQWx3YXlzU2FtcGxlUnVsZUgAEj8KDXByb2JhYmlsaXN0aWMYAiABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLlByb2JhYmlsaXN0aWNSdWxlSAASMwoHbGF0ZW5jeRgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuTGF0ZW5jeVJ1bGVIABI6CgtzdGF0dXNfY29kZRgEIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuU3RhdHVzQ29kZVJ1bGVIABJEChBzdHJpbmdfYXR0cmlidXRlGAUgASgLMigudGFrdC5jb250cm9sLmxvZy52MS5TdHJpbmdBdHRyaWJ1dGVSdWxlSAASRgoRbnVtZXJpY19hdHRyaWJ1dGUYBiABKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLk51bWVyaWNBdHRyaWJ1dGVSdWxlSAASRgoRYm9vbGVhbl9hdHRyaWJ1dGUYByABKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLkJvb2xlYW5BdHRyaWJ1dGVSdWxlSAASOgoLdHJhY2Vfc3RhdGUYCCABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLlRyYWNlU3RhdGVSdWxlSAASOgoLdHJhY2VfZmxhZ3MYCSABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLlRyYWNlRmxhZ3NSdWxlSAASOAoKc3Bhbl9jb3VudBgKIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuU3BhbkNvdW50UnVsZUgAEj4KDXJhdGVfbGltaXRpbmcYCyABKAsyJS50YWt0LmNvbnRyb2wubG9nLnYxLlJhdGVMaW1pdGluZ1J1bGVIABJACg5ieXRlc19saW1pdGluZxgMIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuQnl0ZXNMaW1pdGluZ1J1bGVIABJACg5vdHRsX2NvbmRpdGlvbhgNIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuT3R0bENvbmRpdGlvblJ1bGVIABIzCgd0cmFjZXFsGA4gASgLMiAudGFrdC5jb250cm9sLmxvZy52MS5UcmFjZXFsUnVsZUgAEisKA2FuZBgPIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuQW5kUnVsZUgAEisKA25vdBgQIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuTm90UnVsZUgAEi0KBGRyb3AYESABKAsyHS50YWt0LmNvbnRyb2wubG9nLnYxLkRyb3BSdWxlSAASNwoJY29tcG9zaXRlGBIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Db21wb3NpdGVSdWxlSAASOgoLZmlyc3RfbWF0Y2gYEyABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLkZpcnN0TWF0Y2hSdWxlSAASNwoJZGl2ZXJzaXR5GBQgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5EaXZlcnNpdHlSdWxlSAASOQoKdm9sdW1ldHJpYxgVIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuVm9sdW1ldHJpY1J1bGVIABI1CghhZGFwdGl2ZRgWIAEoCzIhLnRha3QuY29udHJvbC5sb2cudjEuQWRhcHRpdmVSdWxlSAASMwoHYW5vbWFseRgXIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQW5vbWFseVJ1bGVIABI3CglleHRlbnNpb24YGCABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkV4dGVuc2lvblJ1bGVIAEIGCgRydWxlIhIKEEFsd2F5c1NhbXBsZVJ1bGUiSAoRUHJvYmFiaWxpc3RpY1J1bGUSDQoFc2hhcmUYASABKA0SFgoJaGFzaF9zYWx0GAIgASgJSACIAQFCDAoKX2hhc2hfc2FsdCJDCgtMYXRlbmN5UnVsZRIQCghhYm92ZV9ucxgBIAEoBBIVCgh1cF90b19ucxgCIAEoBEgAiAEBQgsKCV91cF90b19ucyJHCg5TdGF0dXNDb2RlUnVsZRI1CgxzdGF0dXNfY29kZXMYASADKA4yHy50YWt0LmNvbnRyb2wubG9nLnYxLlNwYW5TdGF0dXMigAEKE1N0cmluZ0F0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEg4KBnZhbHVlcxgCIAMoCRIeChZlbmFibGVkX3JlZ2V4X21hdGNoaW5nGAMgASgIEhYKDmNhY2hlX21heF9zaXplGAQgASgNEhQKDGludmVydF9tYXRjaBgFIAEoCCKFAQoUTnVtZXJpY0F0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEhYKCW1pbl92YWx1ZRgCIAEoEkgAiAEBEhYKCW1heF92YWx1ZRgDIAEoEkgBiAEBEhQKDGludmVydF9tYXRjaBgEIAEoCEIMCgpfbWluX3ZhbHVlQgwKCl9tYXhfdmFsdWUiSAoUQm9vbGVhbkF0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgIEhQKDGludmVydF9tYXRjaBgDIAEoCCItCg5UcmFjZVN0YXRlUnVsZRILCgNrZXkYASABKAkSDgoGdmFsdWVzGAIgAygJIhAKDlRyYWNlRmxhZ3NSdWxlIkgKDVNwYW5Db3VudFJ1bGUSEQoJbWluX3NwYW5zGAEgASgEEhYKCW1heF9zcGFucxgCIAEoBEgAiAEBQgwKCl9tYXhfc3BhbnMiXAoQUmF0ZUxpbWl0aW5nUnVsZRIYChBzcGFuc19wZXJfc2Vjb25kGAEgASgEEhsKDmJ1cnN0X2NhcGFjaXR5GAIgASgESACIAQFCEQoPX2J1cnN0X2NhcGFjaXR5Il0KEUJ5dGVzTGltaXRpbmdSdWxlEhgKEGJ5dGVzX3Blcl9zZWNvbmQYASABKAQSGwoOYnVyc3RfY2FwYWNpdHkYAiABKARIAIgBAUIRCg9fYnVyc3RfY2FwYWNpdHkibQoRT3R0bENvbmRpdGlvblJ1bGUSNgoKZXJyb3JfbW9kZRgBIAEoDjIiLnRha3QuY29udHJvbC5sb2cudjEuT3R0bEVycm9yTW9kZRIMCgRzcGFuGAIgAygJEhIKCnNwYW5fZXZlbnQYAyADKAkiHAoLVHJhY2VxbFJ1bGUSDQoFcXVlcnkYASABKAkiPAoHQW5kUnVsZRIxCghwb2xpY2llcxgBIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSI6CgdOb3RSdWxlEi8KBnBvbGljeRgBIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSI9CghEcm9wUnVsZRIxCghwb2xpY2llcxgBIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSJcCg1Db21wb3NpdGVSdWxlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSMQoFcGFydHMYAiADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkNvbXBvc2l0ZVBhcnQiagoNQ29tcG9zaXRlUGFydBIMCgRuYW1lGAEgASgJEhIKBXNoYXJlGAIgASgNSACIAQESLQoEcnVsZRgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZUIICgZfc2hhcmUidAoORmlyc3RNYXRjaFJ1bGUSLQoFY2FzZXMYASADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQ2FzZRIzCglvdGhlcndpc2UYAiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQWN0aW9uIrQBCglNYXRjaENhc2USDAoEbmFtZRgBIAEoCRIuCgVzY29wZRgCIAEoDjIfLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hTY29wZRI3Cgpjb25kaXRpb25zGAMgAygLMiMudGFrdC5jb250cm9sLmxvZy52MS5NYXRjaENvbmRpdGlvbhIwCgZhY3Rpb24YBCABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQWN0aW9uInYKDk1hdGNoQ29uZGl0aW9uEjQKB2NvbXBhcmUYASABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQ29tcGFyZUgAEg4KBG90dGwYAiABKAlIABIRCgd0cmFjZXFsGAMgASgJSABCCwoJY29uZGl0aW9uIpoBCgxNYXRjaENvbXBhcmUSDgoGZmllbGRzGAEgAygJEjQKCG9wZXJhdG9yGAIgASgOMiIudGFrdC5jb250cm9sLmxvZy52MS5NYXRjaE9wZXJhdG9yEg4KBnZhbHVlcxgDIAMoCRI0CghkYXRhdHlwZRgEIAEoDjIiLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hEYXRhdHlwZSL8AQoLTWF0Y2hBY3Rpb24SLgoEcGFzcxgBIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hQYXNzSAASLgoEZHJvcBgCIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hEcm9wSAASLgoEa2VlcBgDIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hLZWVwSAASFQoLa2VlcF9vbmVfaW4YBCABKARIABI8Cg9rZWVwX2FkYXB0aXZlbHkYBSABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLkFkYXB0aXZlUnVsZUgAQggKBmFjdGlvbiILCglNYXRjaFBhc3MiCwoJTWF0Y2hEcm9wIgsKCU1hdGNoS2VlcCKBAQoNRGl2ZXJzaXR5UnVsZRIRCgl3aW5kb3dfbnMYASABKAQSEgoKcGVyX3dpbmRvdxgCIAEoDRI1CgtmaW5nZXJwcmludBgDIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuRmluZ2VycHJpbnQSEgoKYXR0cmlidXRlcxgEIAMoCSJeCg5Wb2x1bWV0cmljUnVsZRINCgVzaGFyZRgBIAEoDRIrCgZ2b2x1bWUYAiABKA4yGy50YWt0LmNvbnRyb2wubG9nLnYxLlZvbHVtZRIQCghncm91cF9ieRgDIAMoCSLhBAoMQWRhcHRpdmVSdWxlEgwKBGtleXMYASADKAkSEAoIbWF4X2tleXMYAiABKA0SGAoQdXNlX3RyYWNlX2xlbmd0aBgDIAEoCBI/Cg1kZXRlcm1pbmlzdGljGAQgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5EZXRlcm1pbmlzdGljUmF0ZUgAEjMKB2R5bmFtaWMYBSABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLkR5bmFtaWNSYXRlSAASOgoLZW1hX2R5bmFtaWMYBiABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLkVtYUR5bmFtaWNSYXRlSAASQAoOZW1hX3Rocm91Z2hwdXQYByABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLkVtYVRocm91Z2hwdXRSYXRlSAASSgoTd2luZG93ZWRfdGhyb3VnaHB1dBgIIAEoCzIrLnRha3QuY29udHJvbC5sb2cudjEuV2luZG93ZWRUaHJvdWdocHV0UmF0ZUgAEkQKEHRvdGFsX3Rocm91Z2hwdXQYCSABKAsyKC50YWt0LmNvbnRyb2wubG9nLnYxLlRvdGFsVGhyb3VnaHB1dFJhdGVIABJBCgpwZXJjZW50YWdlGAogASgLMisudGFrdC5jb250cm9sLmxvZy52MS5BZGFwdGl2ZVBlcmNlbnRhZ2VSYXRlSAASQQoKdGhyb3VnaHB1dBgLIAEoCzIrLnRha3QuY29udHJvbC5sb2cudjEuQWRhcHRpdmVUaHJvdWdocHV0UmF0ZUgAQgsKCWFsZ29yaXRobSIjChFEZXRlcm1pbmlzdGljUmF0ZRIOCgZvbmVfaW4YASABKAQiMgoLRHluYW1pY1JhdGUSDgoGb25lX2luGAEgASgEEhMKC2ludGVydmFsX25zGAIgASgEIlUKDkVtYUR5bmFtaWNSYXRlEg4KBm9uZV9pbhgBIAEoBBIzCgdhdmVyYWdlGAIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Nb3ZpbmdBdmVyYWdlInoKEUVtYVRocm91Z2hwdXRSYXRlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSFgoOaW5pdGlhbF9vbmVfaW4YAiABKAQSMwoHYXZlcmFnZRgDIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuTW92aW5nQXZlcmFnZSJaChZXaW5kb3dlZFRocm91Z2hwdXRSYXRlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSEQoJdXBkYXRlX25zGAIgASgEEhMKC2xvb2tiYWNrX25zGAMgASgEIkQKE1RvdGFsVGhyb3VnaHB1dFJhdGUSGAoQc3BhbnNfcGVyX3NlY29uZBgBIAEoBBITCgtpbnRlcnZhbF9ucxgCIAEoBCInChZBZGFwdGl2ZVBlcmNlbnRhZ2VSYXRlEg0KBXNoYXJlGAEgASgNIjIKFkFkYXB0aXZlVGhyb3VnaHB1dFJhdGUSGAoQc3BhbnNfcGVyX3NlY29uZBgBIAEoBCJ1Cg1Nb3ZpbmdBdmVyYWdlEhMKC2ludGVydmFsX25zGAEgASgEEg4KBndlaWdodBgCIAEoDRIPCgdhZ2Vfb3V0GAMgASgNEhkKEWJ1cnN0X3Rob3VzYW5kdGhzGAQgASgNEhMKC2J1cnN0X2RlbGF5GAUgASgNIvcBCgtBbm9tYWx5UnVsZRI3CglkZXRlY3RvcnMYASADKA4yJC50YWt0LmNvbnRyb2wubG9nLnYxLkFub21hbHlEZXRlY3RvchIWCg5taW5fbGF0ZW5jeV9ucxgCIAEoBBISCgptaW5fY2hhbmdlGAMgASgNEhcKD2ZhbHNlX2Rpc2NvdmVyeRgEIAEoDRISCgpjb25maXJtX25zGAUgASgEEg8KB2hvbGRfbnMYBiABKAQSEwoLY29vbGRvd25fbnMYByABKAQSHgoWZXh0cmFfc3BhbnNfcGVyX3NlY29uZBgIIAEoBBIQCghncm91cF9ieRgJIAMoCSKSAQoNRXh0ZW5zaW9uUnVsZRIMCgRuYW1lGAEgASgJEkIKCHNldHRpbmdzGAIgAygLMjAudGFrdC5jb250cm9sLmxvZy52MS5FeHRlbnNpb25SdWxlLlNldHRpbmdzRW50cnkaLwoNU2V0dGluZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKpsDCgtQb2xpY3lGaWVsZBIcChhQT0xJQ1lfRklFTERfVU5TUEVDSUZJRUQQABIVChFQT0xJQ1lfRklFTERfTkFNRRABEhwKGFBPTElDWV9GSUVMRF9ERVNDUklQVElPThACEhYKElBPTElDWV9GSUVMRF9PV05FUhADEhcKE1BPTElDWV9GSUVMRF9MQUJFTFMQBBIXChNQT0xJQ1lfRklFTERfU0hBRE9XEAUSFgoSUE9MSUNZX0ZJRUxEX1NUQUdFEAYSGgoWUE9MSUNZX0ZJRUxEX1NUQVJUU19BVBAHEhsKF1BPTElDWV9GSUVMRF9FWFBJUkVTX0FUEAgSGAoUUE9MSUNZX0ZJRUxEX1dJTkRPV1MQCRIlCiFQT0xJQ1lfRklFTERfTUFYX1NQQU5TX1BFUl9TRUNPTkQQChIlCiFQT0xJQ1lfRklFTERfTUFYX0JZVEVTX1BFUl9TRUNPTkQQCxIfChtQT0xJQ1lfRklFTERfUkVDT01NRU5EQVRJT04QDBIVChFQT0xJQ1lfRklFTERfUlVMRRANKlkKC1BvbGljeVN0YWdlEhwKGFBPTElDWV9TVEFHRV9VTlNQRUNJRklFRBAAEhUKEVBPTElDWV9TVEFHRV9UQUlMEAESFQoRUE9MSUNZX1NUQUdFX0hFQUQQAiprCgpTcGFuU3RhdHVzEhsKF1NQQU5fU1RBVFVTX1VOU1BFQ0lGSUVEEAASFQoRU1BBTl9TVEFUVVNfVU5TRVQQARISCg5TUEFOX1NUQVRVU19PSxACEhUKEVNQQU5fU1RBVFVTX0VSUk9SEAMqhwEKDU90dGxFcnJvck1vZGUSHwobT1RUTF9FUlJPUl9NT0RFX1VOU1BFQ0lGSUVEEAASGgoWT1RUTF9FUlJPUl9NT0RFX0lHTk9SRRABEhoKFk9UVExfRVJST1JfTU9ERV9TSUxFTlQQAhIdChlPVFRMX0VSUk9SX01PREVfUFJPUEFHQVRFEAMqXgoKTWF0Y2hTY29wZRIbChdNQVRDSF9TQ09QRV9VTlNQRUNJRklFRBAAEhgKFE1BVENIX1NDT1BFX0FOWV9TUEFOEAESGQoVTUFUQ0hfU0NPUEVfU0FNRV9TUEFOEAIq7wMKDU1hdGNoT3BlcmF0b3ISHgoaTUFUQ0hfT1BFUkFUT1JfVU5TUEVDSUZJRUQQABIYChRNQVRDSF9PUEVSQVRPUl9FUVVBTBABEhwKGE1BVENIX09QRVJBVE9SX05PVF9FUVVBTBACEhoKFk1BVENIX09QRVJBVE9SX0dSRUFURVIQAxIXChNNQVRDSF9PUEVSQVRPUl9MRVNTEAQSIwofTUFUQ0hfT1BFUkFUT1JfR1JFQVRFUl9PUl9FUVVBTBAFEiAKHE1BVENIX09QRVJBVE9SX0xFU1NfT1JfRVFVQUwQBhIeChpNQVRDSF9PUEVSQVRPUl9TVEFSVFNfV0lUSBAHEhsKF01BVENIX09QRVJBVE9SX0NPTlRBSU5TEAgSIwofTUFUQ0hfT1BFUkFUT1JfRE9FU19OT1RfQ09OVEFJThAJEhkKFU1BVENIX09QRVJBVE9SX0VYSVNUUxAKEh0KGU1BVENIX09QRVJBVE9SX05PVF9FWElTVFMQCxIgChxNQVRDSF9PUEVSQVRPUl9IQVNfUk9PVF9TUEFOEAwSGgoWTUFUQ0hfT1BFUkFUT1JfTUFUQ0hFUxANEhUKEU1BVENIX09QRVJBVE9SX0lOEA4SGQoVTUFUQ0hfT1BFUkFUT1JfTk9UX0lOEA8qngEKDU1hdGNoRGF0YXR5cGUSHgoaTUFUQ0hfREFUQVRZUEVfVU5TUEVDSUZJRUQQABIZChVNQVRDSF9EQVRBVFlQRV9TVFJJTkcQARIaChZNQVRDSF9EQVRBVFlQRV9JTlRFR0VSEAISGgoWTUFUQ0hfREFUQVRZUEVfREVDSU1BTBADEhoKFk1BVENIX0RBVEFUWVBFX0JPT0xFQU4QBCqSAQoLRmluZ2VycHJpbnQSGwoXRklOR0VSUFJJTlRfVU5TUEVDSUZJRUQQABIaChZGSU5HRVJQUklOVF9BVFRSSUJVVEVTEAESFAoQRklOR0VSUFJJTlRfUk9PVBACEhUKEUZJTkdFUlBSSU5UX0VER0VTEAMSHQoZRklOR0VSUFJJTlRfQ09VTlRFRF9FREdFUxAEKlcKBlZvbHVtZRIWChJWT0xVTUVfVU5TUEVDSUZJRUQQABIRCg1WT0xVTUVfVFJBQ0VTEAESEAoMVk9MVU1FX1NQQU5TEAISEAoMVk9MVU1FX0JZVEVTEAMqyQIKD0Fub21hbHlEZXRlY3RvchIgChxBTk9NQUxZX0RFVEVDVE9SX1VOU1BFQ0lGSUVEEAASJAogQU5PTUFMWV9ERVRFQ1RPUl9MQVRFTkNZX09VVExJRVIQARIfChtBTk9NQUxZX0RFVEVDVE9SX0VSUk9SX1JBVEUQAhIgChxBTk9NQUxZX0RFVEVDVE9SX05FV19QQVRURVJOEAMSJAogQU5PTUFMWV9ERVRFQ1RPUl9NSVNTSU5HX1BBVFRFUk4QBBIcChhBTk9NQUxZX0RFVEVDVE9SX0ZBTl9PVVQQBRInCiNBTk9NQUxZX0RFVEVDVE9SX0FUVFJJQlVURV9DT05UUkFTVBAGEiIKHkFOT01BTFlfREVURUNUT1JfUlVOVElNRV9TVEFURRAHEhoKFkFOT01BTFlfREVURUNUT1JfQUxFUlQQCGIGcHJvdG8z");
+  fileDesc("CiJ0YWt0L2NvbnRyb2wvbG9nL3YxL3BvbGljaWVzLnByb3RvEhN0YWt0LmNvbnRyb2wubG9nLnYxIu4CCgtQb2xpY3lFdmVudBI1CgdjcmVhdGVkGAEgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lDcmVhdGVkSAASNQoHY2hhbmdlZBgCIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5Q2hhbmdlZEgAEjUKB2RlbGV0ZWQYAyABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeURlbGV0ZWRIABI1CgdleHBpcmVkGAQgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lFeHBpcmVkSAASNwoHY2xlYXJlZBgFIAEoCzIkLnRha3QuY29udHJvbC5sb2cudjEuUG9saWNpZXNDbGVhcmVkSAASQQoJZGlzbWlzc2VkGAYgASgLMiwudGFrdC5jb250cm9sLmxvZy52MS5SZWNvbW1lbmRhdGlvbkRpc21pc3NlZEgAQgcKBWV2ZW50Il4KDVBvbGljeUNyZWF0ZWQSDgoGdGVuYW50GAEgASgJEg4KBnBvbGljeRgCIAEoDRItCgRzcGVjGAMgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjIpABCg1Qb2xpY3lDaGFuZ2VkEg4KBnRlbmFudBgBIAEoCRIOCgZwb2xpY3kYAiABKA0SLQoEc3BlYxgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYxIwCgZmaWVsZHMYBCADKA4yIC50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeUZpZWxkIj0KDVBvbGljeURlbGV0ZWQSDgoGdGVuYW50GAEgASgJEg4KBnBvbGljeRgCIAEoDRIMCgRuYW1lGAMgASgJIj0KDVBvbGljeUV4cGlyZWQSDgoGdGVuYW50GAEgASgJEg4KBnBvbGljeRgCIAEoDRIMCgRuYW1lGAMgASgJIiEKD1BvbGljaWVzQ2xlYXJlZBIOCgZ0ZW5hbnQYASABKAkiNwoXUmVjb21tZW5kYXRpb25EaXNtaXNzZWQSDgoGdGVuYW50GAEgASgJEgwKBGtpbmQYAiABKAkiPgoIUG9saWNpZXMSMgoEc2V0cxgBIAMoCzIkLnRha3QuY29udHJvbC5sb2cudjEuU3RvcmVkUG9saWN5U2V0IogBCg9TdG9yZWRQb2xpY3lTZXQSDgoGdGVuYW50GAEgASgJEjMKCHBvbGljaWVzGAIgAygLMiEudGFrdC5jb250cm9sLmxvZy52MS5TdG9yZWRQb2xpY3kSDAoEbGFzdBgDIAEoDRIPCgd2ZXJzaW9uGAQgASgEEhEKCWRpc21pc3NlZBgFIAMoCSKGAQoMU3RvcmVkUG9saWN5Eg4KBnBvbGljeRgBIAEoDRItCgRzcGVjGAIgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjEhIKCmNyZWF0ZWRfYXQYAyABKAYSEgoKY2hhbmdlZF9hdBgEIAEoBhIPCgd2ZXJzaW9uGAUgASgEIuYECgpQb2xpY3lTcGVjEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDQoFb3duZXIYAyABKAkSOwoGbGFiZWxzGAQgAygLMisudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lTcGVjLkxhYmVsc0VudHJ5Eg4KBnNoYWRvdxgFIAEoCBIvCgVzdGFnZRgGIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3RhZ2USFgoJc3RhcnRzX2F0GAcgASgGSACIAQESFwoKZXhwaXJlc19hdBgIIAEoBkgBiAEBEjAKB3dpbmRvd3MYCSADKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLldlZWtXaW5kb3cSIQoUbWF4X3NwYW5zX3Blcl9zZWNvbmQYCiABKARIAogBARIhChRtYXhfYnl0ZXNfcGVyX3NlY29uZBgLIAEoBEgDiAEBEhYKDnJlY29tbWVuZGF0aW9uGAwgASgJEi0KBHJ1bGUYDSABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVJ1bGUSIQoUbWF4X2Ftb3VudF9wZXJfbW9udGgYDiABKARIBIgBARotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl9zdGFydHNfYXRCDQoLX2V4cGlyZXNfYXRCFwoVX21heF9zcGFuc19wZXJfc2Vjb25kQhcKFV9tYXhfYnl0ZXNfcGVyX3NlY29uZEIXChVfbWF4X2Ftb3VudF9wZXJfbW9udGgiNAoKV2Vla1dpbmRvdxITCgtmcm9tX21pbnV0ZRgBIAEoDRIRCgl0b19taW51dGUYAiABKA0ingsKClBvbGljeVJ1bGUSPgoNYWx3YXlzX3NhbXBsZRgBIAEoCzIlLnRha3QuY29udHJvbC5sb2cudjEuQWx3YXlzU2FtcGxlUnVsZUgAEj8KDXByb2JhYmlsaXN0aWMYAiABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLlByb2JhYmlsaXN0aWNSdWxlSAASMwoHbGF0ZW5jeRgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuTGF0ZW5jeVJ1bGVIABI6CgtzdGF0dXNfY29kZRgEIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuU3RhdHVzQ29kZVJ1bGVIABJEChBzdHJpbmdfYXR0cmlidXRlGAUgASgLMigudGFrdC5jb250cm9sLmxvZy52MS5TdHJpbmdBdHRyaWJ1dGVSdWxlSAASRgoRbnVtZXJpY19hdHRyaWJ1dGUYBiABKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLk51bWVyaWNBdHRyaWJ1dGVSdWxlSAASRgoRYm9vbGVhbl9hdHRyaWJ1dGUYByABKAsyKS50YWt0LmNvbnRyb2wubG9nLnYxLkJvb2xlYW5BdHRyaWJ1dGVSdWxlSAASOgoLdHJhY2Vfc3RhdGUYCCABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLlRyYWNlU3RhdGVSdWxlSAASOgoLdHJhY2VfZmxhZ3MYCSABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLlRyYWNlRmxhZ3NSdWxlSAASOAoKc3Bhbl9jb3VudBgKIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuU3BhbkNvdW50UnVsZUgAEj4KDXJhdGVfbGltaXRpbmcYCyABKAsyJS50YWt0LmNvbnRyb2wubG9nLnYxLlJhdGVMaW1pdGluZ1J1bGVIABJACg5ieXRlc19saW1pdGluZxgMIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuQnl0ZXNMaW1pdGluZ1J1bGVIABJACg5vdHRsX2NvbmRpdGlvbhgNIAEoCzImLnRha3QuY29udHJvbC5sb2cudjEuT3R0bENvbmRpdGlvblJ1bGVIABIzCgd0cmFjZXFsGA4gASgLMiAudGFrdC5jb250cm9sLmxvZy52MS5UcmFjZXFsUnVsZUgAEisKA2FuZBgPIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuQW5kUnVsZUgAEisKA25vdBgQIAEoCzIcLnRha3QuY29udHJvbC5sb2cudjEuTm90UnVsZUgAEi0KBGRyb3AYESABKAsyHS50YWt0LmNvbnRyb2wubG9nLnYxLkRyb3BSdWxlSAASNwoJY29tcG9zaXRlGBIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Db21wb3NpdGVSdWxlSAASOgoLZmlyc3RfbWF0Y2gYEyABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLkZpcnN0TWF0Y2hSdWxlSAASNwoJZGl2ZXJzaXR5GBQgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5EaXZlcnNpdHlSdWxlSAASOQoKdm9sdW1ldHJpYxgVIAEoCzIjLnRha3QuY29udHJvbC5sb2cudjEuVm9sdW1ldHJpY1J1bGVIABI1CghhZGFwdGl2ZRgWIAEoCzIhLnRha3QuY29udHJvbC5sb2cudjEuQWRhcHRpdmVSdWxlSAASMwoHYW5vbWFseRgXIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQW5vbWFseVJ1bGVIABI3CglleHRlbnNpb24YGCABKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkV4dGVuc2lvblJ1bGVIAEIGCgRydWxlIhIKEEFsd2F5c1NhbXBsZVJ1bGUiSAoRUHJvYmFiaWxpc3RpY1J1bGUSDQoFc2hhcmUYASABKA0SFgoJaGFzaF9zYWx0GAIgASgJSACIAQFCDAoKX2hhc2hfc2FsdCJDCgtMYXRlbmN5UnVsZRIQCghhYm92ZV9ucxgBIAEoBBIVCgh1cF90b19ucxgCIAEoBEgAiAEBQgsKCV91cF90b19ucyJHCg5TdGF0dXNDb2RlUnVsZRI1CgxzdGF0dXNfY29kZXMYASADKA4yHy50YWt0LmNvbnRyb2wubG9nLnYxLlNwYW5TdGF0dXMigAEKE1N0cmluZ0F0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEg4KBnZhbHVlcxgCIAMoCRIeChZlbmFibGVkX3JlZ2V4X21hdGNoaW5nGAMgASgIEhYKDmNhY2hlX21heF9zaXplGAQgASgNEhQKDGludmVydF9tYXRjaBgFIAEoCCKFAQoUTnVtZXJpY0F0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEhYKCW1pbl92YWx1ZRgCIAEoEkgAiAEBEhYKCW1heF92YWx1ZRgDIAEoEkgBiAEBEhQKDGludmVydF9tYXRjaBgEIAEoCEIMCgpfbWluX3ZhbHVlQgwKCl9tYXhfdmFsdWUiSAoUQm9vbGVhbkF0dHJpYnV0ZVJ1bGUSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgIEhQKDGludmVydF9tYXRjaBgDIAEoCCItCg5UcmFjZVN0YXRlUnVsZRILCgNrZXkYASABKAkSDgoGdmFsdWVzGAIgAygJIhAKDlRyYWNlRmxhZ3NSdWxlIkgKDVNwYW5Db3VudFJ1bGUSEQoJbWluX3NwYW5zGAEgASgEEhYKCW1heF9zcGFucxgCIAEoBEgAiAEBQgwKCl9tYXhfc3BhbnMiXAoQUmF0ZUxpbWl0aW5nUnVsZRIYChBzcGFuc19wZXJfc2Vjb25kGAEgASgEEhsKDmJ1cnN0X2NhcGFjaXR5GAIgASgESACIAQFCEQoPX2J1cnN0X2NhcGFjaXR5Il0KEUJ5dGVzTGltaXRpbmdSdWxlEhgKEGJ5dGVzX3Blcl9zZWNvbmQYASABKAQSGwoOYnVyc3RfY2FwYWNpdHkYAiABKARIAIgBAUIRCg9fYnVyc3RfY2FwYWNpdHkibQoRT3R0bENvbmRpdGlvblJ1bGUSNgoKZXJyb3JfbW9kZRgBIAEoDjIiLnRha3QuY29udHJvbC5sb2cudjEuT3R0bEVycm9yTW9kZRIMCgRzcGFuGAIgAygJEhIKCnNwYW5fZXZlbnQYAyADKAkiHAoLVHJhY2VxbFJ1bGUSDQoFcXVlcnkYASABKAkiPAoHQW5kUnVsZRIxCghwb2xpY2llcxgBIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSI6CgdOb3RSdWxlEi8KBnBvbGljeRgBIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSI9CghEcm9wUnVsZRIxCghwb2xpY2llcxgBIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZSJcCg1Db21wb3NpdGVSdWxlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSMQoFcGFydHMYAiADKAsyIi50YWt0LmNvbnRyb2wubG9nLnYxLkNvbXBvc2l0ZVBhcnQiagoNQ29tcG9zaXRlUGFydBIMCgRuYW1lGAEgASgJEhIKBXNoYXJlGAIgASgNSACIAQESLQoEcnVsZRgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5UnVsZUIICgZfc2hhcmUidAoORmlyc3RNYXRjaFJ1bGUSLQoFY2FzZXMYASADKAsyHi50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQ2FzZRIzCglvdGhlcndpc2UYAiABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQWN0aW9uIrQBCglNYXRjaENhc2USDAoEbmFtZRgBIAEoCRIuCgVzY29wZRgCIAEoDjIfLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hTY29wZRI3Cgpjb25kaXRpb25zGAMgAygLMiMudGFrdC5jb250cm9sLmxvZy52MS5NYXRjaENvbmRpdGlvbhIwCgZhY3Rpb24YBCABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQWN0aW9uInYKDk1hdGNoQ29uZGl0aW9uEjQKB2NvbXBhcmUYASABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLk1hdGNoQ29tcGFyZUgAEg4KBG90dGwYAiABKAlIABIRCgd0cmFjZXFsGAMgASgJSABCCwoJY29uZGl0aW9uIpoBCgxNYXRjaENvbXBhcmUSDgoGZmllbGRzGAEgAygJEjQKCG9wZXJhdG9yGAIgASgOMiIudGFrdC5jb250cm9sLmxvZy52MS5NYXRjaE9wZXJhdG9yEg4KBnZhbHVlcxgDIAMoCRI0CghkYXRhdHlwZRgEIAEoDjIiLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hEYXRhdHlwZSL8AQoLTWF0Y2hBY3Rpb24SLgoEcGFzcxgBIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hQYXNzSAASLgoEZHJvcBgCIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hEcm9wSAASLgoEa2VlcBgDIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuTWF0Y2hLZWVwSAASFQoLa2VlcF9vbmVfaW4YBCABKARIABI8Cg9rZWVwX2FkYXB0aXZlbHkYBSABKAsyIS50YWt0LmNvbnRyb2wubG9nLnYxLkFkYXB0aXZlUnVsZUgAQggKBmFjdGlvbiILCglNYXRjaFBhc3MiCwoJTWF0Y2hEcm9wIgsKCU1hdGNoS2VlcCKBAQoNRGl2ZXJzaXR5UnVsZRIRCgl3aW5kb3dfbnMYASABKAQSEgoKcGVyX3dpbmRvdxgCIAEoDRI1CgtmaW5nZXJwcmludBgDIAEoDjIgLnRha3QuY29udHJvbC5sb2cudjEuRmluZ2VycHJpbnQSEgoKYXR0cmlidXRlcxgEIAMoCSJeCg5Wb2x1bWV0cmljUnVsZRINCgVzaGFyZRgBIAEoDRIrCgZ2b2x1bWUYAiABKA4yGy50YWt0LmNvbnRyb2wubG9nLnYxLlZvbHVtZRIQCghncm91cF9ieRgDIAMoCSLhBAoMQWRhcHRpdmVSdWxlEgwKBGtleXMYASADKAkSEAoIbWF4X2tleXMYAiABKA0SGAoQdXNlX3RyYWNlX2xlbmd0aBgDIAEoCBI/Cg1kZXRlcm1pbmlzdGljGAQgASgLMiYudGFrdC5jb250cm9sLmxvZy52MS5EZXRlcm1pbmlzdGljUmF0ZUgAEjMKB2R5bmFtaWMYBSABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLkR5bmFtaWNSYXRlSAASOgoLZW1hX2R5bmFtaWMYBiABKAsyIy50YWt0LmNvbnRyb2wubG9nLnYxLkVtYUR5bmFtaWNSYXRlSAASQAoOZW1hX3Rocm91Z2hwdXQYByABKAsyJi50YWt0LmNvbnRyb2wubG9nLnYxLkVtYVRocm91Z2hwdXRSYXRlSAASSgoTd2luZG93ZWRfdGhyb3VnaHB1dBgIIAEoCzIrLnRha3QuY29udHJvbC5sb2cudjEuV2luZG93ZWRUaHJvdWdocHV0UmF0ZUgAEkQKEHRvdGFsX3Rocm91Z2hwdXQYCSABKAsyKC50YWt0LmNvbnRyb2wubG9nLnYxLlRvdGFsVGhyb3VnaHB1dFJhdGVIABJBCgpwZXJjZW50YWdlGAogASgLMisudGFrdC5jb250cm9sLmxvZy52MS5BZGFwdGl2ZVBlcmNlbnRhZ2VSYXRlSAASQQoKdGhyb3VnaHB1dBgLIAEoCzIrLnRha3QuY29udHJvbC5sb2cudjEuQWRhcHRpdmVUaHJvdWdocHV0UmF0ZUgAQgsKCWFsZ29yaXRobSIjChFEZXRlcm1pbmlzdGljUmF0ZRIOCgZvbmVfaW4YASABKAQiMgoLRHluYW1pY1JhdGUSDgoGb25lX2luGAEgASgEEhMKC2ludGVydmFsX25zGAIgASgEIlUKDkVtYUR5bmFtaWNSYXRlEg4KBm9uZV9pbhgBIAEoBBIzCgdhdmVyYWdlGAIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5Nb3ZpbmdBdmVyYWdlInoKEUVtYVRocm91Z2hwdXRSYXRlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSFgoOaW5pdGlhbF9vbmVfaW4YAiABKAQSMwoHYXZlcmFnZRgDIAEoCzIiLnRha3QuY29udHJvbC5sb2cudjEuTW92aW5nQXZlcmFnZSJaChZXaW5kb3dlZFRocm91Z2hwdXRSYXRlEhgKEHNwYW5zX3Blcl9zZWNvbmQYASABKAQSEQoJdXBkYXRlX25zGAIgASgEEhMKC2xvb2tiYWNrX25zGAMgASgEIkQKE1RvdGFsVGhyb3VnaHB1dFJhdGUSGAoQc3BhbnNfcGVyX3NlY29uZBgBIAEoBBITCgtpbnRlcnZhbF9ucxgCIAEoBCInChZBZGFwdGl2ZVBlcmNlbnRhZ2VSYXRlEg0KBXNoYXJlGAEgASgNIjIKFkFkYXB0aXZlVGhyb3VnaHB1dFJhdGUSGAoQc3BhbnNfcGVyX3NlY29uZBgBIAEoBCJ1Cg1Nb3ZpbmdBdmVyYWdlEhMKC2ludGVydmFsX25zGAEgASgEEg4KBndlaWdodBgCIAEoDRIPCgdhZ2Vfb3V0GAMgASgNEhkKEWJ1cnN0X3Rob3VzYW5kdGhzGAQgASgNEhMKC2J1cnN0X2RlbGF5GAUgASgNIvcBCgtBbm9tYWx5UnVsZRI3CglkZXRlY3RvcnMYASADKA4yJC50YWt0LmNvbnRyb2wubG9nLnYxLkFub21hbHlEZXRlY3RvchIWCg5taW5fbGF0ZW5jeV9ucxgCIAEoBBISCgptaW5fY2hhbmdlGAMgASgNEhcKD2ZhbHNlX2Rpc2NvdmVyeRgEIAEoDRISCgpjb25maXJtX25zGAUgASgEEg8KB2hvbGRfbnMYBiABKAQSEwoLY29vbGRvd25fbnMYByABKAQSHgoWZXh0cmFfc3BhbnNfcGVyX3NlY29uZBgIIAEoBBIQCghncm91cF9ieRgJIAMoCSKSAQoNRXh0ZW5zaW9uUnVsZRIMCgRuYW1lGAEgASgJEkIKCHNldHRpbmdzGAIgAygLMjAudGFrdC5jb250cm9sLmxvZy52MS5FeHRlbnNpb25SdWxlLlNldHRpbmdzRW50cnkaLwoNU2V0dGluZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKsIDCgtQb2xpY3lGaWVsZBIcChhQT0xJQ1lfRklFTERfVU5TUEVDSUZJRUQQABIVChFQT0xJQ1lfRklFTERfTkFNRRABEhwKGFBPTElDWV9GSUVMRF9ERVNDUklQVElPThACEhYKElBPTElDWV9GSUVMRF9PV05FUhADEhcKE1BPTElDWV9GSUVMRF9MQUJFTFMQBBIXChNQT0xJQ1lfRklFTERfU0hBRE9XEAUSFgoSUE9MSUNZX0ZJRUxEX1NUQUdFEAYSGgoWUE9MSUNZX0ZJRUxEX1NUQVJUU19BVBAHEhsKF1BPTElDWV9GSUVMRF9FWFBJUkVTX0FUEAgSGAoUUE9MSUNZX0ZJRUxEX1dJTkRPV1MQCRIlCiFQT0xJQ1lfRklFTERfTUFYX1NQQU5TX1BFUl9TRUNPTkQQChIlCiFQT0xJQ1lfRklFTERfTUFYX0JZVEVTX1BFUl9TRUNPTkQQCxIfChtQT0xJQ1lfRklFTERfUkVDT01NRU5EQVRJT04QDBIVChFQT0xJQ1lfRklFTERfUlVMRRANEiUKIVBPTElDWV9GSUVMRF9NQVhfQU1PVU5UX1BFUl9NT05USBAOKlkKC1BvbGljeVN0YWdlEhwKGFBPTElDWV9TVEFHRV9VTlNQRUNJRklFRBAAEhUKEVBPTElDWV9TVEFHRV9UQUlMEAESFQoRUE9MSUNZX1NUQUdFX0hFQUQQAiprCgpTcGFuU3RhdHVzEhsKF1NQQU5fU1RBVFVTX1VOU1BFQ0lGSUVEEAASFQoRU1BBTl9TVEFUVVNfVU5TRVQQARISCg5TUEFOX1NUQVRVU19PSxACEhUKEVNQQU5fU1RBVFVTX0VSUk9SEAMqhwEKDU90dGxFcnJvck1vZGUSHwobT1RUTF9FUlJPUl9NT0RFX1VOU1BFQ0lGSUVEEAASGgoWT1RUTF9FUlJPUl9NT0RFX0lHTk9SRRABEhoKFk9UVExfRVJST1JfTU9ERV9TSUxFTlQQAhIdChlPVFRMX0VSUk9SX01PREVfUFJPUEFHQVRFEAMqXgoKTWF0Y2hTY29wZRIbChdNQVRDSF9TQ09QRV9VTlNQRUNJRklFRBAAEhgKFE1BVENIX1NDT1BFX0FOWV9TUEFOEAESGQoVTUFUQ0hfU0NPUEVfU0FNRV9TUEFOEAIq7wMKDU1hdGNoT3BlcmF0b3ISHgoaTUFUQ0hfT1BFUkFUT1JfVU5TUEVDSUZJRUQQABIYChRNQVRDSF9PUEVSQVRPUl9FUVVBTBABEhwKGE1BVENIX09QRVJBVE9SX05PVF9FUVVBTBACEhoKFk1BVENIX09QRVJBVE9SX0dSRUFURVIQAxIXChNNQVRDSF9PUEVSQVRPUl9MRVNTEAQSIwofTUFUQ0hfT1BFUkFUT1JfR1JFQVRFUl9PUl9FUVVBTBAFEiAKHE1BVENIX09QRVJBVE9SX0xFU1NfT1JfRVFVQUwQBhIeChpNQVRDSF9PUEVSQVRPUl9TVEFSVFNfV0lUSBAHEhsKF01BVENIX09QRVJBVE9SX0NPTlRBSU5TEAgSIwofTUFUQ0hfT1BFUkFUT1JfRE9FU19OT1RfQ09OVEFJThAJEhkKFU1BVENIX09QRVJBVE9SX0VYSVNUUxAKEh0KGU1BVENIX09QRVJBVE9SX05PVF9FWElTVFMQCxIgChxNQVRDSF9PUEVSQVRPUl9IQVNfUk9PVF9TUEFOEAwSGgoWTUFUQ0hfT1BFUkFUT1JfTUFUQ0hFUxANEhUKEU1BVENIX09QRVJBVE9SX0lOEA4SGQoVTUFUQ0hfT1BFUkFUT1JfTk9UX0lOEA8qngEKDU1hdGNoRGF0YXR5cGUSHgoaTUFUQ0hfREFUQVRZUEVfVU5TUEVDSUZJRUQQABIZChVNQVRDSF9EQVRBVFlQRV9TVFJJTkcQARIaChZNQVRDSF9EQVRBVFlQRV9JTlRFR0VSEAISGgoWTUFUQ0hfREFUQVRZUEVfREVDSU1BTBADEhoKFk1BVENIX0RBVEFUWVBFX0JPT0xFQU4QBCqSAQoLRmluZ2VycHJpbnQSGwoXRklOR0VSUFJJTlRfVU5TUEVDSUZJRUQQABIaChZGSU5HRVJQUklOVF9BVFRSSUJVVEVTEAESFAoQRklOR0VSUFJJTlRfUk9PVBACEhUKEUZJTkdFUlBSSU5UX0VER0VTEAMSHQoZRklOR0VSUFJJTlRfQ09VTlRFRF9FREdFUxAEKlcKBlZvbHVtZRIWChJWT0xVTUVfVU5TUEVDSUZJRUQQABIRCg1WT0xVTUVfVFJBQ0VTEAESEAoMVk9MVU1FX1NQQU5TEAISEAoMVk9MVU1FX0JZVEVTEAMqyQIKD0Fub21hbHlEZXRlY3RvchIgChxBTk9NQUxZX0RFVEVDVE9SX1VOU1BFQ0lGSUVEEAASJAogQU5PTUFMWV9ERVRFQ1RPUl9MQVRFTkNZX09VVExJRVIQARIfChtBTk9NQUxZX0RFVEVDVE9SX0VSUk9SX1JBVEUQAhIgChxBTk9NQUxZX0RFVEVDVE9SX05FV19QQVRURVJOEAMSJAogQU5PTUFMWV9ERVRFQ1RPUl9NSVNTSU5HX1BBVFRFUk4QBBIcChhBTk9NQUxZX0RFVEVDVE9SX0ZBTl9PVVQQBRInCiNBTk9NQUxZX0RFVEVDVE9SX0FUVFJJQlVURV9DT05UUkFTVBAGEiIKHkFOT01BTFlfREVURUNUT1JfUlVOVElNRV9TVEFURRAHEhoKFkFOT01BTFlfREVURUNUT1JfQUxFUlQQCGIGcHJvdG8z");
 
 /**
  * @generated from message takt.control.log.v1.PolicyEvent
@@ -54,6 +54,12 @@ export type PolicyEvent = Message<"takt.control.log.v1.PolicyEvent"> & {
      */
     value: PoliciesCleared;
     case: "cleared";
+  } | {
+    /**
+     * @generated from field: takt.control.log.v1.RecommendationDismissed dismissed = 6;
+     */
+    value: RecommendationDismissed;
+    case: "dismissed";
   } | { case: undefined; value?: undefined };
 };
 
@@ -201,6 +207,30 @@ export const PoliciesClearedSchema: GenMessage<PoliciesCleared> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 5);
 
 /**
+ * @generated from message takt.control.log.v1.RecommendationDismissed
+ */
+export type RecommendationDismissed = Message<"takt.control.log.v1.RecommendationDismissed"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * As `slow`, of `slow-2000ms`.
+   *
+   * @generated from field: string kind = 2;
+   */
+  kind: string;
+};
+
+/**
+ * Describes the message takt.control.log.v1.RecommendationDismissed.
+ * Use `create(RecommendationDismissedSchema)` to create a new message.
+ */
+export const RecommendationDismissedSchema: GenMessage<RecommendationDismissed> = /*@__PURE__*/
+  messageDesc(file_takt_control_log_v1_policies, 6);
+
+/**
  * @generated from message takt.control.log.v1.Policies
  */
 export type Policies = Message<"takt.control.log.v1.Policies"> & {
@@ -217,7 +247,7 @@ export type Policies = Message<"takt.control.log.v1.Policies"> & {
  * Use `create(PoliciesSchema)` to create a new message.
  */
 export const PoliciesSchema: GenMessage<Policies> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 6);
+  messageDesc(file_takt_control_log_v1_policies, 7);
 
 /**
  * @generated from message takt.control.log.v1.StoredPolicySet
@@ -246,6 +276,13 @@ export type StoredPolicySet = Message<"takt.control.log.v1.StoredPolicySet"> & {
    * @generated from field: uint64 version = 4;
    */
   version: bigint;
+
+  /**
+   * Kinds of recommendations, sorted.
+   *
+   * @generated from field: repeated string dismissed = 5;
+   */
+  dismissed: string[];
 };
 
 /**
@@ -253,7 +290,7 @@ export type StoredPolicySet = Message<"takt.control.log.v1.StoredPolicySet"> & {
  * Use `create(StoredPolicySetSchema)` to create a new message.
  */
 export const StoredPolicySetSchema: GenMessage<StoredPolicySet> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 7);
+  messageDesc(file_takt_control_log_v1_policies, 8);
 
 /**
  * @generated from message takt.control.log.v1.StoredPolicy
@@ -292,7 +329,7 @@ export type StoredPolicy = Message<"takt.control.log.v1.StoredPolicy"> & {
  * Use `create(StoredPolicySchema)` to create a new message.
  */
 export const StoredPolicySchema: GenMessage<StoredPolicy> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 8);
+  messageDesc(file_takt_control_log_v1_policies, 9);
 
 /**
  * A sampling policy as it is written.
@@ -364,14 +401,14 @@ export type PolicySpec = Message<"takt.control.log.v1.PolicySpec"> & {
   windows: WeekWindow[];
 
   /**
-   * At most this many spans per second of the whole fleet are kept because of this policy.
+   * At most this many spans per second are kept by a sampler because of this policy.
    *
    * @generated from field: optional uint64 max_spans_per_second = 10;
    */
   maxSpansPerSecond?: bigint | undefined;
 
   /**
-   * At most this many bytes per second of the whole fleet are kept because of this policy.
+   * At most this many bytes per second are kept by a sampler because of this policy.
    *
    * @generated from field: optional uint64 max_bytes_per_second = 11;
    */
@@ -390,6 +427,14 @@ export type PolicySpec = Message<"takt.control.log.v1.PolicySpec"> & {
    * @generated from field: takt.control.log.v1.PolicyRule rule = 13;
    */
   rule?: PolicyRule | undefined;
+
+  /**
+   * What it keeps may cost so much a month, in micro-units of the tenant's currency. `max_bytes_per_second` is then not written but
+   * follows from this and the tenant's prices of `kept_bytes`.
+   *
+   * @generated from field: optional uint64 max_amount_per_month = 14;
+   */
+  maxAmountPerMonth?: bigint | undefined;
 };
 
 /**
@@ -397,7 +442,7 @@ export type PolicySpec = Message<"takt.control.log.v1.PolicySpec"> & {
  * Use `create(PolicySpecSchema)` to create a new message.
  */
 export const PolicySpecSchema: GenMessage<PolicySpec> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 9);
+  messageDesc(file_takt_control_log_v1_policies, 10);
 
 /**
  * A part of the week, in minutes since Monday 00:00 UTC.
@@ -425,7 +470,7 @@ export type WeekWindow = Message<"takt.control.log.v1.WeekWindow"> & {
  * Use `create(WeekWindowSchema)` to create a new message.
  */
 export const WeekWindowSchema: GenMessage<WeekWindow> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 10);
+  messageDesc(file_takt_control_log_v1_policies, 11);
 
 /**
  * What a policy keeps, or drops: exactly one of these.
@@ -636,7 +681,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
  * Use `create(PolicyRuleSchema)` to create a new message.
  */
 export const PolicyRuleSchema: GenMessage<PolicyRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 11);
+  messageDesc(file_takt_control_log_v1_policies, 12);
 
 /**
  * Keeps every trace.
@@ -651,7 +696,7 @@ export type AlwaysSampleRule = Message<"takt.control.log.v1.AlwaysSampleRule"> &
  * Use `create(AlwaysSampleRuleSchema)` to create a new message.
  */
 export const AlwaysSampleRuleSchema: GenMessage<AlwaysSampleRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 12);
+  messageDesc(file_takt_control_log_v1_policies, 13);
 
 /**
  * Keeps a share of all traces.
@@ -680,7 +725,7 @@ export type ProbabilisticRule = Message<"takt.control.log.v1.ProbabilisticRule">
  * Use `create(ProbabilisticRuleSchema)` to create a new message.
  */
 export const ProbabilisticRuleSchema: GenMessage<ProbabilisticRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 13);
+  messageDesc(file_takt_control_log_v1_policies, 14);
 
 /**
  * Keeps traces that took long.
@@ -708,7 +753,7 @@ export type LatencyRule = Message<"takt.control.log.v1.LatencyRule"> & {
  * Use `create(LatencyRuleSchema)` to create a new message.
  */
 export const LatencyRuleSchema: GenMessage<LatencyRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 14);
+  messageDesc(file_takt_control_log_v1_policies, 15);
 
 /**
  * Keeps traces with spans of a status.
@@ -729,7 +774,7 @@ export type StatusCodeRule = Message<"takt.control.log.v1.StatusCodeRule"> & {
  * Use `create(StatusCodeRuleSchema)` to create a new message.
  */
 export const StatusCodeRuleSchema: GenMessage<StatusCodeRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 15);
+  messageDesc(file_takt_control_log_v1_policies, 16);
 
 /**
  * Keeps traces by the text of an attribute.
@@ -778,7 +823,7 @@ export type StringAttributeRule = Message<"takt.control.log.v1.StringAttributeRu
  * Use `create(StringAttributeRuleSchema)` to create a new message.
  */
 export const StringAttributeRuleSchema: GenMessage<StringAttributeRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 16);
+  messageDesc(file_takt_control_log_v1_policies, 17);
 
 /**
  * Keeps traces by a number in an attribute.
@@ -820,7 +865,7 @@ export type NumericAttributeRule = Message<"takt.control.log.v1.NumericAttribute
  * Use `create(NumericAttributeRuleSchema)` to create a new message.
  */
 export const NumericAttributeRuleSchema: GenMessage<NumericAttributeRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 17);
+  messageDesc(file_takt_control_log_v1_policies, 18);
 
 /**
  * Keeps traces by an attribute that is true or false.
@@ -855,7 +900,7 @@ export type BooleanAttributeRule = Message<"takt.control.log.v1.BooleanAttribute
  * Use `create(BooleanAttributeRuleSchema)` to create a new message.
  */
 export const BooleanAttributeRuleSchema: GenMessage<BooleanAttributeRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 18);
+  messageDesc(file_takt_control_log_v1_policies, 19);
 
 /**
  * Keeps traces by what stands in `tracestate`.
@@ -883,7 +928,7 @@ export type TraceStateRule = Message<"takt.control.log.v1.TraceStateRule"> & {
  * Use `create(TraceStateRuleSchema)` to create a new message.
  */
 export const TraceStateRuleSchema: GenMessage<TraceStateRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 19);
+  messageDesc(file_takt_control_log_v1_policies, 20);
 
 /**
  * Keeps traces whose `sampled` flag is set.
@@ -898,7 +943,7 @@ export type TraceFlagsRule = Message<"takt.control.log.v1.TraceFlagsRule"> & {
  * Use `create(TraceFlagsRuleSchema)` to create a new message.
  */
 export const TraceFlagsRuleSchema: GenMessage<TraceFlagsRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 20);
+  messageDesc(file_takt_control_log_v1_policies, 21);
 
 /**
  * Keeps traces by how many spans they have.
@@ -926,7 +971,7 @@ export type SpanCountRule = Message<"takt.control.log.v1.SpanCountRule"> & {
  * Use `create(SpanCountRuleSchema)` to create a new message.
  */
 export const SpanCountRuleSchema: GenMessage<SpanCountRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 21);
+  messageDesc(file_takt_control_log_v1_policies, 22);
 
 /**
  * Keeps traces up to so many spans a second.
@@ -935,7 +980,7 @@ export const SpanCountRuleSchema: GenMessage<SpanCountRule> = /*@__PURE__*/
  */
 export type RateLimitingRule = Message<"takt.control.log.v1.RateLimitingRule"> & {
   /**
-   * Of the whole fleet. Of the traces that are due together those with the highest randomness are kept, so
+   * Of one sampler. Of the traces that are due together those with the highest randomness are kept, so
    * that what is kept has an honest weight. At the head: traces a second of each SDK.
    *
    * @generated from field: uint64 spans_per_second = 1;
@@ -955,7 +1000,7 @@ export type RateLimitingRule = Message<"takt.control.log.v1.RateLimitingRule"> &
  * Use `create(RateLimitingRuleSchema)` to create a new message.
  */
 export const RateLimitingRuleSchema: GenMessage<RateLimitingRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 22);
+  messageDesc(file_takt_control_log_v1_policies, 23);
 
 /**
  * Keeps traces up to so many bytes a second.
@@ -964,7 +1009,7 @@ export const RateLimitingRuleSchema: GenMessage<RateLimitingRule> = /*@__PURE__*
  */
 export type BytesLimitingRule = Message<"takt.control.log.v1.BytesLimitingRule"> & {
   /**
-   * Of the whole fleet, as encoded in protobuf.
+   * Of one sampler, as encoded in protobuf.
    *
    * @generated from field: uint64 bytes_per_second = 1;
    */
@@ -983,7 +1028,7 @@ export type BytesLimitingRule = Message<"takt.control.log.v1.BytesLimitingRule">
  * Use `create(BytesLimitingRuleSchema)` to create a new message.
  */
 export const BytesLimitingRuleSchema: GenMessage<BytesLimitingRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 23);
+  messageDesc(file_takt_control_log_v1_policies, 24);
 
 /**
  * Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
@@ -1018,7 +1063,7 @@ export type OttlConditionRule = Message<"takt.control.log.v1.OttlConditionRule">
  * Use `create(OttlConditionRuleSchema)` to create a new message.
  */
 export const OttlConditionRuleSchema: GenMessage<OttlConditionRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 24);
+  messageDesc(file_takt_control_log_v1_policies, 25);
 
 /**
  * Keeps traces that a TraceQL query finds.
@@ -1039,7 +1084,7 @@ export type TraceqlRule = Message<"takt.control.log.v1.TraceqlRule"> & {
  * Use `create(TraceqlRuleSchema)` to create a new message.
  */
 export const TraceqlRuleSchema: GenMessage<TraceqlRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 25);
+  messageDesc(file_takt_control_log_v1_policies, 26);
 
 /**
  * Keeps traces that several rules keep.
@@ -1060,7 +1105,7 @@ export type AndRule = Message<"takt.control.log.v1.AndRule"> & {
  * Use `create(AndRuleSchema)` to create a new message.
  */
 export const AndRuleSchema: GenMessage<AndRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 26);
+  messageDesc(file_takt_control_log_v1_policies, 27);
 
 /**
  * Keeps traces that a rule does not match.
@@ -1081,7 +1126,7 @@ export type NotRule = Message<"takt.control.log.v1.NotRule"> & {
  * Use `create(NotRuleSchema)` to create a new message.
  */
 export const NotRuleSchema: GenMessage<NotRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 27);
+  messageDesc(file_takt_control_log_v1_policies, 28);
 
 /**
  * Drops traces, whatever other policies say.
@@ -1102,7 +1147,7 @@ export type DropRule = Message<"takt.control.log.v1.DropRule"> & {
  * Use `create(DropRuleSchema)` to create a new message.
  */
 export const DropRuleSchema: GenMessage<DropRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 28);
+  messageDesc(file_takt_control_log_v1_policies, 29);
 
 /**
  * Divides a budget of spans among rules.
@@ -1111,7 +1156,7 @@ export const DropRuleSchema: GenMessage<DropRule> = /*@__PURE__*/
  */
 export type CompositeRule = Message<"takt.control.log.v1.CompositeRule"> & {
   /**
-   * The budget, of the whole fleet. It is kept: the parts never come to more.
+   * The budget, of one sampler. It is kept: the parts never come to more.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1131,7 +1176,7 @@ export type CompositeRule = Message<"takt.control.log.v1.CompositeRule"> & {
  * Use `create(CompositeRuleSchema)` to create a new message.
  */
 export const CompositeRuleSchema: GenMessage<CompositeRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 29);
+  messageDesc(file_takt_control_log_v1_policies, 30);
 
 /**
  * A rule and its share of the budget.
@@ -1166,7 +1211,7 @@ export type CompositePart = Message<"takt.control.log.v1.CompositePart"> & {
  * Use `create(CompositePartSchema)` to create a new message.
  */
 export const CompositePartSchema: GenMessage<CompositePart> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 30);
+  messageDesc(file_takt_control_log_v1_policies, 31);
 
 /**
  * Asks cases in order; the first that matches decides.
@@ -1194,7 +1239,7 @@ export type FirstMatchRule = Message<"takt.control.log.v1.FirstMatchRule"> & {
  * Use `create(FirstMatchRuleSchema)` to create a new message.
  */
 export const FirstMatchRuleSchema: GenMessage<FirstMatchRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 31);
+  messageDesc(file_takt_control_log_v1_policies, 32);
 
 /**
  * Conditions, and what becomes of a trace for which they hold.
@@ -1236,7 +1281,7 @@ export type MatchCase = Message<"takt.control.log.v1.MatchCase"> & {
  * Use `create(MatchCaseSchema)` to create a new message.
  */
 export const MatchCaseSchema: GenMessage<MatchCase> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 32);
+  messageDesc(file_takt_control_log_v1_policies, 33);
 
 /**
  * Something that is true or false of a trace.
@@ -1279,7 +1324,7 @@ export type MatchCondition = Message<"takt.control.log.v1.MatchCondition"> & {
  * Use `create(MatchConditionSchema)` to create a new message.
  */
 export const MatchConditionSchema: GenMessage<MatchCondition> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 33);
+  messageDesc(file_takt_control_log_v1_policies, 34);
 
 /**
  * A comparison of an attribute with values.
@@ -1321,7 +1366,7 @@ export type MatchCompare = Message<"takt.control.log.v1.MatchCompare"> & {
  * Use `create(MatchCompareSchema)` to create a new message.
  */
 export const MatchCompareSchema: GenMessage<MatchCompare> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 34);
+  messageDesc(file_takt_control_log_v1_policies, 35);
 
 /**
  * What becomes of a trace.
@@ -1380,7 +1425,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
  * Use `create(MatchActionSchema)` to create a new message.
  */
 export const MatchActionSchema: GenMessage<MatchAction> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 35);
+  messageDesc(file_takt_control_log_v1_policies, 36);
 
 /**
  * Nothing is said about the trace.
@@ -1395,7 +1440,7 @@ export type MatchPass = Message<"takt.control.log.v1.MatchPass"> & {
  * Use `create(MatchPassSchema)` to create a new message.
  */
 export const MatchPassSchema: GenMessage<MatchPass> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 36);
+  messageDesc(file_takt_control_log_v1_policies, 37);
 
 /**
  * The trace is dropped, whatever other policies say.
@@ -1410,7 +1455,7 @@ export type MatchDrop = Message<"takt.control.log.v1.MatchDrop"> & {
  * Use `create(MatchDropSchema)` to create a new message.
  */
 export const MatchDropSchema: GenMessage<MatchDrop> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 37);
+  messageDesc(file_takt_control_log_v1_policies, 38);
 
 /**
  * The trace is kept.
@@ -1425,7 +1470,7 @@ export type MatchKeep = Message<"takt.control.log.v1.MatchKeep"> & {
  * Use `create(MatchKeepSchema)` to create a new message.
  */
 export const MatchKeepSchema: GenMessage<MatchKeep> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 38);
+  messageDesc(file_takt_control_log_v1_policies, 39);
 
 /**
  * Keeps some traces of every kind there is.
@@ -1467,7 +1512,7 @@ export type DiversityRule = Message<"takt.control.log.v1.DiversityRule"> & {
  * Use `create(DiversityRuleSchema)` to create a new message.
  */
 export const DiversityRuleSchema: GenMessage<DiversityRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 39);
+  messageDesc(file_takt_control_log_v1_policies, 40);
 
 /**
  * Keeps a share of the volume, group by group.
@@ -1502,7 +1547,7 @@ export type VolumetricRule = Message<"takt.control.log.v1.VolumetricRule"> & {
  * Use `create(VolumetricRuleSchema)` to create a new message.
  */
 export const VolumetricRuleSchema: GenMessage<VolumetricRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 40);
+  messageDesc(file_takt_control_log_v1_policies, 41);
 
 /**
  * Keeps traces at a rate of their key, which follows the traffic.
@@ -1594,7 +1639,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "percentage";
   } | {
     /**
-     * Spans per second, from one counter of the whole fleet.
+     * Spans per second, over the last minute.
      *
      * @generated from field: takt.control.log.v1.AdaptiveThroughputRate throughput = 11;
      */
@@ -1608,7 +1653,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
  * Use `create(AdaptiveRuleSchema)` to create a new message.
  */
 export const AdaptiveRuleSchema: GenMessage<AdaptiveRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 41);
+  messageDesc(file_takt_control_log_v1_policies, 42);
 
 /**
  * One in so many, whatever the key.
@@ -1629,7 +1674,7 @@ export type DeterministicRate = Message<"takt.control.log.v1.DeterministicRate">
  * Use `create(DeterministicRateSchema)` to create a new message.
  */
 export const DeterministicRateSchema: GenMessage<DeterministicRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 42);
+  messageDesc(file_takt_control_log_v1_policies, 43);
 
 /**
  * A goal rate over intervals, each for itself.
@@ -1657,7 +1702,7 @@ export type DynamicRate = Message<"takt.control.log.v1.DynamicRate"> & {
  * Use `create(DynamicRateSchema)` to create a new message.
  */
 export const DynamicRateSchema: GenMessage<DynamicRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 43);
+  messageDesc(file_takt_control_log_v1_policies, 44);
 
 /**
  * A goal rate over a moving average.
@@ -1685,7 +1730,7 @@ export type EmaDynamicRate = Message<"takt.control.log.v1.EmaDynamicRate"> & {
  * Use `create(EmaDynamicRateSchema)` to create a new message.
  */
 export const EmaDynamicRateSchema: GenMessage<EmaDynamicRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 44);
+  messageDesc(file_takt_control_log_v1_policies, 45);
 
 /**
  * Spans per second over a moving average.
@@ -1694,7 +1739,7 @@ export const EmaDynamicRateSchema: GenMessage<EmaDynamicRate> = /*@__PURE__*/
  */
 export type EmaThroughputRate = Message<"takt.control.log.v1.EmaThroughputRate"> & {
   /**
-   * Of the whole fleet.
+   * Of one sampler.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1720,7 +1765,7 @@ export type EmaThroughputRate = Message<"takt.control.log.v1.EmaThroughputRate">
  * Use `create(EmaThroughputRateSchema)` to create a new message.
  */
 export const EmaThroughputRateSchema: GenMessage<EmaThroughputRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 45);
+  messageDesc(file_takt_control_log_v1_policies, 46);
 
 /**
  * Spans per second, looking back over a window.
@@ -1729,7 +1774,7 @@ export const EmaThroughputRateSchema: GenMessage<EmaThroughputRate> = /*@__PURE_
  */
 export type WindowedThroughputRate = Message<"takt.control.log.v1.WindowedThroughputRate"> & {
   /**
-   * Of the whole fleet.
+   * Of one sampler.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1755,7 +1800,7 @@ export type WindowedThroughputRate = Message<"takt.control.log.v1.WindowedThroug
  * Use `create(WindowedThroughputRateSchema)` to create a new message.
  */
 export const WindowedThroughputRateSchema: GenMessage<WindowedThroughputRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 46);
+  messageDesc(file_takt_control_log_v1_policies, 47);
 
 /**
  * Spans per second over intervals, each for itself.
@@ -1764,7 +1809,7 @@ export const WindowedThroughputRateSchema: GenMessage<WindowedThroughputRate> = 
  */
 export type TotalThroughputRate = Message<"takt.control.log.v1.TotalThroughputRate"> & {
   /**
-   * Of the whole fleet.
+   * Of one sampler.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1783,7 +1828,7 @@ export type TotalThroughputRate = Message<"takt.control.log.v1.TotalThroughputRa
  * Use `create(TotalThroughputRateSchema)` to create a new message.
  */
 export const TotalThroughputRateSchema: GenMessage<TotalThroughputRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 47);
+  messageDesc(file_takt_control_log_v1_policies, 48);
 
 /**
  * A share of the span volume.
@@ -1804,16 +1849,16 @@ export type AdaptivePercentageRate = Message<"takt.control.log.v1.AdaptivePercen
  * Use `create(AdaptivePercentageRateSchema)` to create a new message.
  */
 export const AdaptivePercentageRateSchema: GenMessage<AdaptivePercentageRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 48);
+  messageDesc(file_takt_control_log_v1_policies, 49);
 
 /**
- * Spans per second, from one counter of the whole fleet.
+ * Spans per second, over the last minute.
  *
  * @generated from message takt.control.log.v1.AdaptiveThroughputRate
  */
 export type AdaptiveThroughputRate = Message<"takt.control.log.v1.AdaptiveThroughputRate"> & {
   /**
-   * Of the whole fleet.
+   * Of one sampler.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1825,7 +1870,7 @@ export type AdaptiveThroughputRate = Message<"takt.control.log.v1.AdaptiveThroug
  * Use `create(AdaptiveThroughputRateSchema)` to create a new message.
  */
 export const AdaptiveThroughputRateSchema: GenMessage<AdaptiveThroughputRate> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 49);
+  messageDesc(file_takt_control_log_v1_policies, 50);
 
 /**
  * How counts are averaged over intervals.
@@ -1875,7 +1920,7 @@ export type MovingAverage = Message<"takt.control.log.v1.MovingAverage"> & {
  * Use `create(MovingAverageSchema)` to create a new message.
  */
 export const MovingAverageSchema: GenMessage<MovingAverage> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 50);
+  messageDesc(file_takt_control_log_v1_policies, 51);
 
 /**
  * Keeps more while something is not as usual.
@@ -1933,7 +1978,7 @@ export type AnomalyRule = Message<"takt.control.log.v1.AnomalyRule"> & {
   cooldownNs: bigint;
 
   /**
-   * What a false alarm may cost, of the whole fleet.
+   * What a false alarm may cost, of one sampler.
    *
    * @generated from field: uint64 extra_spans_per_second = 8;
    */
@@ -1952,7 +1997,7 @@ export type AnomalyRule = Message<"takt.control.log.v1.AnomalyRule"> & {
  * Use `create(AnomalyRuleSchema)` to create a new message.
  */
 export const AnomalyRuleSchema: GenMessage<AnomalyRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 51);
+  messageDesc(file_takt_control_log_v1_policies, 52);
 
 /**
  * Asks an evaluator outside of Takt.
@@ -1980,7 +2025,7 @@ export type ExtensionRule = Message<"takt.control.log.v1.ExtensionRule"> & {
  * Use `create(ExtensionRuleSchema)` to create a new message.
  */
 export const ExtensionRuleSchema: GenMessage<ExtensionRule> = /*@__PURE__*/
-  messageDesc(file_takt_control_log_v1_policies, 52);
+  messageDesc(file_takt_control_log_v1_policies, 53);
 
 /**
  * A field of a policy, as it is named in a change.
@@ -2057,6 +2102,11 @@ export enum PolicyField {
    * @generated from enum value: POLICY_FIELD_RULE = 13;
    */
   RULE = 13,
+
+  /**
+   * @generated from enum value: POLICY_FIELD_MAX_AMOUNT_PER_MONTH = 14;
+   */
+  MAX_AMOUNT_PER_MONTH = 14,
 }
 
 /**
