@@ -9,3 +9,8 @@ export function useWhose(tenant: string | undefined): string {
   const own = who.tenants.length === 1 ? who.tenants[0]?.tenant : undefined;
   return who.onlyTenant || tenant || own || "";
 }
+
+/** Whether the query API answers about this tenant. Without tenants, the traces here are those of another one. */
+export function useHasTraces(tenant: string): boolean {
+  return useWhose(tenant) === tenant;
+}

@@ -15,9 +15,13 @@ test("pages are offered to who may see something on them", () => {
 });
 
 test("a right opens the changes that take it, and no others", () => {
-  const clerk = { may: ["tenant:read", "ledger:write"], tenants: [] };
+  const clerk = { may: ["tenant:read", "ledger:write", "licence:write"], tenants: [] };
   const pages = ["/", "/tenants/$tenant", "/licences", "/accounts/$tenant", "/invoices"];
-  expect(pages.filter((page) => !closed(toChange(page), clerk))).toEqual(["/accounts/$tenant", "/invoices"]);
+  expect(pages.filter((page) => !closed(toChange(page), clerk))).toEqual([
+    "/licences",
+    "/accounts/$tenant",
+    "/invoices",
+  ]);
   const owner = { may: [], tenants: tenants(["sampling:write", "overrides:write"]) };
   expect(["shop", "bank"].filter((tenant) => !closed("sampling:write", owner, tenant))).toEqual(["shop"]);
   expect(closed("overrides:write", owner, "shop")).toContain("overrides:write");

@@ -40,6 +40,14 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
       expect(await faults(page)).toEqual([]);
     });
 
+  await test.step("usage has a forecast, and is ordered by its heads", async () => {
+    await page.goto(`${takt.console}usage`);
+    await page.getByRole("button", { name: "Tenant", exact: true }).click();
+    const first = page.getByRole("row").nth(1).getByRole("cell");
+    await expect(first.first()).toContainText("Alder Bank");
+    await expect(first.nth(3)).toHaveText(new Date().getUTCDate() > 3 ? /^EUR \d/ : "");
+  });
+
   const overrides = createClient(OverridesService, adminOf(takt.url, takt.token));
   const scope = { scope: { case: "tenant", value: "alder-bank" } } as const;
   const { outcome } = await overrides.changeOverrides({ scope, set: { "budget.amount": "1000000" } });

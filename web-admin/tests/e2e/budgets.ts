@@ -1,4 +1,9 @@
+import { createClient } from "@connectrpc/connect";
 import type { CDPSession, Page } from "@playwright/test";
+import { each } from "../../src/api/each";
+import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
+import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
+import { adminOf } from "./admin";
 import { expect, test } from "./server";
 import { sendImport, sendTrace } from "./spans";
 
@@ -54,6 +59,31 @@ async function scrolled(page: Page, browser: CDPSession, scroller: string, step:
   return ((await worked(browser)) - before) / FRAMES;
 }
 
+/**
+ * When a page has drawn something, in Unix milliseconds. Playwright would look for it with pauses of up to half a second, and by
+ * role at the cost of the page's main thread.
+ */
+const drawn = (page: Page, selector: string, text = "") =>
+  page.evaluate(
+    async ({ selector, text }) => {
+      await new Promise<void>((found) => {
+        const look = () => {
+          if (!document.querySelector(selector)?.textContent.includes(text)) return;
+          changes.disconnect();
+          found();
+        };
+        const changes = new MutationObserver(look);
+        changes.observe(document, { subtree: true, childList: true, attributes: true, characterData: true });
+        look();
+      });
+      await new Promise((painted) => requestAnimationFrame(() => setTimeout(painted)));
+      return Date.now();
+    },
+    { selector, text },
+  );
+
+const ALL_TENANTS = '[role=table][aria-rowcount="10001"]';
+
 test("pages are small", async ({ browser, page, start }) => {
   const takt = await start();
   const { loaded } = await watch(page);
@@ -72,10 +102,7 @@ test("pages are small", async ({ browser, page, start }) => {
 test("ten thousand tenants are a short list", async ({ page }) => {
   const { browser } = await watch(page);
   await page.goto("tenants?memory");
-  await page.getByText("10,000 tenants").waitFor();
-  await expect(page.getByRole("table", { name: "Tenants" })).toHaveAttribute("aria-rowcount", "10001");
-  const is = await worked(browser);
-  hold({ what: "first page, until all 10,000 tenants are there", is, budget: 500, unit: "ms" });
+  await drawn(page, ALL_TENANTS);
   const frame = await scrolled(page, browser, "[role=table]", 10 * 32);
   hold({ what: "scrolling 10,000 tenants, ten rows a frame", is: frame, budget: 16, unit: "ms a frame" });
   const before = await worked(browser);
@@ -84,6 +111,43 @@ test("ten thousand tenants are a short list", async ({ page }) => {
   await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
   const letter = ((await worked(browser)) - before) / letters.length;
   hold({ what: "filtering them, for each letter", is: letter, budget: 50, unit: "ms" });
+});
+
+test("ten thousand tenants come from a server within a second, and so does a change", async ({ page, start }) => {
+  test.setTimeout(600_000);
+  const takt = await start();
+  const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+  await each(Array.from({ length: 10_000 }), 64, async (_, n) => {
+    await tenants.createTenant({
+      tenant: `shop-${n}`,
+      displayName: `Shop ${n}`,
+      labels: { team: `team-${n % 9}`, env: "production" },
+    });
+  });
+  const usage = createClient(UsageService, adminOf(takt.url, takt.token));
+  const used = {
+    dimension: "received_bytes",
+    quantity: 1_234_567_890n,
+    usedAt: BigInt(Date.now()) * 1_000_000n,
+    to: 1n,
+  };
+  for (let from = 0; from < 10_000; from += 250) {
+    const ranges = Array.from({ length: 250 }, (_, n) => ({ ...used, tenant: `shop-${from + n}` }));
+    await usage.postUsage({ source: "budgets", epoch: 1n, ranges });
+  }
+  const { browser } = await watch(page);
+  const opened = Date.now();
+  await page.goto(`${takt.console}tenants`);
+  const list = (await drawn(page, ALL_TENANTS)) - opened;
+  // Not over `?memory`, where the page's thread does the work of the server as well.
+  hold({ what: "first page, until all 10,000 tenants are there", is: await worked(browser), budget: 500, unit: "ms" });
+  hold({ what: "the same list from a running server, by the clock", is: list, budget: 1000, unit: "ms" });
+  await drawn(page, "nav", "Revision");
+  // The call that another window makes, from the moment it is sent.
+  const changed = Date.now();
+  await tenants.suspendTenant({ tenant: "shop-0", reason: "over its budget" });
+  const seen = (await drawn(page, ALL_TENANTS, "over its budget")) - changed;
+  hold({ what: "a change in another window, by the clock", is: seen, budget: 1000, unit: "ms" });
 });
 
 test("a hundred thousand spans are a short tree", async ({ page, start }) => {
@@ -98,8 +162,8 @@ overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   const [work, bytes, clock] = [await worked(browser), loaded(), Date.now()];
   await row.click();
   const tree = page.getByRole("treegrid", { name: "Spans" });
-  await tree.getByText("× 99,979").waitFor();
-  hold({ what: "a trace of 100,000 spans, by the clock", is: Date.now() - clock, budget: 1000, unit: "ms" });
+  const stands = await drawn(page, "[role=treegrid]", "× 99,979");
+  hold({ what: "a trace of 100,000 spans, by the clock", is: stands - clock, budget: 1000, unit: "ms" });
   hold({ what: "what is loaded for it", is: loaded() - bytes, budget: 3000, unit: "kB" });
   hold({ what: "until its tree stands", is: (await worked(browser)) - work, budget: 400, unit: "ms" });
   await page.getByRole("button", { name: "Every span" }).click();

@@ -1,7 +1,7 @@
 import type { BrowserContext } from "@playwright/test";
 
 // The browser notes each call that is refused or not answered; what pages make of those, tests see on them.
-const UNANSWERED = /^Failed to load resource: .* http:\/\/[^/]+\/(?:api\/|takt\.admin\.|metrics)/;
+const UNANSWERED = /^Failed to load resource: .* http:\/\/[^/]+\/(?:api\/|takt\.admin\.)/;
 
 /** What no page of the console may do, as it happens: throw, log an error, or ask another origin. */
 export function mishaps(context: BrowserContext): string[] {

@@ -48,11 +48,17 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await expect(page.getByRole("button", { name: "Finalise 300 invoices" })).toBeVisible();
   });
 
+  await test.step("what grew most comes first", async () => {
+    await invoices.getByRole("button", { name: "Change" }).press("Enter");
+    await expect(page).toHaveURL(/order=change/);
+    await expect(invoices.getByRole("row").nth(1)).toContainText(/\+[\d,]{3,}\s%/);
+  });
+
   await test.step("why is this bill higher?", async () => {
     await keyboard.press("/");
     await keyboard.type("varga health");
     await all(1);
-    await keyboard.press("Tab");
+    await keyboard.press("ArrowDown");
     await keyboard.press("Enter");
     await expect(page.getByRole("heading", { name: /^EUR [\d,.]+ more than in / })).toBeVisible();
     await expect(page.getByRole("term").filter({ hasText: "Ingest" })).toBeVisible();
@@ -61,15 +67,16 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   });
 
   await test.step("its tax is corrected, and the page goes on to the new draft", async () => {
-    const tax = page.getByRole("row", { name: /^Tax EUR [\d,.]+ before tax/ });
-    const [address, was] = [page.url(), await tax.textContent()];
+    const tax = page.getByRole("row", { name: /^Tax [\d.]+ % of EUR [\d,.]+/ });
+    const address = page.url();
+    await expect(tax).toContainText("19 %");
     await press(page, "Correct terms");
     await dialog.getByLabel("Tax, %").fill("7,5");
     await expect(dialog.getByRole("alert")).toContainText("with a point");
     await dialog.getByLabel("Tax, %").fill("7.5");
     await press(page, "Set terms", dialog);
     await expect(page).not.toHaveURL(address);
-    await expect(tax).not.toHaveText(was ?? "");
+    await expect(tax).toContainText("7.5 %");
   });
 
   await test.step("an invoice that is final is taken back and drafted anew", async () => {
@@ -82,7 +89,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.press("/");
     await keyboard.type("delta retail");
     await all(1);
-    await keyboard.press("Tab");
+    await keyboard.press("ArrowDown");
     await keyboard.press("Enter");
     await press(page, "Take back");
     await keyboard.type("it was for somebody else");
@@ -119,4 +126,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await press(page, "Grant credit", dialog);
     await expect(page.getByRole("row", { name: /^a day away .* 2\.50/ })).toBeVisible();
   });
+
+  await page.getByRole("link", { name: "Licences" }).press("Enter");
+  await expect(page.getByRole("button", { name: "Add licence" })).toBeEnabled();
 });

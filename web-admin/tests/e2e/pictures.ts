@@ -5,8 +5,9 @@ import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";
-import { sendSample, sendTrace } from "./spans";
+import { sendOutage, sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
+import { troubles, vendor } from "./troubles";
 
 // Every page with realistic data, in both themes and at three widths, to be looked at: `test-results/pictures`.
 // `ONLY=invoice,trace` takes some of them, `TENANTS=30` is there sooner.
@@ -25,6 +26,7 @@ const PAGES = {
   defaults: "defaults",
   sampling: "sampling",
   findings: "tenants/ember-energy/sampling",
+  anomalies: "tenants/delta-retail/sampling",
   ring: "ring/ingest",
   nodes: "nodes",
   node: "nodes/takt-1",
@@ -63,6 +65,7 @@ const PAGES = {
 const DIALOGS = {
   "create-tenant": ["tenants", "Create tenant"],
   "add-policy": ["tenants/alder-bank/sampling", "Add policy"],
+  apply: ["tenants/alder-bank/sampling", "Apply"],
   "create-policy": ["access", "Create policy"],
   "create-token": ["access?tab=tokens", "Create token"],
   "create-issuer": ["access?tab=issuers", "Create issuer"],
@@ -71,6 +74,20 @@ const DIALOGS = {
   revoke: ["access?tab=tokens", "Revoke"],
   finalise: ["invoices", "Finalise"],
 } as const;
+const TROUBLED = {
+  attention: "",
+  jobs: "jobs",
+  nodes: "nodes",
+  node: "nodes/querier-zone-b-2",
+  licences: "licences",
+  issuers: "access?tab=issuers",
+  refusals: "access?tab=refused",
+  explain: "explain/a9?tenant=globe-telecom",
+  tenant: "tenants/globe-telecom",
+  tenants: "tenants?order=cost",
+  usage: "usage",
+  invoices: "invoices?order=total",
+};
 const EMPTY = ["", "traces", "tenants", "sampling", "ring", "jobs", "access", "usage", "invoices", "rate-cards"];
 const REFUSED = ["tenants", "tenants/bank", "nodes", "history", "invoices", "signed-in"];
 const WIDTHS = { wide: 1440, narrow: 1024, telephone: 390 };
@@ -104,10 +121,11 @@ test.describe.configure({ timeout: 900_000 });
 
 test("pictures of every page", async ({ page, start }) => {
   const node = "control: { node: takt-1, zone: zone-a, auth: { anonymous: admin } }";
-  const takt = await start(`multitenancy: { enabled: true }\n${node}`);
-  await sendSample(takt.otlp, "alder-bank");
+  const takt = await start(`multitenancy: { enabled: true }\ningest: { decision_wait: 2s }\n${node}`);
   await seed(takt.url, takt.token, Number(process.env.TENANTS ?? 300));
   await stage(takt);
+  await sendSample(takt.otlp, "alder-bank");
+  await sendOutage(takt.otlp, "delta-retail");
   const calls = [
     { name: "GET /accounts", took: 140 },
     { name: "SELECT accounts", parent: 0, service: "ledger" },
@@ -149,7 +167,8 @@ test("pictures of every page", async ({ page, start }) => {
   await take("explain", `explain/${dropped}?tenant=alder-bank`, () => button("Bring it back").waitFor());
   await take("tenant-sampling", "tenants/alder-bank/sampling", async () => {
     await button("1 hour").click();
-    await page.getByRole("row", { name: /^Traces kept/ }).waitFor();
+    await page.getByRole("row", { name: /^Cost a month/ }).waitFor();
+    await button("Apply").waitFor();
   });
   await take("invoice", "invoices?q=varga health", async () => {
     await page.getByRole("table", { name: "Invoices" }).getByRole("row").nth(1).click();
@@ -158,6 +177,23 @@ test("pictures of every page", async ({ page, start }) => {
   await take("change", PAGES.limits, async () => {
     await button(/^Change$/).click();
     await page.getByRole("dialog").getByRole("textbox").fill("80MB");
+  });
+});
+
+test("pictures of a bad day", async ({ page, start }) => {
+  const key = test.info().outputPath("acme.key");
+  const takt = await start(`multitenancy: { enabled: true }
+control: { node: takt-1, auth: { anonymous: admin }, ${vendor(key)} }`);
+  await seed(takt.url, takt.token, 8);
+  await troubles(takt, key);
+  await page.goto(`${takt.console}nodes?state=lost`);
+  await page.getByRole("row", { name: /querier/ }).waitFor({ timeout: 60_000 });
+  for (const [name, path] of Object.entries(TROUBLED)) await picture(page, `bad-${name}`, takt.console + path);
+  await picture(page, "final-invoice", `${takt.console}invoices?order=total`, async () => {
+    await page.getByRole("row", { name: /Globe/ }).first().click();
+    await page.getByRole("button", { name: "Finalise invoice" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Finalise invoice" }).click();
+    await page.getByRole("button", { name: "Book payment" }).waitFor();
   });
 });
 

@@ -1,23 +1,37 @@
 import { fromJson, type JsonObject } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
+import type { Locator } from "@playwright/test";
+import { BillingService } from "../../src/api/gen/takt/admin/v1/ledger_pb";
+import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
 import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
 import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
+import { lastMonths } from "../../src/format/period";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
+import { prices } from "./seed";
 import { expect, type Takt, test } from "./server";
-import { sendTrace } from "./spans";
+import { sendMany, sendOutage, sendTrace } from "./spans";
 
 const SOON = "control: { auth: { anonymous: admin } }\ningest: { decision_wait: 1s }";
 
-/** From now on, only traces with an error are kept. */
-async function keepErrors({ url, token }: Takt) {
-  const tenant = "single-tenant";
-  const rule: JsonObject = { status_code: { status_codes: ["SPAN_STATUS_ERROR"] } };
+const tenant = "single-tenant";
+
+/** From now on, only what this rule keeps is kept. */
+async function keep({ url, token }: Takt, name: string, rule: JsonObject) {
   await createClient(TenantService, adminOf(url, token)).createTenant({ tenant });
-  const spec = fromJson(PolicySpecSchema, { name: "errors", rule });
+  const spec = fromJson(PolicySpecSchema, { name, rule });
   await createClient(PolicyService, adminOf(url, token)).createPolicy({ tenant, spec });
 }
+
+const keepErrors = (takt: Takt) => keep(takt, "errors", { status_code: { status_codes: ["SPAN_STATUS_ERROR"] } });
+
+/** What a page does not follow is there once it is opened again. */
+const soon = (wanted: Locator) =>
+  expect(async () => {
+    await wanted.page().reload();
+    await expect(wanted).toBeVisible({ timeout: 8_000 });
+  }).toPass({ timeout: 40_000 });
 
 test("a dropped trace says why, and is brought back", async ({ page, start }) => {
   const takt = await start(SOON);
@@ -44,7 +58,16 @@ test("a dropped trace says why, and is brought back", async ({ page, start }) =>
   await page.getByRole("button", { name: "Bring it back" }).click();
   await expect(page.getByRole("heading", { name: "Dropped, and brought back" })).toBeVisible();
   await page.goto(`${takt.console}traces`);
-  await expect(page.getByRole("row", { name: /GET \/dropped/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /GET \/dropped.* brought back/ })).toBeVisible();
+
+  await test.step("a late error brings one back by itself", async () => {
+    const late = await sendTrace(takt.otlp, 0xd2, [undefined, { name: "query", parent: 0 }]);
+    await page.goto(`${takt.console}explain/${late}`);
+    await expect(page.getByText("Its root span has not come. The parent of 1 span never came.")).toBeVisible();
+    await sendTrace(takt.otlp, 0xd2, [{ name: "GET /late", failed: true }]);
+    await soon(page.getByRole("heading", { name: "Dropped, and brought back by “errors”" }));
+    await expect(page.getByText("1 span came after it was decided.")).toBeVisible();
+  });
 });
 
 test("a kept trace says who kept it, three keys from its id", async ({ page, start }) => {
@@ -61,6 +84,25 @@ test("a kept trace says who kept it, three keys from its id", async ({ page, sta
   await page.getByRole("link", { name: "Open trace" }).click();
   await page.getByRole("link", { name: "errors", exact: true }).click();
   await expect(page.getByText("Decided about this one")).toBeVisible();
+  await page.getByRole("link", { name: /^the policies of revision/ }).click();
+  await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("As it was");
+  await expect(page.getByRole("row", { name: /^errors Keep traces with an error/ })).toBeVisible();
+});
+
+test("a refused trace says so, and its tenant counts it", async ({ page, start }) => {
+  const takt = await start(SOON);
+  await keepErrors(takt);
+  await createClient(OverridesService, adminOf(takt.url, takt.token)).changeOverrides({
+    scope: { scope: { case: "tenant", value: tenant } },
+    set: { "ingestion.rate_limit_bytes": "1", "ingestion.burst_size_bytes": "1000" },
+  });
+  let id = 0xa00;
+  await expect(() => expect(sendTrace(takt.otlp, ++id, [{ name: "GET /".repeat(80) }])).rejects.toThrow()).toPass();
+  await page.goto(`${takt.console}explain/${id.toString(16)}`);
+  await expect(page.getByText(/^Its spans were refused on .*: rate limited/)).toBeVisible();
+  await expect(page.getByRole("link", { name: "Open trace" })).toBeHidden();
+  await page.getByRole("link", { name: "See what else was refused" }).click();
+  await expect(page.getByText(/^Rate limited: /)).toBeVisible();
 });
 
 test("a trace that nobody knows says what that can mean", async ({ page }) => {
@@ -88,6 +130,13 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await expect(trial.getByText("1 kind of trace vanishes")).toBeVisible();
   await expect(trial.getByText("No error is lost: 1 trace had one.")).toBeVisible();
   await expect(trial.getByRole("row", { name: "errors 1 1" })).toBeVisible();
+  await expect(trial.getByText(/^1 of \d patterns of calls is kept/)).toBeVisible();
+  await expect(trial.getByText("no prices are agreed")).toBeVisible();
+  await expect(page.getByRole("row", { name: /^errors .* Kept 1 \(12.5 %\)/ })).toBeVisible();
+  const billing = createClient(BillingService, adminOf(takt.url, takt.token));
+  const [from = ""] = lastMonths(1);
+  await billing.updateRateCard({ card: "dear", currency: "EUR", from, list: prices(9_000_000_000n) });
+  await billing.setTerms({ tenant, from, terms: { card: "dear" } });
   expect(await faults(page)).toEqual([]);
 
   await page.getByRole("button", { name: "Add policy" }).click();
@@ -99,5 +148,59 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await form.getByRole("button", { name: "1 hour" }).click();
   await expect(form.getByRole("row", { name: "Traces kept 12.5 % 62.5 %" })).toBeVisible();
   await expect(form.getByText("Some traces of each kind are kept.")).toBeVisible();
+  await expect(form.getByRole("row", { name: /^Cost a month EUR (\S+) EUR (?!\1)/ })).toBeVisible();
+  await form.getByLabel("Budget a month, EUR").fill("50,00");
+  await expect(form.getByRole("button", { name: "Add policy" })).toBeDisabled();
+  await form.getByLabel("Budget a month, EUR").fill("5,000");
   expect(await faults(page)).toEqual([]);
+  await form.getByRole("button", { name: "Add policy" }).click();
+  const probes = page.getByRole("row", { name: /^probes Keep/ });
+  await expect(probes).toContainText("Costs at most EUR 5,000.00 a month, which buys");
+  await probes.getByRole("button", { name: "Edit" }).click();
+  await form.getByLabel("Budget a month").clear();
+  await form.getByRole("button", { name: "Change policy" }).click();
+  await expect(probes).not.toContainText("a second");
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Sampling" }).click();
+  await expect(page.getByRole("row", { name: /12.5 % of 8 traces today so far/ })).toBeVisible();
+});
+
+test("who keeps a share sees that in a search, and is told what else to keep", async ({ page, start }) => {
+  const takt = await start(SOON);
+  await keep(takt, "rest", { probabilistic: { share: 50_000_000 } });
+  await sendMany(takt.otlp, 1, 10, { name: "POST /pay", failed: true });
+  await sendMany(takt.otlp, 100, 120, { name: "GET /cart" });
+  await page.goto(`${takt.console}traces`);
+  await soon(page.getByRole("cell", { name: "1 in 20" }).first());
+  await expect(page.getByRole("figure").getByRole("paragraph")).toContainText("%");
+
+  await page.goto(`${takt.console}tenants/${tenant}/sampling`);
+  const advice = page.getByRole("region", { name: "Recommendations" });
+  await soon(advice.getByText("kept of 130 traces"));
+  expect(await faults(page)).toEqual([]);
+  let scans = 0;
+  page.on("request", (request) => request.url().endsWith("/ListRecommendations") && scans++);
+  const form = page.getByRole("dialog");
+  const errors = advice.getByRole("row").nth(1);
+  await expect(errors).toContainText(/100 %now/);
+  await errors.getByRole("button", { name: "Dismiss" }).click();
+  await form.getByRole("button", { name: "Dismiss recommendation" }).click();
+  await advice.getByRole("button", { name: "Show 1 dismissed" }).click();
+  expect(scans).toBe(0);
+  await errors.getByRole("button", { name: "Apply" }).click();
+  await form.getByRole("button", { name: "Add policy" }).click();
+  await expect(page.getByRole("row", { name: /^errors Keep traces with an error/ })).toBeVisible();
+
+  await test.step("what is unusual stands below the policies", async () => {
+    await createClient(PolicyService, adminOf(takt.url, takt.token)).applyRecommendation({
+      tenant,
+      recommendation: "anomalies",
+    });
+    await sendOutage(takt.otlp);
+    await soon(
+      page
+        .getByRole("table", { name: "Anomalies" })
+        .getByRole("row", { name: /^ledger POST \/transfers/ })
+        .first(),
+    );
+  });
 });

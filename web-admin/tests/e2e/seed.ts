@@ -98,7 +98,7 @@ export async function seed(endpoint: string, token: string, count = 300): Promis
   return periods;
 }
 
-const prices = (bytes: bigint) => ({
+export const prices = (bytes: bigint) => ({
   prices: {
     ingest: {
       dimension: "received_bytes",
@@ -106,6 +106,7 @@ const prices = (bytes: bigint) => ({
       scheme: PriceScheme.GRADUATED,
       tiers: [{ upTo: TB, unitPrice: bytes }, { unitPrice: (bytes * 5n) / 8n }],
     },
+    kept: { dimension: "kept_bytes", unit: GB, scheme: PriceScheme.GRADUATED, tiers: [{ unitPrice: bytes * 2n }] },
     queries: {
       dimension: "queried_bytes",
       unit: TB,

@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { each } from "../../src/api/each";
 
 const SAMPLE = fileURLToPath(new URL("../../../tests/golden/shop-3k/shop-3k.otlp.zst", import.meta.url));
 
@@ -23,12 +24,12 @@ export type Made = {
   attributes?: Record<string, string>;
 };
 
-const hex = (value: number, digits: number) => value.toString(16).padStart(digits, "0");
+const hex = (value: number | bigint, digits: number) => value.toString(16).padStart(digits, "0");
 
 /** One trace; `parent` is the place of another span. Times are milliseconds since it began. */
 export async function sendTrace(
   otlp: string,
-  id: number,
+  id: number | bigint,
   spans: (Made | undefined)[],
   began = Date.now() - 5_000,
   tenant?: string,
@@ -84,4 +85,18 @@ export async function sendImport(otlp: string, id: number) {
     const part = spans.map((span, at) => (at >= from && at < from + 10_000 ? span : undefined));
     await sendTrace(otlp, id, part, began);
   }
+}
+
+/** So many traces of one span; `from` tells them from others. The last 56 bits of their ids, which shares go by, are spread evenly. */
+export const sendMany = (otlp: string, from: number, length: number, span: Made, tenant?: string) =>
+  each(Array.from({ length }), 8, async (_, at) => {
+    await sendTrace(otlp, BigInt(from + at) * 0x9e3779b97f4a7dn, [span], undefined, tenant);
+  });
+
+/** An operation that goes well for long enough to be learned, and then fails. */
+export async function sendOutage(otlp: string, tenant?: string) {
+  const span = { name: "POST /transfers", service: "ledger" };
+  await sendMany(otlp, 1_000, 200, span, tenant);
+  await new Promise((decided) => setTimeout(decided, 3_000));
+  await sendMany(otlp, 2_000, 40, { ...span, failed: true }, tenant);
 }

@@ -11,6 +11,7 @@ import type { Takt } from "./server";
 
 const slow = { latency: { above_ns: "2000000000" } };
 const SAMPLING: [tenant: string, name: string, rule: JsonObject][] = [
+  ["alder-bank", "errors", { status_code: { status_codes: ["SPAN_STATUS_ERROR"] } }],
   ["alder-bank", "slow", slow],
   ["alder-bank", "a twentieth", { probabilistic: { share: 50_000_000 } }],
   ["delta-retail", "slow", slow],
@@ -38,6 +39,7 @@ export async function stage({ url, token }: Takt) {
   const policies = createClient(PolicyService, transport);
   for (const [tenant, name, rule] of SAMPLING)
     await policies.createPolicy({ tenant, spec: fromJson(PolicySpecSchema, { name, rule }) });
+  await policies.applyRecommendation({ tenant: "delta-retail", recommendation: "anomalies" });
   for (const [name, displayName, scopes, tenant] of ACCESS) {
     const spec = { displayName, scopes, realms: [{ tenant }] };
     await createClient(AccessPolicyService, transport).createAccessPolicy({ name, spec });

@@ -118,6 +118,13 @@ test("a change in one window is seen in another within a second", async ({ page,
 test("ten thousand tenants are found as one types, and walked from the keyboard", async ({ page }) => {
   await page.goto("tenants?memory");
   await expect(page.getByText("10,000 tenants")).toBeVisible();
+  const head = page.getByRole("columnheader", { name: "Tenant" });
+  for (const way of ["ascending", "descending"]) {
+    await head.getByRole("button").click();
+    await expect(head).toHaveAttribute("aria-sort", way);
+  }
+  await expect(page).toHaveURL(/order=-name/);
+  await expect(page.getByRole("row").nth(1)).toContainText("Shipping US 249");
   await page.getByRole("searchbox").fill("eu 10 team=core");
   await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
   await page.getByRole("row").nth(1).getByRole("link").focus();

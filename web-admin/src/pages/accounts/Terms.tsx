@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { type Account, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { micro, money, month, NO_NUMBER, plain, scaled } from "../../format/money";
+import { micro, money, month, NO_NUMBER, plain, rate, scaled } from "../../format/money";
 import { around, holding, lastMonths } from "../../format/period";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
@@ -13,7 +13,6 @@ import { PriceEditor } from "../money/PriceEditor";
 import { read, written } from "../money/prices";
 
 const { listRateCards, setTerms } = BillingService.method;
-const percent = (ppm: number) => `${ppm / 10_000} %`;
 
 export function Terms({ account }: { account: Account }) {
   const cards = useQuery(listRateCards, {}).data?.cards;
@@ -32,7 +31,7 @@ export function Terms({ account }: { account: Account }) {
       number: true,
       cell: ({ terms }) => (terms?.minimum === undefined ? "The card's" : money(terms.minimum, currency(terms.card))),
     },
-    { name: "Tax", width: "72px", number: true, cell: ({ terms }) => percent(terms?.taxPpm ?? 0) },
+    { name: "Tax", width: "72px", number: true, cell: ({ terms }) => rate(terms?.taxPpm ?? 0) },
   ];
   const act = (
     <Act form={(close) => <SetTerms account={account} onClose={close} />} disabled={!cards?.length}>

@@ -2,6 +2,7 @@ import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import { type Fate, fateKey, restore, useFate } from "../../api/sampling";
 import { Refused } from "../../api/tempo";
+import { useWhose } from "../../api/whose";
 import { count } from "../../format/quantity";
 import { asMoment, millis, seconds } from "../../format/time";
 import { explain as route } from "../../routes";
@@ -13,7 +14,7 @@ import { Refusal } from "../../ui/Refusal";
 import { Facts, Section, Sections } from "../../ui/Section";
 import { OfTenant, Whose } from "../traces/Whose";
 import css from "./Explain.module.css";
-import { became, likely } from "./fate";
+import { became, gaps, likely, refusal } from "./fate";
 import { Missing } from "./Missing";
 import { Policies } from "./Policies";
 
@@ -39,7 +40,7 @@ export function Explain() {
         </h1>
         {name && <Id>{id}</Id>}
         <OfTenant tenant={tenant} onLeave={look} />
-        {fate && fate.outcome !== "waiting" && (
+        {(fate?.outcome === "kept" || fate?.outcome === "dropped") && (
           <Link to="/traces/$trace" params={{ trace: id }} search={{ tenant }} className={css.open}>
             Open trace
           </Link>
@@ -64,7 +65,9 @@ export function Explain() {
 type Props = { fate: Fate; id: string; tenant: string | undefined };
 
 function Answer({ fate, id, tenant }: Props) {
-  const { outcome, decidedAt, keptUntil } = fate;
+  const { outcome, decidedAt, keptUntil, version } = fate;
+  const whose = useWhose(tenant);
+  const missing = gaps(fate.trace);
   return (
     <section className={css.answer} aria-label="What became of it">
       <div role="status">
@@ -73,11 +76,38 @@ function Answer({ fate, id, tenant }: Props) {
       {outcome === "waiting" ? (
         <p>Its spans are safe. It is decided once the rest of it had time to come, and this page says how.</p>
       ) : (
+        outcome !== "refused" && (
+          <p>
+            {outcome === "kept" && decidedAt === undefined && "No policy had a say. "}
+            {likely(fate)}{" "}
+            {decidedAt !== undefined && (
+              <>
+                That was decided on {asMoment(seconds(decidedAt))}
+                {!!version && whose && (
+                  <>
+                    , by{" "}
+                    <Link to="/tenants/$tenant/sampling" params={{ tenant: whose }} search={{ at: version }}>
+                      the policies of revision {count(version)}
+                    </Link>
+                  </>
+                )}
+                .
+              </>
+            )}
+          </p>
+        )
+      )}
+      {fate.refused && (
         <p>
-          {outcome === "kept" && decidedAt === undefined && "No policy had a say. "}
-          {likely(fate)} {decidedAt !== undefined && `That was decided on ${asMoment(seconds(decidedAt))}.`}
+          {refusal(fate)}{" "}
+          {whose && (
+            <Link to="/tenants/$tenant" params={{ tenant: whose }}>
+              See what else was refused
+            </Link>
+          )}
         </p>
       )}
+      {missing && <p>{missing}</p>}
       {keptUntil !== undefined && (
         <p>It can be looked at and brought back until {asMoment(seconds(keptUntil))}, and is gone then.</p>
       )}

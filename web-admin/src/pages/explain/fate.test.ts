@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { became, does, likely } from "./fate";
+import { became, does, gaps, likely, refusal } from "./fate";
 
 test("what became of a trace is said with who decided it", () => {
   const errors = { id: 1, name: "errors" };
@@ -34,4 +34,22 @@ test("what has no effect is not said to have one", () => {
 test("a policy that adapts promises no share", () => {
   expect(does({ effect: "adapt" })).toBe("Keeps them or not, by what else comes");
   expect(does({ effect: "adapt", isShadow: true })).toBe("Would keep them or not, by what else comes");
+});
+
+test("a late span brings a trace back, by a policy that may be gone", () => {
+  const fate = { outcome: "kept", restored: true, revived: true, share: 0, policy: { id: 3 } } as const;
+  expect(became(fate)).toBe("Dropped, and brought back by “policy 3”");
+  expect(likely(fate)).toContain("came late");
+});
+
+test("what is missing of a trace is said, and nothing of a whole one", () => {
+  const refused = { at: 60, reason: "rate_limited" };
+  expect(refusal({ outcome: "refused", refused })).toBe(
+    "Its spans were refused on 01 Jan 1970, 00:01:00 UTC: rate limited.",
+  );
+  expect(refusal({ outcome: "kept", refused })).toMatch(/^Some of/);
+  expect(gaps({ lateSpans: 0, missingParents: 0, hasRoot: true })).toBe("");
+  expect(gaps({ lateSpans: 1, missingParents: 2, hasRoot: false })).toBe(
+    "1 span came after it was decided. Its root span has not come. The parents of 2 spans never came.",
+  );
 });

@@ -10,6 +10,7 @@ import { count, several } from "../../format/quantity";
 import { type InvoicesSearch, invoices as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import { Button, Choice, Search, Select } from "../../ui/controls";
+import { ordered } from "../../ui/order";
 import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { saveAs } from "../../ui/save";
@@ -17,9 +18,9 @@ import { Table } from "../../ui/Table";
 import { columns } from "./columns";
 import { csv } from "./csv";
 import { FinaliseMany } from "./FinaliseMany";
-import { type InvoiceRow, LeftOut, rows as rowsOf, sorted } from "./rows";
+import { type InvoiceRow, LeftOut, rows as rowsOf } from "./rows";
 import { asked } from "./standing";
-import { isOrder, type Tab } from "./tabs";
+import type { Tab } from "./tabs";
 
 const titles: readonly (readonly [Tab, string])[] = [
   ["draft", "Drafts"],
@@ -27,11 +28,6 @@ const titles: readonly (readonly [Tab, string])[] = [
   ["paid", "Paid"],
   ["over", "Taken back"],
 ];
-const orders = [
-  ["tenant", "By name"],
-  ["change", "What grew most first"],
-  ["total", "Largest first"],
-] as const;
 const { listInvoices } = BillingService.method;
 const to = ({ invoice: { tenant, invoice } }: InvoiceRow) =>
   ({ to: "/invoices/$tenant/$invoice", params: { tenant, invoice } }) as const;
@@ -51,7 +47,10 @@ export function Invoices() {
   const period = month || (all && new Set(all.map((one) => one.period)).size === 1 ? all[0]?.period : undefined);
   const bills = useBills(period && before(period));
   const last = useMemo(() => new Map(bills?.map((one) => [`${one.tenant} ${one.currency}`, one])), [bills]);
-  const shown = useMemo(() => all && sorted(rowsOf(all, q, names, last), order), [all, q, names, last, order]);
+  const shown = useMemo(
+    () => all && ordered(rowsOf(all, q, names, last), columns[tab], order),
+    [all, q, names, last, tab, order],
+  );
   const [left, leave] = useState<ReadonlySet<string>>(new Set());
   const leftOut = useMemo(
     () => ({
@@ -61,6 +60,8 @@ export function Invoices() {
     [left],
   );
   const final = shown?.filter(({ invoice }) => !left.has(invoice.invoice)) ?? [];
+  // The server has counted those, too, that are still to come.
+  const counted = more && !q ? pages?.[0] : undefined;
   const save = () =>
     saveAs(
       `invoices-${month || "all"}-${tab}.csv`,
@@ -101,12 +102,13 @@ export function Invoices() {
           of={[["", "All months"], ...lastMonths(25).map((one) => [one, named(one)] as const)]}
           onChoose={(month) => look({ month })}
         />
-        <Select label="Order" value={order} of={orders} onChoose={(order) => isOrder(order) && look({ order })} />
         <Search label="Tenant or number" width={200} value={q} onChange={(event) => look({ q: event.target.value })} />
         <span className={page.faint} role="status">
-          {shown &&
-            shown.length > 0 &&
-            `${more ? `${count(shown.length)}+ invoices` : several(shown.length, "invoice")}, ${totals(shown.map(amount))}`}
+          {counted
+            ? `${several(counted.total, "invoice")}, ${totals(Object.entries(counted.sums))}`
+            : shown &&
+              shown.length > 0 &&
+              `${more ? `${count(shown.length)}+ invoices` : several(shown.length, "invoice")}, ${totals(shown.map(amount))}`}
         </span>
       </div>
       <LeftOut value={leftOut}>
@@ -117,6 +119,8 @@ export function Invoices() {
               label="Invoices"
               columns={columns[tab]}
               rows={shown}
+              order={order}
+              onOrder={(order) => look({ order })}
               id={(row) => row.invoice.invoice}
               to={to}
               scroller={scroller}

@@ -1,6 +1,6 @@
 import { type Invoice, type InvoiceLine, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
-import { money, month, price, sum } from "../../format/money";
+import { money, month, price, rate, sum } from "../../format/money";
 import { billed, dimension } from "../../format/quantity";
 import { asDay } from "../../format/time";
 import { keyOf } from "./compare";
@@ -53,7 +53,7 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
               currency={invoice.currency}
               reason={
                 line.kind === InvoiceLineKind.TAX
-                  ? `${money(invoice.total - line.amount, invoice.currency)} before tax`
+                  ? `${rate(line.taxPpm)} of ${money(line.taxBase, invoice.currency)}`
                   : reasons.get(line.name)
               }
               before={before && (last.get(keyOf(line)) ?? null)}

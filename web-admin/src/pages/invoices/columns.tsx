@@ -7,44 +7,55 @@ import type { Column } from "../../ui/Table";
 import { TenantName } from "../money/TenantName";
 import { percent } from "./compare";
 import css from "./Invoices.module.css";
-import { type InvoiceRow, LeftOut } from "./rows";
+import { grown, type InvoiceRow, LeftOut } from "./rows";
 import { Standing } from "./standing";
 import type { Tab } from "./tabs";
 
 const tenant: Column<InvoiceRow> = {
   name: "Tenant",
   names: true,
+  order: ["tenant", ({ name }) => name],
   width: "minmax(144px, 3fr)",
   cell: ({ name, invoice }) => <TenantName id={invoice.tenant} name={name} />,
 };
 const number: Column<InvoiceRow> = {
   name: "No.",
+  order: ["number", ({ invoice }) => invoice.number || undefined],
   width: "48px",
   number: true,
   // A draft that was taken back has none.
   cell: ({ invoice }) => invoice.number > 0n && String(invoice.number),
 };
-const period: Column<InvoiceRow> = { name: "Month", width: "116px", cell: ({ invoice }) => month(invoice.period) };
+const period: Column<InvoiceRow> = {
+  name: "Month",
+  order: ["month", ({ invoice }) => invoice.period],
+  width: "116px",
+  cell: ({ invoice }) => month(invoice.period),
+};
 const total: Column<InvoiceRow> = {
   name: "Total",
-  width: "120px",
+  order: ["total", ({ invoice }) => invoice.total],
+  width: "136px",
   number: true,
   cell: ({ invoice }) => money(invoice.total, invoice.currency),
 };
 const before: Column<InvoiceRow> = {
   name: "Month before",
-  width: "116px",
+  order: ["before", ({ before }) => before?.total],
+  width: "136px",
   number: true,
   cell: ({ before }) => <span className={page.faint}>{before && money(before.total, before.currency)}</span>,
 };
 const change: Column<InvoiceRow> = {
   name: "Change",
+  order: ["change", grown],
   width: "72px",
   number: true,
   cell: ({ invoice, before }) => before && <Grown now={invoice.total} before={before.total} />,
 };
 const day = (name: string, of: "draftedAt" | "finalisedAt" | "settledAt"): Column<InvoiceRow> => ({
   name,
+  order: ["day", ({ invoice }) => invoice[of]],
   width: "96px",
   number: true,
   cell: ({ invoice }) => <span className={page.faint}>{asDay(invoice[of])}</span>,

@@ -5,6 +5,7 @@ import { type Policy, type PolicyFinding, PolicyService } from "../../api/gen/ta
 import { PolicyRuleSchema, type PolicySpec, PolicySpecSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
+import { Budget } from "./Budget";
 import { inEffect, useOthers } from "./others";
 import { Catalogue, type Described, MessageForm } from "./RuleForm";
 import { isBoundless } from "./scalars";
@@ -49,6 +50,7 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
           <Trial tenant={tenant} specs={others && [...others, ...inEffect({ spec })]} />
         </>
       )}
+      <Budget tenant={tenant} spec={json} onChange={say} />
       <label>
         <input
           type="checkbox"

@@ -9,6 +9,7 @@ import {
 } from "../../api/gen/takt/admin/v1/policies_pb";
 import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
 import { useNames } from "../../api/names";
+import { useDays } from "../../api/sampling";
 import { Then } from "../../api/then";
 import { useThings } from "../../api/things";
 import { count, several } from "../../format/quantity";
@@ -18,6 +19,7 @@ import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { type Column, Table } from "../../ui/Table";
 import { OnlyNow } from "../OnlyNow";
+import { keptOf, told } from "./days";
 
 type Row = { set: PolicySet; name: string; findings: PolicyFinding[] };
 
@@ -46,8 +48,8 @@ export function SamplingOverview() {
       </header>
       {isPast && (
         <div className={page.bar}>
-          <OnlyNow what="The list of findings" />
-          <span className={page.faint}>The page of a tenant has those of then.</span>
+          <OnlyNow what="What was kept and what is odd" />
+          <span className={page.faint}>The page of a tenant has the findings of then.</span>
         </div>
       )}
       <div ref={scroller} className={page.body}>
@@ -79,12 +81,12 @@ const to = ({ set: { tenant } }: Row) => ({ to: "/tenants/$tenant/sampling" as c
 const columns: readonly Column<Row>[] = [
   {
     name: "Tenant",
-    width: "minmax(180px, 1.4fr)",
+    width: "minmax(140px, 1.2fr)",
     cell: ({ name }) => <span style={{ fontWeight: 500 }}>{name}</span>,
   },
   {
     name: "Policies",
-    width: "80px",
+    width: "52px",
     number: true,
     cell: ({ set }) => count(set.policies.filter(({ spec }) => !spec?.shadow).length),
   },
@@ -94,9 +96,10 @@ const columns: readonly Column<Row>[] = [
     number: true,
     cell: ({ set }) => set.policies.filter(({ spec }) => spec?.shadow).length || null,
   },
+  { name: "Kept", width: "minmax(252px, 1.8fr)", cell: ({ set }) => <Kept tenant={set.tenant} /> },
   {
     name: "Odd about them",
-    width: "minmax(280px, 3fr)",
+    width: "minmax(180px, 3fr)",
     cell: (row) => {
       const { findings } = row;
       const [first] = findings;
@@ -113,4 +116,21 @@ const columns: readonly Column<Row>[] = [
   },
 ];
 
-const counts = columns.slice(0, -1);
+const counts = columns.slice(0, -2);
+
+/** Each row asks for itself, and only those in sight exist. */
+function Kept({ tenant }: { tenant: string }) {
+  const { data, error } = useDays(tenant);
+  const day = told(data);
+  if (day)
+    return (
+      <>
+        {keptOf(day)} <span className={page.faint}>{day.when}</span>
+      </>
+    );
+  return (
+    <span className={page.faint} title={error?.message}>
+      {error ? "Not known" : data && "No traces since yesterday"}
+    </span>
+  );
+}

@@ -1,18 +1,19 @@
 import { create, toBinary } from "@bufbuild/protobuf";
-import { useQuery as useAnswer } from "@connectrpc/connect-query";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
 import { PolicySetSchema } from "../../api/gen/takt/admin/v1/policies_pb";
-import { SessionService } from "../../api/gen/takt/admin/v1/session_pb";
 import type { PolicySpec } from "../../api/gen/takt/control/log/v1/policies_pb";
+import { usePriced } from "../../api/priced";
+import { rest } from "../../api/rest";
 import type { Simulated } from "../../api/sampling";
 import { ask } from "../../api/tempo";
+import { useHasTraces } from "../../api/whose";
 import { several } from "../../format/quantity";
 import { Choice, State } from "../../ui/controls";
 import { Plain } from "../../ui/Plain";
 import { Prose } from "../../ui/Prose";
 import css from "./Trial.module.css";
-import { compared, failing, remarks, vanishing } from "./trial";
+import { compared, cost, costRemark, failing, patternsKept, remarks, used, vanishing } from "./trial";
 
 const LAST: readonly (readonly [string, string])[] = [
   ["3600", "1 hour"],
@@ -37,15 +38,14 @@ type Props = {
 /** What policies would have kept of the last hours, before anybody relies on them. */
 export function Trial({ label = "Try it on the last", tenant, specs, isChange = true, children }: Props) {
   const [last, choose] = useState("");
-  const { data: who } = useAnswer(SessionService.method.whoAmI, {});
+  const hasTraces = useHasTraces(tenant);
   const policies = specs?.map((spec) => ({ tenant, spec }));
   const body = policies && toBinary(PolicySetSchema, create(PolicySetSchema, { tenant, policies }));
   const { data, error, isFetching } = useQuery({
     enabled: last !== "" && body !== undefined,
     queryKey: ["simulated", tenant, last, body],
     queryFn: async ({ signal }) => {
-      await new Promise((rested) => setTimeout(rested, REST));
-      signal.throwIfAborted();
+      await rest(REST, signal);
       const end = Math.ceil(Date.now() / 1000);
       const simulated = await ask<Simulated>("sampling/simulate", { start: end - Number(last), end }, tenant, {
         body,
@@ -56,8 +56,7 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
     placeholderData: keepPreviousData,
     retry: false,
   });
-  // Without tenants the traces here are those of another one.
-  if (!who || (who.onlyTenant && who.onlyTenant !== tenant)) return null;
+  if (!hasTraces) return null;
   return (
     <section className={css.trial} aria-label="Trial" aria-busy={isFetching}>
       <header>
@@ -69,7 +68,7 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
           <Prose>{error.message}</Prose>
         </p>
       ) : data ? (
-        <Outcome {...data} isChange={isChange}>
+        <Outcome {...data} tenant={tenant} isChange={isChange}>
           {children}
         </Outcome>
       ) : (
@@ -82,11 +81,19 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
 /** Where it comes below a long form, or a long list. */
 const show = (element: HTMLElement | null) => element?.scrollIntoView({ block: "nearest" });
 
-type OutcomeProps = { simulated: Simulated; seconds: number } & Pick<Props, "isChange" | "children">;
+type OutcomeProps = { simulated: Simulated; seconds: number } & Pick<Props, "tenant" | "isChange" | "children">;
 
-function Outcome({ simulated, seconds, isChange, children }: OutcomeProps) {
+function Outcome({ simulated, seconds, tenant, isChange, children }: OutcomeProps) {
+  const now = usePriced(tenant, used(simulated, simulated.now.bytes, seconds));
+  const tried = usePriced(tenant, used(simulated, simulated.kept.bytes, seconds));
   if (simulated.seen.traces === 0) return <p>No trace came in that time.</p>;
   const { says, bad } = failing(simulated);
+  const unpriced = now.error ?? tried.error;
+  const costs = {
+    what: "Cost a month",
+    now: now.bill ? cost(now.bill) : "",
+    tried: tried.bill ? cost(tried.bill) : "",
+  };
   const gone = vanishing(simulated);
   return (
     <div className={css.outcome} ref={show}>
@@ -100,7 +107,7 @@ function Outcome({ simulated, seconds, isChange, children }: OutcomeProps) {
               ? [{ name: "After", width: "30%", number: true, cell: ({ tried }: { tried: string }) => <b>{tried}</b> }]
               : []),
           ]}
-          rows={compared(simulated, seconds)}
+          rows={[...compared(simulated, seconds), ...(unpriced ? [] : [costs])]}
           id={({ what }) => what}
           empty=""
         />
@@ -122,9 +129,10 @@ function Outcome({ simulated, seconds, isChange, children }: OutcomeProps) {
         ) : (
           <p>Some traces of each kind are kept.</p>
         )}
-        {remarks(simulated).map((remark) => (
-          <small key={remark}>{remark}</small>
-        ))}
+        <p>{patternsKept(simulated)}</p>
+        <small>
+          <Prose>{[...remarks(simulated), costRemark(unpriced)].join(" ")}</Prose>
+        </small>
       </div>
       {children?.(simulated)}
     </div>

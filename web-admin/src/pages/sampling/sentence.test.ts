@@ -40,3 +40,9 @@ test("when a policy holds is said in days", () => {
   });
   expect(notes(spec)).toBe("Only counted, without effect, Mon, Tue 22:00 to 24:00, Mon 22:00 to Tue 06:00 UTC");
 });
+
+test("a budget in money is said with the bytes that it buys", () => {
+  const spec = fromJson(PolicySpecSchema, { max_amount_per_month: "50000000", max_bytes_per_second: "93000" });
+  expect(notes(spec, "EUR")).toBe("Costs at most EUR 50.00 a month, which buys 93 kB a second");
+  expect(notes(spec)).toMatch(/^Costs at most 50.00 a month/);
+});

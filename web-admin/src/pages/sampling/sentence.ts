@@ -5,6 +5,7 @@ import {
   SpanStatus,
   type WeekWindow,
 } from "../../api/gen/takt/control/log/v1/policies_pb";
+import { price } from "../../format/money";
 import { bytes, count } from "../../format/quantity";
 import { asSpan } from "../../format/span";
 import { capital } from "../../format/text";
@@ -17,12 +18,17 @@ export function sentence(rule: PolicyRule | undefined): string {
 }
 
 /** What else is said of a policy: when it holds, and how far. */
-export function notes(spec: PolicySpec): string {
-  const { shadow, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
+export function notes(spec: PolicySpec, currency?: string): string {
+  const { shadow, maxAmountPerMonth, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
   const all = [
     ...(shadow ? ["only counted, without effect"] : []),
     ...(maxSpansPerSecond !== undefined ? [`at most ${count(maxSpansPerSecond)} spans a second`] : []),
-    ...(maxBytesPerSecond !== undefined ? [`at most ${bytes(Number(maxBytesPerSecond))} a second`] : []),
+    ...(maxAmountPerMonth !== undefined
+      ? [`costs at most ${currency ? `${currency} ` : ""}${price(maxAmountPerMonth)} a month`]
+      : []),
+    ...(maxBytesPerSecond !== undefined
+      ? [`${maxAmountPerMonth === undefined ? "at most" : "which buys"} ${bytes(Number(maxBytesPerSecond))} a second`]
+      : []),
     ...(startsAt !== undefined ? [`from ${asDay(startsAt)}`] : []),
     ...(expiresAt !== undefined ? [`until ${asDay(expiresAt)}`] : []),
     ...(windows.length ? [`${within(windows)} UTC`] : []),

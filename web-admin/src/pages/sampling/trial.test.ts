@@ -1,6 +1,9 @@
+import { create } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
 import { expect, test } from "vitest";
+import { InvoiceLineKind, InvoiceSchema } from "../../api/gen/takt/admin/v1/ledger_pb";
 import type { Simulated } from "../../api/sampling";
-import { compared, failing, remarks, vanishing } from "./trial";
+import { compared, cost, costRemark, failing, patternsKept, remarks, used, vanishing } from "./trial";
 
 const simulated: Simulated = {
   seen: { traces: 3_000, spans: 90_000, bytes: 123_456_789 },
@@ -12,6 +15,7 @@ const simulated: Simulated = {
     { rootServiceName: "shop", rootTraceName: "POST /pay", traces: 300, kept: 20 },
     { traces: 4, kept: 0 },
   ],
+  patterns: { seen: 40, kept: 31 },
   share: 1,
 };
 
@@ -44,4 +48,20 @@ test("numbers that are a guess say so", () => {
   expect(remarks({ ...simulated, share: 0.1 })).toContain(
     "10 % of the traces were looked at, and the numbers scaled up.",
   );
+});
+
+test("all that is received is priced, and what is kept of it", () => {
+  expect(used(simulated, 1_000, 86_400)).toEqual({
+    received_bytes: 3_703_703_670n,
+    received_spans: 2_700_000n,
+    kept_bytes: 30_000n,
+  });
+  const { USAGE, MINIMUM, TAX } = InvoiceLineKind;
+  const lines = [USAGE, USAGE, MINIMUM, TAX].map((kind) => ({ kind, amount: 1_250_000n }));
+  expect(cost(create(InvoiceSchema, { currency: "EUR", lines }))).toBe("EUR 2.50");
+  expect(costRemark({ code: Code.PermissionDenied, rawMessage: "" })).toContain("you may not read");
+});
+
+test("patterns that would be lost are counted", () => {
+  expect(patternsKept(simulated)).toBe("31 of 40 patterns of calls are kept.");
 });

@@ -1,4 +1,7 @@
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { type Invoice, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
 import type { Simulated } from "../../api/sampling";
+import { money } from "../../format/money";
 import { bytes, count, part, several } from "../../format/quantity";
 
 const MONTH = 30 * 86_400;
@@ -15,6 +18,33 @@ export function compared({ seen, now, kept }: Simulated, seconds: number): Row[]
     { what: "Size a month", now: bytes(monthly(now.bytes)), tried: bytes(monthly(kept.bytes)) },
   ];
 }
+
+/** What is billed in a month in which so many of the bytes that were seen are kept. */
+export function used({ seen }: Simulated, kept: number, seconds: number) {
+  const monthly = (value: number) => BigInt(Math.round((value * MONTH) / seconds));
+  return { received_bytes: monthly(seen.bytes), received_spans: monthly(seen.spans), kept_bytes: monthly(kept) };
+}
+
+/** What the usage on a bill costs: minimum, credits and tax have nothing to do with policies. */
+export const cost = ({ lines, currency }: Invoice) =>
+  money(
+    lines.reduce((sum, { kind, amount }) => (kind === InvoiceLineKind.USAGE ? sum + amount : sum), 0n),
+    currency,
+  );
+
+/** What the cost is of, or why there is none. */
+export function costRemark(error: Pick<ConnectError, "code" | "rawMessage"> | null): string {
+  if (!error) return "The cost is that of spans received and kept, without storage, queries, minimum, credits and tax.";
+  if (error.code === Code.PermissionDenied) return "No cost is shown: you may not read this tenant's prices.";
+  if (error.code === Code.FailedPrecondition) return "No cost is shown: no prices are agreed with this tenant.";
+  return `No cost is shown: ${error.rawMessage}.`;
+}
+
+/** How many of the ways in which operations call each other would still be seen. */
+export const patternsKept = ({ patterns: { seen, kept } }: Simulated) =>
+  kept >= seen
+    ? "Every pattern of calls is kept."
+    : `${count(kept)} of ${several(seen, "pattern")} of calls ${kept === 1 ? "is" : "are"} kept.`;
 
 /** Whether traces with an error are lost; `bad` if so. */
 export function failing({ errors: { traces, kept } }: Simulated): { says: string; bad: boolean } {

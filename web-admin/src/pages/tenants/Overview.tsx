@@ -4,6 +4,7 @@ import { useContext } from "react";
 import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
 import { type Tenant, TenantService, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
 import { Then } from "../../api/then";
+import { useHasTraces } from "../../api/whose";
 import { limit } from "../../format/quantity";
 import { keptFor } from "../../format/span";
 import { asMoment } from "../../format/time";
@@ -78,6 +79,7 @@ const shown = [
 /** What it may send, and what of it was refused. */
 function Allowed({ tenant }: { tenant: string }) {
   const then = useContext(Then);
+  const hasTraces = useHasTraces(tenant);
   const { data, error } = useQuery(OverridesService.method.getOverrides, {
     scope: { scope: { case: "tenant", value: tenant } },
   });
@@ -102,9 +104,9 @@ function Allowed({ tenant }: { tenant: string }) {
           </div>
         );
       })}
-      {then === undefined && (
+      {then === undefined && hasTraces && (
         <div>
-          <dt>Refused since the server started</dt>
+          <dt>Refused in the last hour</dt>
           <dd>
             <Refused tenant={tenant} />
           </dd>

@@ -1,20 +1,25 @@
 import { useQuery } from "@tanstack/react-query";
-import { counters, samples } from "../../api/counters";
-import { count } from "../../format/quantity";
+import { ask } from "../../api/tempo";
+import { bytes, several } from "../../format/quantity";
+import { capital, spaced } from "../../format/text";
 import { State } from "../../ui/controls";
 
-/** Spans that were not taken, with the reasons. Counted by the process that answers. */
+type Refusals = { refusals?: { reason: string; spans: number; bytes: number }[] };
+
+/** What was not taken in the last hour, with the reasons. Of a request that nobody read, only the size is known. */
 export function Refused({ tenant }: { tenant: string }) {
-  const { data, error } = useQuery({ queryKey: ["counters"], queryFn: counters, refetchInterval: 10_000 });
-  if (error) return error.message;
-  if (data === undefined) return null;
-  const refused = samples(data, "tempo_discarded_spans_total").filter(
-    ({ labels, value }) => labels.tenant === tenant && value > 0,
-  );
-  if (refused.length === 0) return "No spans";
-  return refused.map(({ labels, value }) => (
-    <State key={labels.reason} tone="warn">
-      {count(value)} {labels.reason?.replaceAll("_", " ")}
+  const { data, error } = useQuery({
+    queryKey: ["refusals", tenant],
+    queryFn: () => ask<Refusals>("refusals", {}, tenant),
+    refetchInterval: 10_000,
+    retry: false,
+  });
+  if (error) return <span title={error.message}>Not known</span>;
+  if (!data) return null;
+  if (!data.refusals?.length) return "Nothing";
+  return data.refusals.map(({ reason, spans, bytes: size }) => (
+    <State key={reason} tone="warn">
+      {capital(spaced(reason))}: {[spans && several(spans, "span"), size && bytes(size)].filter(Boolean).join(", ")}
     </State>
   ));
 }

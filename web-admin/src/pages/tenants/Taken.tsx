@@ -53,6 +53,7 @@ export function Taken({ tenant }: { tenant: string }) {
   return (
     <Chart
       title={data ? `About ${several(Number(sum.toPrecision(3)), "span")} in the last hour` : "Spans in the last hour"}
+      note={data?.message}
       times={times}
       lines={lines}
       format={perSecond}

@@ -14,26 +14,40 @@ type Props = {
   by: readonly string[];
   format: (value: number) => string;
   tenfold?: boolean;
+  /** Then what the server says of its error stands below it. */
+  isCount?: boolean;
   colours: Record<string, string>;
   names?: Record<string, string>;
   onRange: (from: number, to: number) => void;
 };
 
 /** Numbers of what was found, over time. Where nothing was, and for a query that is more than a filter, there are none. */
-export function Over({ q, range, tenant, title, by, format, tenfold, colours, names, onRange }: Props) {
+export function Over({ q, range, tenant, title, by, format, tenfold, isCount, colours, names, onRange }: Props) {
   const { data, isPending } = useQuery({
     queryKey: ["over", q, range, by, tenant],
-    queryFn: async () => {
+    queryFn: async ({ signal }) => {
       const when = { ...bounds(range), step: `${step(range)}s` };
-      const answers = by.map((one) => ask<Series>("metrics/query_range", { q: measured(q, one), ...when }, tenant));
-      return { ...when, series: (await Promise.all(answers)).flatMap(({ series = [] }) => series) };
+      const answers = await Promise.all(
+        by.map((one) => ask<Series>("metrics/query_range", { q: measured(q, one), ...when }, tenant, { signal })),
+      );
+      return { ...when, series: answers.flatMap(({ series = [] }) => series), message: answers[0]?.message };
     },
     placeholderData: keepPreviousData,
     retry: false,
   });
   const { times, lines } = useMemo(() => asLines(data, colours, names), [data, colours, names]);
   if (times.length === 0 && !isPending) return null;
-  return <Chart title={title} times={times} lines={lines} format={format} tenfold={tenfold} onRange={onRange} />;
+  return (
+    <Chart
+      note={isCount ? data?.message : undefined}
+      title={title}
+      times={times}
+      lines={lines}
+      format={format}
+      tenfold={tenfold}
+      onRange={onRange}
+    />
+  );
 }
 
 type Answer = { start: number; end: number; series: NonNullable<Series["series"]> };

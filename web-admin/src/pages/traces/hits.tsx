@@ -4,12 +4,13 @@ import { asDay, asTime, millis } from "../../format/time";
 import { State } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import type { Column } from "../../ui/Table";
+import { chance } from "./chance";
 import css from "./Search.module.css";
 
 export type Hit = NonNullable<Found["traces"]>[number];
 
 /** `slowest` is the duration, in milliseconds, whose bar is as long as there is room. */
-export const columnsFor = (slowest: number): Column<Hit>[] => [
+export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] => [
   {
     name: "Trace",
     width: "minmax(200px, 3fr)",
@@ -32,6 +33,7 @@ export const columnsFor = (slowest: number): Column<Hit>[] => [
       </span>
     ),
   },
+  ...(isSampled ? [sampled] : []),
   { name: "Spans", width: "56px", small: false, number: true, cell: (hit) => count(stats(hit, "spanCount")) },
   {
     name: "Errors",
@@ -52,6 +54,15 @@ export const columnsFor = (slowest: number): Column<Hit>[] => [
     ),
   },
 ];
+
+const sampled: Column<Hit> = {
+  name: "Sampled",
+  hint: "How many of the traces like it are kept; nothing where all are",
+  width: "84px",
+  small: false,
+  number: true,
+  cell: (hit) => <span className={page.faint}>{chance(hit)}</span>,
+};
 
 const stats = (hit: Hit, of: "spanCount" | "errorCount") =>
   Object.values(hit.serviceStats ?? {}).reduce((sum, one) => sum + (one[of] ?? 0), 0);

@@ -11,6 +11,7 @@ import { count, several } from "../../format/quantity";
 import { usage as route, type UsageSearch } from "../../routes";
 import { Crumb } from "../../ui/Crumb";
 import { Search, Select } from "../../ui/controls";
+import { ordered } from "../../ui/order";
 import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { Table } from "../../ui/Table";
@@ -25,10 +26,10 @@ const [now = "", last = ""] = lastMonths(2);
 /** What this month comes to beside the last one: by tenant, or by what tells costs apart. */
 export function Usage() {
   const isPast = useContext(Then) !== undefined;
-  const { q = "", ...apart } = route.useSearch();
+  const { q = "", order, ...apart } = route.useSearch();
   const { by, of }: UsageSearch = isPast ? {} : apart;
   const navigate = useNavigate({ from: "/usage" });
-  const look = (change: UsageSearch) => navigate({ search: { q, by, of, ...change }, replace: true });
+  const look = (change: UsageSearch) => navigate({ search: { q, by, of, order, ...change }, replace: true });
   const scroller = useRef<HTMLDivElement>(null);
   const names = useNames();
   const accounts = useWhole(LedgerService.method.listAccounts, {}, by === undefined);
@@ -46,6 +47,7 @@ export function Usage() {
     () => columnsBy({ now, last, by: ofTenants ? undefined : by, owing: !by, isPast }),
     [by, ofTenants, isPast],
   );
+  const shown = useMemo(() => ordered(rows ?? [], columns, order), [rows, columns, order]);
   const to = useCallback(
     ({ id }: Row) =>
       ofTenants
@@ -104,7 +106,9 @@ export function Usage() {
           <Table
             label="Usage"
             columns={columns}
-            rows={rows}
+            rows={shown}
+            order={order ?? "last"}
+            onOrder={(order) => look({ order })}
             id={({ id }) => id}
             to={to}
             scroller={scroller}

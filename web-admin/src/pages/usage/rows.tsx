@@ -1,6 +1,6 @@
 import type { Account } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
-import { month, totals } from "../../format/money";
+import { money, month, totals } from "../../format/money";
 import { measure } from "../../format/quantity";
 import { capital } from "../../format/text";
 import page from "../../ui/Page.module.css";
@@ -47,6 +47,8 @@ const sum = (share: Share | undefined) =>
   [...(share?.amounts.values() ?? [])].reduce((all, one) => all + Number(one), 0);
 const cost = (share: Share | undefined) => share && totals(share.amounts);
 
+const SUM = "minmax(116px, 1fr)";
+
 /** `by` is the label whose values the rows are; without it they are tenants. */
 export function columnsBy(of: {
   now: string;
@@ -58,45 +60,72 @@ export function columnsBy(of: {
   const called = (period: string) => month(period).split(" ")[0];
   const { by } = of;
   // A tenant pays in one currency; a team may be of several tenants.
-  const sums = by === undefined ? "124px" : "minmax(116px, 2fr)";
+  const sums = by === undefined ? SUM : "minmax(116px, 2fr)";
   const who: Column<Row> =
     by === undefined
       ? {
           name: "Tenant",
-          width: "minmax(160px, 3fr)",
+          width: "minmax(144px, 2.4fr)",
+          order: ["name", ({ name }) => name],
           cell: ({ id, name }) => <TenantName id={id} name={name} />,
         }
-      : { name: capital(by), width: "minmax(140px, 1fr)", cell: ({ name }) => <b className={page.name}>{name}</b> };
+      : {
+          name: capital(by),
+          width: "minmax(140px, 1fr)",
+          order: ["name", ({ name }) => name],
+          cell: ({ name }) => <b className={page.name}>{name}</b>,
+        };
   if (of.isPast) return [who, owes];
   return [
     who,
     {
       name: "Received so far",
-      width: "100px",
+      width: "92px",
+      order: ["received", ({ now }) => now?.bytes],
       number: true,
       cell: ({ now }) => now && measure(now.bytes, "received_bytes"),
     },
-    { name: `${called(of.now)} so far`, width: sums, number: true, cell: ({ now }) => cost(now) },
+    {
+      name: `${called(of.now)} so far`,
+      width: sums,
+      number: true,
+      order: ["now", ({ now }) => now && sum(now)],
+      cell: ({ now }) => cost(now),
+    },
+    ...(of.owing ? [forecast] : []),
     {
       name: `${called(of.last)}`,
       width: sums,
       number: true,
+      order: ["last", ({ last }) => last && sum(last)],
       cell: ({ last }) => <span className={page.faint}>{cost(last)}</span>,
     },
     ...(of.owing ? [owes] : []),
   ];
 }
 
+const forecast: Column<Row> = {
+  name: "Forecast before tax",
+  hint: "What usage costs if the month goes on as it has begun, before credits and tax. There is one from its fourth day on.",
+  width: SUM,
+  number: true,
+  order: ["forecast", ({ now }) => now?.forecast?.[1]],
+  cell: ({ now }) => now?.forecast && money(now.forecast[1], now.forecast[0]),
+};
+
+const due = ({ account }: Row) => account?.balances.filter(({ account }) => account === LedgerAccount.RECEIVABLE) ?? [];
+
 /** What is owed; or what was paid too much. */
 const owes: Column<Row> = {
   name: "Owes",
-  width: "140px",
+  width: SUM,
+  order: ["owes", (row) => due(row).reduce((all, { amount }) => all + amount, 0n)],
   number: true,
-  cell({ account }) {
+  cell(row) {
     const sum = (sign: bigint) =>
       totals(
-        (account?.balances ?? [])
-          .filter(({ account, amount }) => account === LedgerAccount.RECEIVABLE && sign * amount > 0n)
+        due(row)
+          .filter(({ amount }) => sign * amount > 0n)
           .map(({ currency, amount }) => [currency, sign * amount] as const),
       );
     return [sum(1n), sum(-1n) && `is owed ${sum(-1n)}`].filter(Boolean).join(", ");

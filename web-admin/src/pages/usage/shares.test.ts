@@ -15,6 +15,7 @@ const costs = [
     currency: "EUR",
     receivedBytes: 100n,
     usage: 50n,
+    forecast: 80n,
     parts: [part({ team: "core", service: "cart" }, 60n, 24n), part({ team: "core", service: "pay" }, 30n, 12n)],
   }),
   create(CostSchema, { tenant: "bank", currency: "USD", receivedBytes: 7n, usage: 9n }),
@@ -28,4 +29,10 @@ test("costs by team sum to all costs, and nobody's is a line of its own", () => 
     [NOBODY, 17n, { EUR: 14n, USD: 9n }],
   ]);
   expect([...shares(costs, "team", "core").keys()]).toEqual(["shop"]);
+});
+
+test("a tenant has the forecast that the server makes, and a team has none", () => {
+  const forecasts = (by?: string) => [...shares(costs, by, undefined).values()].map(({ forecast }) => forecast);
+  expect(forecasts()).toEqual([["EUR", 80n], undefined]);
+  expect(forecasts("team")).toEqual([undefined, undefined]);
 });

@@ -1,8 +1,12 @@
 import type { Cost } from "../../api/gen/takt/admin/v1/costs_pb";
 import { NOBODY } from "../money/labels";
 
-/** What some usage comes to: its bytes, and what they cost by currency. */
-export type Share = { bytes: bigint; amounts: Map<string, bigint> };
+/** What some usage comes to: its bytes, and what they cost by currency. Only whole tenants have a forecast. */
+export type Share = {
+  bytes: bigint;
+  amounts: Map<string, bigint>;
+  forecast?: readonly [currency: string, micro: bigint];
+};
 
 /** By what costs are told apart. */
 export const labelsOf = (costs: readonly Cost[]) =>
@@ -17,9 +21,13 @@ export const shares = (costs: readonly Cost[], by: string | undefined, of: strin
 /** What each tenant's month comes to, as it is on its invoice. */
 const byTenant = (costs: readonly Cost[]): Map<string, Share> =>
   new Map(
-    costs.map(({ tenant, receivedBytes: bytes, currency, total }) => [
+    costs.map(({ tenant, receivedBytes: bytes, currency, total, forecast }) => [
       tenant,
-      { bytes, amounts: new Map(currency ? [[currency, total]] : []) },
+      {
+        bytes,
+        amounts: new Map(currency ? [[currency, total]] : []),
+        ...(currency && forecast !== undefined && { forecast: [currency, forecast] as const }),
+      },
     ]),
   );
 

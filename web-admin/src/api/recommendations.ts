@@ -1,0 +1,25 @@
+import { createClient } from "@connectrpc/connect";
+import { useTransport } from "@connectrpc/connect-query";
+import { useQuery, useQueryClient } from "@tanstack/react-query";
+import { PolicyService, type PolicySet } from "./gen/takt/admin/v1/policies_pb";
+
+const MINUTE = 60_000;
+
+/** The server reads traces for these. So they are asked for once for the policies as they are, whatever else changes. */
+export function useRecommendations({ tenant, policies }: PolicySet) {
+  const client = createClient(PolicyService, useTransport());
+  const queries = useQueryClient();
+  const queryKey = ["recommendations", tenant, policies.map(({ id, version }) => `${id} ${version}`)];
+  const { data, error } = useQuery({
+    queryKey,
+    queryFn: ({ signal }) => client.listRecommendations({ tenant, dismissed: true }, { signal, timeoutMs: MINUTE }),
+    staleTime: "static",
+    gcTime: MINUTE,
+    retry: false,
+  });
+  const onDismissed = (id: string) => {
+    const recommendations = data?.recommendations.map((one) => (one.id === id ? { ...one, dismissed: true } : one));
+    queries.setQueryData(queryKey, data && { ...data, recommendations });
+  };
+  return { data, error, onDismissed };
+}

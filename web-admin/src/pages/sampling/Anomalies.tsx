@@ -1,0 +1,54 @@
+import { useQuery } from "@tanstack/react-query";
+import type { Anomaly } from "../../api/sampling";
+import { ask } from "../../api/tempo";
+import { capital } from "../../format/text";
+import { asDay, asTime, seconds } from "../../format/time";
+import { State } from "../../ui/controls";
+import page from "../../ui/Page.module.css";
+import { Plain } from "../../ui/Plain";
+import { Prose } from "../../ui/Prose";
+import { Section } from "../../ui/Section";
+import type { Column } from "../../ui/Table";
+
+const moment = (unix: number) => (
+  <span className={page.faint}>
+    {asDay(seconds(unix)).slice(0, 6)}, {asTime(seconds(unix))}
+  </span>
+);
+
+const columns: readonly Column<Anomaly>[] = [
+  {
+    name: "Where",
+    width: "18%",
+    cell: ({ service, operation }) => (
+      <>
+        <b className={page.name}>{service}</b> {operation}
+      </>
+    ),
+  },
+  { name: "What", width: "auto", cell: ({ why }) => <Prose>{capital(why)}</Prose> },
+  { name: "Kept by", width: "14%", cell: ({ policy }) => policy.name },
+  { name: "Since, UTC", width: "128px", number: true, cell: ({ since }) => moment(since) },
+  {
+    name: "Until",
+    width: "112px",
+    number: true,
+    cell: ({ until }) => (until * 1000 > Date.now() ? <State tone="warn">It goes on</State> : moment(until)),
+  },
+];
+
+/** What policies have found to be unusual; nothing as long as all is as ever. */
+export function Anomalies({ tenant }: { tenant: string }) {
+  const { data } = useQuery({
+    queryKey: ["anomalies", tenant],
+    queryFn: () => ask<{ anomalies?: Anomaly[] }>("sampling/anomalies", {}, tenant),
+    refetchInterval: 30_000,
+    retry: false,
+  });
+  if (!data?.anomalies?.length) return null;
+  return (
+    <Section title="What is unusual">
+      <Plain label="Anomalies" columns={columns} rows={data.anomalies} id={(one) => JSON.stringify(one)} empty="" />
+    </Section>
+  );
+}

@@ -1,0 +1,31 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+import { useState } from "react";
+import { usePriced } from "../../api/priced";
+import { micro, NO_NUMBER, price } from "../../format/money";
+import { TextField } from "../../ui/Dialog";
+
+type Props = { tenant: string; spec: JsonObject; onChange: (spec: JsonObject) => void };
+
+/** What a policy may cost. The server makes bytes a second of it, and those go when it goes. */
+export function Budget({ tenant, spec, onChange }: Props) {
+  const currency = usePriced(tenant, {}).bill?.currency;
+  const [{ max_amount_per_month: was, max_bytes_per_second: bytes = null }] = useState(spec);
+  const [text, type] = useState(was ? price(BigInt(String(was))) : "");
+  const write = (text: string) => {
+    type(text);
+    // What is no amount leaves no policy that could be sent.
+    const amount = text.trim() ? String(micro(text) ?? "unreadable") : null;
+    onChange({ ...spec, max_amount_per_month: amount, max_bytes_per_second: was || amount ? null : bytes });
+  };
+  return (
+    <TextField
+      label={currency ? `Budget a month, ${currency}` : "Budget a month"}
+      help="What the traces that it keeps may cost; of more, it keeps a fair sample. A trial knows of it once it is written."
+      wrong={text.trim() && (micro(text) ?? -1n) < 0n ? NO_NUMBER : undefined}
+      placeholder="No bound"
+      inputMode="decimal"
+      value={text}
+      onWrite={write}
+    />
+  );
+}

@@ -1,0 +1,46 @@
+import { PolicyService, type PolicySet, type Recommendation } from "../../api/gen/takt/admin/v1/policies_pb";
+import { Change } from "../../ui/Change";
+import page from "../../ui/Page.module.css";
+import { Findings } from "./EditPolicy";
+import { useOthers } from "./others";
+import { sentence } from "./sentence";
+import { Trial } from "./Trial";
+
+type Props = { set: PolicySet; it: Recommendation; onClose: () => void };
+
+export function Apply({ set: { tenant, version }, it, onClose }: Props) {
+  const others = useOthers(tenant, undefined);
+  return (
+    <Change
+      title={`Apply a recommendation to ${tenant}`}
+      warning={others?.length === 0 && "From then on, what no policy keeps is dropped."}
+      method={PolicyService.method.applyRecommendation}
+      request={{ tenant, recommendation: it.id }}
+      ifMatch={version}
+      action={it.policies.length === 1 ? "Add policy" : `Add ${it.policies.length} policies`}
+      also={({ findings }) => <Findings of={findings} />}
+      onClose={onClose}
+    >
+      <ul>
+        {it.policies.map(({ name, rule }) => (
+          <li key={name}>
+            <b className={page.name}>{name}</b>: {sentence(rule)}.
+          </li>
+        ))}
+      </ul>
+      <Trial tenant={tenant} specs={others && [...others, ...it.policies]} />
+    </Change>
+  );
+}
+
+export const Dismiss = ({ set: { tenant }, it, onDone, onClose }: Props & { onDone: () => void }) => (
+  <Change
+    title={`Dismiss a recommendation for ${tenant}`}
+    warning="Those of its kind are left out from now on, for everybody. It can still be applied."
+    method={PolicyService.method.dismissRecommendation}
+    request={{ tenant, recommendation: it.id }}
+    action="Dismiss recommendation"
+    onDone={onDone}
+    onClose={onClose}
+  />
+);

@@ -1,0 +1,15 @@
+import { part } from "../../format/quantity";
+
+export const MEASURES = [
+  ["traces", "Traces kept"],
+  ["bytes", "By size"],
+  ["errors", "Errors"],
+  ["patterns", "Patterns"],
+] as const;
+
+/** Which part of what was `seen` would be kept, and which is now if that is another; nothing where none was seen. */
+export function forecast(seen = 0n, now = 0n, after = 0n): { after: string; now?: string } | undefined {
+  if (seen === 0n) return undefined;
+  const of = (kept: bigint) => part(Number(kept) / Number(seen));
+  return { after: of(after), ...(of(now) !== of(after) && { now: of(now) }) };
+}

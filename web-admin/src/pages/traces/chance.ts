@@ -1,0 +1,12 @@
+import { part } from "../../format/quantity";
+import { standsFor } from "../explain/fate";
+import type { Hit } from "./hits";
+
+/** How likely it was that a trace is here, unless that was sure. */
+export function chance({ spanSet }: Pick<Hit, "spanSet">): string | undefined {
+  const said = spanSet?.attributes?.find(({ key }) => key === "sampling.probability");
+  if (!said) return undefined;
+  const share = said.value.doubleValue ?? 0;
+  if (share === 0) return "brought back";
+  return share > 0.5 ? `${part(share)} kept` : `1 in ${standsFor(share)}`;
+}
