@@ -78,7 +78,7 @@ const TROUBLED = {
   attention: "",
   jobs: "jobs",
   nodes: "nodes",
-  node: "nodes/querier-zone-b-2",
+  node: "nodes/takt-1",
   licences: "licences",
   issuers: "access?tab=issuers",
   refusals: "access?tab=refused",
@@ -117,6 +117,7 @@ async function picture(page: Page, name: string, url: string, then?: () => Promi
     }
 }
 
+test.use({ actionTimeout: 60_000 });
 test.describe.configure({ timeout: 900_000 });
 
 test("pictures of every page", async ({ page, start }) => {
@@ -187,7 +188,7 @@ control: { node: takt-1, auth: { anonymous: admin }, ${vendor(key)} }`);
   await seed(takt.url, takt.token, 8);
   await troubles(takt, key);
   await page.goto(`${takt.console}nodes?state=lost`);
-  await page.getByRole("row", { name: /querier/ }).waitFor({ timeout: 60_000 });
+  await page.getByRole("row", { name: /takt-1/ }).waitFor({ timeout: 60_000 });
   for (const [name, path] of Object.entries(TROUBLED)) await picture(page, `bad-${name}`, takt.console + path);
   await picture(page, "final-invoice", `${takt.console}invoices?order=total`, async () => {
     await page.getByRole("row", { name: /Globe/ }).first().click();

@@ -161,7 +161,7 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await form.getByRole("button", { name: "Change policy" }).click();
   await expect(probes).not.toContainText("a second");
   await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Sampling" }).click();
-  await expect(page.getByRole("row", { name: /12.5 % of 8 traces today so far/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /12.5 % today so far/ })).toBeVisible();
 });
 
 test("who keeps a share sees that in a search, and is told what else to keep", async ({ page, start }) => {
@@ -171,7 +171,7 @@ test("who keeps a share sees that in a search, and is told what else to keep", a
   await sendMany(takt.otlp, 100, 120, { name: "GET /cart" });
   await page.goto(`${takt.console}traces`);
   await soon(page.getByRole("cell", { name: "1 in 20" }).first());
-  await expect(page.getByRole("figure").getByRole("paragraph")).toContainText("%");
+  await expect(page.getByText(/^Traces are sampled/)).toContainText("%");
 
   await page.goto(`${takt.console}tenants/${tenant}/sampling`);
   const advice = page.getByRole("region", { name: "Recommendations" });

@@ -19,6 +19,8 @@ export type Takt = {
   token: string;
   /** Stops the server, and starts it again over the same data after `meanwhile`. */
   away: (meanwhile: () => Promise<void>) => Promise<void>;
+  /** Kills the server, and starts it again as another node: the one that it was is lost. */
+  replace: (node: string) => Promise<void>;
   stop: () => Promise<void>;
 };
 
@@ -54,10 +56,10 @@ ${more}
     return server;
   };
   let server = await launch();
-  const halt = async () => {
+  const halt = async (signal?: "SIGKILL") => {
     if (server.exitCode !== null) return;
     const gone = new Promise((gone) => server.once("exit", gone));
-    server.kill();
+    server.kill(signal);
     await gone;
   };
   const pages = process.env.DEV ? await develop(url) : undefined;
@@ -69,6 +71,11 @@ ${more}
     async away(meanwhile) {
       await halt();
       await meanwhile();
+      server = await launch();
+    },
+    async replace(node) {
+      await halt("SIGKILL");
+      writeFileSync(`${dir}/takt.yaml`, config.replace(/node: [\w-]+/, `node: ${node}`));
       server = await launch();
     },
     async stop() {

@@ -8,7 +8,6 @@ import { LicenceService } from "../../src/api/gen/takt/admin/v1/licences_pb";
 import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { WorkerService } from "../../src/api/gen/takt/control/v1/jobs_pb";
-import { NodeRole, PresenceService } from "../../src/api/gen/takt/control/v1/presence_pb";
 import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
 import { lastMonths } from "../../src/format/period";
 import { adminOf } from "./admin";
@@ -23,17 +22,9 @@ export const vendor = (file: string) =>
   `product: acme-traces, licence_keys: "${/acme=[^\s"]+/.exec(licence("make-key", "acme", "--file", file))?.[0]}"`;
 
 /** A bad day: a node is lost, a job fails, a licence ends, callers and the trace `a9` are refused, and somebody sends petabytes. */
-export async function troubles({ url, otlp, token }: Takt, key: string) {
+export async function troubles({ url, otlp, token, replace }: Takt, key: string) {
   const admin = adminOf(url, token);
-  const node = {
-    node: "querier-zone-b-2",
-    incarnation: 1n,
-    roles: [NodeRole.QUERIER],
-    zone: "zone-b",
-    build: "0.1.0",
-    featureLevel: 1_000,
-  };
-  await createClient(PresenceService, admin).reportPresence({ heartbeats: [{ ...node, address: "10.0.2.17:9095" }] });
+  await replace("takt-2");
 
   const tenant = "globe-telecom";
   await createClient(TenantService, admin).createTenant({ tenant, displayName: "Globe Telecom" });
@@ -43,7 +34,7 @@ export async function troubles({ url, otlp, token }: Takt, key: string) {
   const worker = createClient(WorkerService, admin);
   const { jobs } = await worker.leaseJobs({
     commandId: randomUUID(),
-    worker: "takt-1",
+    worker: "takt-2",
     kinds: ["index"],
     count: 1,
     ttlMilliseconds: 60_000n,

@@ -22,7 +22,8 @@ const columns: readonly Column<Anomaly>[] = [
     width: "18%",
     cell: ({ service, operation }) => (
       <>
-        <b className={page.name}>{service}</b> {operation}
+        <b className={page.name}>{service}</b>
+        <small>{operation}</small>
       </>
     ),
   },

@@ -20,7 +20,7 @@ export function Budget({ tenant, spec, onChange }: Props) {
   return (
     <TextField
       label={currency ? `Budget a month, ${currency}` : "Budget a month"}
-      help="What the traces that it keeps may cost; of more, it keeps a fair sample. A trial knows of it once it is written."
+      help="What the traces that it keeps may cost; beyond that it keeps a fair sample. A trial leaves a new budget out."
       wrong={text.trim() && (micro(text) ?? -1n) < 0n ? NO_NUMBER : undefined}
       placeholder="No bound"
       inputMode="decimal"

@@ -12,14 +12,14 @@ import { useNames } from "../../api/names";
 import { useDays } from "../../api/sampling";
 import { Then } from "../../api/then";
 import { useThings } from "../../api/things";
-import { count, several } from "../../format/quantity";
+import { count, part, several } from "../../format/quantity";
 import { capital } from "../../format/text";
 import { State } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { Refusal } from "../../ui/Refusal";
 import { type Column, Table } from "../../ui/Table";
 import { OnlyNow } from "../OnlyNow";
-import { keptOf, told } from "./days";
+import { told } from "./days";
 
 type Row = { set: PolicySet; name: string; findings: PolicyFinding[] };
 
@@ -96,7 +96,7 @@ const columns: readonly Column<Row>[] = [
     number: true,
     cell: ({ set }) => set.policies.filter(({ spec }) => spec?.shadow).length || null,
   },
-  { name: "Kept", width: "minmax(252px, 1.8fr)", cell: ({ set }) => <Kept tenant={set.tenant} /> },
+  { name: "Traces kept", width: "148px", number: true, cell: ({ set }) => <Kept tenant={set.tenant} /> },
   {
     name: "Odd about them",
     width: "minmax(180px, 3fr)",
@@ -125,12 +125,12 @@ function Kept({ tenant }: { tenant: string }) {
   if (day)
     return (
       <>
-        {keptOf(day)} <span className={page.faint}>{day.when}</span>
+        {part(day.kept / day.traces)} <span className={page.faint}>{day.when}</span>
       </>
     );
   return (
     <span className={page.faint} title={error?.message}>
-      {error ? "Not known" : data && "No traces since yesterday"}
+      {error ? "Not known" : data && "None came"}
     </span>
   );
 }

@@ -8,6 +8,9 @@ const said = (rule: JsonValue) => sentence(fromJson(PolicyRuleSchema, rule));
 test("a policy is a sentence", () => {
   expect(said({ always_sample: {} })).toBe("Keep every trace");
   expect(said({ probabilistic: { share: 125_000_000 } })).toBe("Keep 12.5 % of all traces");
+  expect(said({ diversity: { per_window: 1, window_ns: "3600000000000" } })).toBe(
+    "Keep 1 trace of each pattern every 1 h",
+  );
   expect(said({ latency: { above_ns: "2000000000" } })).toBe("Keep traces longer than 2 s");
   expect(said({ status_code: { status_codes: ["SPAN_STATUS_UNSET", "SPAN_STATUS_ERROR"] } })).toBe(
     "Keep traces with no status or an error",

@@ -6,7 +6,7 @@ import {
   type WeekWindow,
 } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { price } from "../../format/money";
-import { bytes, count } from "../../format/quantity";
+import { bytes, count, several } from "../../format/quantity";
 import { asSpan } from "../../format/span";
 import { capital } from "../../format/text";
 import { asDay } from "../../format/time";
@@ -43,11 +43,13 @@ function traces(rules: PolicyRule[]): string {
   const amounts = parts.flatMap(({ amount }) => (amount === undefined ? [] : [amount]));
   const which = parts.flatMap((part) => (part.which === undefined ? [] : [part.which]));
   if (amounts.length + which.length === 0) return "every trace";
+  if (which.length === 0 && parts.at(-1)?.isWhole) return amounts.join(" of ");
   const kept = which.length ? `traces ${which.join(" and ")}` : "all traces";
   return [...amounts, kept].join(" of ");
 }
 
-type Said = { amount?: string; which?: string };
+/** `isWhole`: the amount needs no “of all traces”. */
+type Said = { amount?: string; which?: string; isWhole?: boolean };
 
 function said({ rule }: PolicyRule): Said {
   const { case: kind, value: it } = rule;
@@ -100,13 +102,19 @@ function said({ rule }: PolicyRule): Said {
     case "firstMatch":
       return { which: `as the first case says that fits: ${it.cases.map(({ name }) => name).join(", ")}` };
     case "diversity":
-      return { amount: `${count(it.perWindow)} of every kind in ${asSpan(it.windowNs)}` };
+      return {
+        amount: `${several(it.perWindow, "trace")} of each pattern every ${asSpan(it.windowNs)}`,
+        isWhole: true,
+      };
     case "volumetric":
       return { amount: `${percent(it.share)} of the volume, more of small groups,` };
     case "adaptive":
       return { amount: `${rate(it)}, more where ${it.keys.join(", ")} is rare,` };
     case "anomaly":
-      return { amount: `${count(it.extraSpansPerSecond)} more spans a second while something is unusual` };
+      return {
+        amount: `${count(it.extraSpansPerSecond)} more spans a second while something is unusual`,
+        isWhole: true,
+      };
     case "extension":
       return { which: `that ${it.name} asks for` };
   }

@@ -79,7 +79,7 @@ export function Sampling() {
       {!isNow && <OnlyNow what="What is kept, unusual or recommended" />}
       {isLive && <Anomalies tenant={tenant} />}
       {policies.length > 0 && isLive && (
-        <Section title="What they keep">
+        <Section title="What the policies keep">
           <WhatIf tenant={tenant} policies={policies} />
         </Section>
       )}
