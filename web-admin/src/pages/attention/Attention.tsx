@@ -1,8 +1,10 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { AttentionService, type Need } from "../../api/gen/takt/admin/v1/attention_pb";
+import { capital } from "../../format/text";
 import { asMoment } from "../../format/time";
 import page from "../../ui/Page.module.css";
+import { Prose } from "../../ui/Prose";
 import { Refusal } from "../../ui/Refusal";
 import css from "./Attention.module.css";
 import { Next } from "./Next";
@@ -43,8 +45,8 @@ const Row = ({ need }: { need: Need }) => (
     <div className={need.grave ? css.grave : css.due}>
       <b>{need.what}</b>
       <p>
-        {need.why}
-        {need.since > 0n && <small> since {asMoment(need.since)}</small>}
+        <Prose>{capital(need.why)}</Prose>
+        {need.since > 0n && <small>Since {asMoment(need.since)}</small>}
       </p>
     </div>
     <Next need={need} />

@@ -3,6 +3,7 @@ import { useMemo } from "react";
 import { type Job, JobService, JobState } from "../../api/gen/takt/admin/v1/jobs_pb";
 import { useWhole } from "../../api/useWhole";
 import { count, several } from "../../format/quantity";
+import { capital } from "../../format/text";
 import { asMoment } from "../../format/time";
 import { jobs as route } from "../../routes";
 import { Act } from "../../ui/Act";
@@ -10,6 +11,7 @@ import { Change } from "../../ui/Change";
 import { Choice } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";
+import { Prose } from "../../ui/Prose";
 import { Refusal } from "../../ui/Refusal";
 import { Sections } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
@@ -78,7 +80,11 @@ const columns: readonly Column<Job>[] = [
     cell: ({ payload, error }) => (
       <>
         {payload && work(payload)}
-        {error && <small>{error}</small>}
+        {error && (
+          <small>
+            <Prose>{capital(error)}</Prose>
+          </small>
+        )}
       </>
     ),
   },
@@ -135,7 +141,7 @@ type Failed = { job: Pick<Job, "job" | "tenant" | "error"> & { version?: bigint 
 export const Retry = ({ job: { job, tenant, error, version }, onClose }: Failed) => (
   <Change
     title={`Try a job of ${tenant} again`}
-    warning={error && `The last attempt said: ${error}`}
+    warning={error && <Prose>{`The last attempt said: ${error}`}</Prose>}
     method={JobService.method.retryJob}
     request={{ job }}
     ifMatch={version}

@@ -62,8 +62,8 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
         </tbody>
         <tfoot>
           <tr>
-            <td colSpan={3}>Total</td>
-            <td>{money(invoice.total, invoice.currency)}</td>
+            <td>Total</td>
+            <td colSpan={3}>{money(invoice.total, invoice.currency)}</td>
             {before && <td className={css.last}>{sum(before.total, invoice.currency)}</td>}
           </tr>
         </tfoot>

@@ -36,14 +36,14 @@ const columns: readonly Column<Licence>[] = [
     width: "auto",
     cell: ({ licence, claims }) => (
       <>
-        {claims?.customer}
+        <b className={page.name}>{claims?.customer}</b>
         <small>{licence}</small>
       </>
     ),
   },
   {
     name: "Allows",
-    width: "30%",
+    width: "22%",
     cell: ({ claims }) =>
       claims && [claims.edition, ...claims.features, limits(claims.limits)].filter(Boolean).join(", "),
   },
@@ -61,7 +61,11 @@ const columns: readonly Column<Licence>[] = [
     name: "(Change)",
     width: "80px",
     number: true,
-    cell: (licence) => <Act form={(close) => <RemoveLicence licence={licence} onClose={close} />}>Remove</Act>,
+    cell: (licence) => (
+      <span className={page.offer}>
+        <Act form={(close) => <RemoveLicence licence={licence} onClose={close} />}>Remove</Act>
+      </span>
+    ),
   },
 ];
 
@@ -119,8 +123,7 @@ function Together({ status }: { status: GetLicenceStatusResponse }) {
       <p>{states[status.state]}</p>
       {passed.map(({ why }) => (
         <p key={why} role="alert">
-          <State tone="warn">A limit needs a look</State>
-          {capital(why)}
+          <State tone="warn">{capital(why)}</State>
         </p>
       ))}
     </div>
