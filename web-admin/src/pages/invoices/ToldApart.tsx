@@ -24,7 +24,7 @@ export function ToldApart({ invoice, before }: { invoice: Invoice; before: Invoi
   if (before)
     columns.push({
       name: month(before.period).split(" ")[0] ?? "",
-      width: "120px",
+      width: "96px",
       number: true,
       cell: ({ before }) => <span className={page.faint}>{sum(before, invoice.currency)}</span>,
     });
