@@ -8,6 +8,9 @@ const said = (rule: JsonValue) => sentence(fromJson(PolicyRuleSchema, rule));
 test("a policy is a sentence", () => {
   expect(said({ always_sample: {} })).toBe("Keep every trace");
   expect(said({ probabilistic: { share: 125_000_000 } })).toBe("Keep 12.5 % of all traces");
+  expect(said({ diversity: { per_window: 1, window_ns: "3600000000000" } })).toBe(
+    "Keep 1 trace of each pattern every 1 h",
+  );
   expect(said({ latency: { above_ns: "2000000000" } })).toBe("Keep traces longer than 2 s");
   expect(said({ status_code: { status_codes: ["SPAN_STATUS_UNSET", "SPAN_STATUS_ERROR"] } })).toBe(
     "Keep traces with no status or an error",
@@ -39,4 +42,10 @@ test("when a policy holds is said in days", () => {
     ],
   });
   expect(notes(spec)).toBe("Only counted, without effect, Mon, Tue 22:00 to 24:00, Mon 22:00 to Tue 06:00 UTC");
+});
+
+test("a budget in money is said with the bytes that it buys", () => {
+  const spec = fromJson(PolicySpecSchema, { max_amount_per_month: "50000000", max_bytes_per_second: "93000" });
+  expect(notes(spec, "EUR")).toBe("Costs at most EUR 50.00 a month, which buys 93 kB a second");
+  expect(notes(spec)).toMatch(/^Costs at most 50.00 a month/);
 });

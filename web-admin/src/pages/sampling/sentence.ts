@@ -5,7 +5,8 @@ import {
   SpanStatus,
   type WeekWindow,
 } from "../../api/gen/takt/control/log/v1/policies_pb";
-import { bytes, count } from "../../format/quantity";
+import { price } from "../../format/money";
+import { bytes, count, several } from "../../format/quantity";
 import { asSpan } from "../../format/span";
 import { capital } from "../../format/text";
 import { asDay } from "../../format/time";
@@ -17,12 +18,17 @@ export function sentence(rule: PolicyRule | undefined): string {
 }
 
 /** What else is said of a policy: when it holds, and how far. */
-export function notes(spec: PolicySpec): string {
-  const { shadow, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
+export function notes(spec: PolicySpec, currency?: string): string {
+  const { shadow, maxAmountPerMonth, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
   const all = [
     ...(shadow ? ["only counted, without effect"] : []),
     ...(maxSpansPerSecond !== undefined ? [`at most ${count(maxSpansPerSecond)} spans a second`] : []),
-    ...(maxBytesPerSecond !== undefined ? [`at most ${bytes(Number(maxBytesPerSecond))} a second`] : []),
+    ...(maxAmountPerMonth !== undefined
+      ? [`costs at most ${currency ? `${currency} ` : ""}${price(maxAmountPerMonth)} a month`]
+      : []),
+    ...(maxBytesPerSecond !== undefined
+      ? [`${maxAmountPerMonth === undefined ? "at most" : "which buys"} ${bytes(Number(maxBytesPerSecond))} a second`]
+      : []),
     ...(startsAt !== undefined ? [`from ${asDay(startsAt)}`] : []),
     ...(expiresAt !== undefined ? [`until ${asDay(expiresAt)}`] : []),
     ...(windows.length ? [`${within(windows)} UTC`] : []),
@@ -37,11 +43,13 @@ function traces(rules: PolicyRule[]): string {
   const amounts = parts.flatMap(({ amount }) => (amount === undefined ? [] : [amount]));
   const which = parts.flatMap((part) => (part.which === undefined ? [] : [part.which]));
   if (amounts.length + which.length === 0) return "every trace";
+  if (which.length === 0 && parts.at(-1)?.isWhole) return amounts.join(" of ");
   const kept = which.length ? `traces ${which.join(" and ")}` : "all traces";
   return [...amounts, kept].join(" of ");
 }
 
-type Said = { amount?: string; which?: string };
+/** `isWhole`: the amount needs no “of all traces”. */
+type Said = { amount?: string; which?: string; isWhole?: boolean };
 
 function said({ rule }: PolicyRule): Said {
   const { case: kind, value: it } = rule;
@@ -94,13 +102,19 @@ function said({ rule }: PolicyRule): Said {
     case "firstMatch":
       return { which: `as the first case says that fits: ${it.cases.map(({ name }) => name).join(", ")}` };
     case "diversity":
-      return { amount: `${count(it.perWindow)} of every kind in ${asSpan(it.windowNs)}` };
+      return {
+        amount: `${several(it.perWindow, "trace")} of each pattern every ${asSpan(it.windowNs)}`,
+        isWhole: true,
+      };
     case "volumetric":
       return { amount: `${percent(it.share)} of the volume, more of small groups,` };
     case "adaptive":
       return { amount: `${rate(it)}, more where ${it.keys.join(", ")} is rare,` };
     case "anomaly":
-      return { amount: `${count(it.extraSpansPerSecond)} more spans a second while something is unusual` };
+      return {
+        amount: `${count(it.extraSpansPerSecond)} more spans a second while something is unusual`,
+        isWhole: true,
+      };
     case "extension":
       return { which: `that ${it.name} asks for` };
   }
