@@ -279,11 +279,7 @@ async fn dropped_traces_stay_for_a_while() {
     let mut sent = BTreeMap::new();
     send(&server, &corpus, 1, &mut sent).await;
     let client = server.client();
-    let explain = async |id: &str| {
-        let path = format!("/api/sampling/explain/{id}");
-        let told = client.get(&path).await.expect("an answer");
-        told.json().expect("a document")
-    };
+    let explain = async |id: &str| get(&server, &format!("/api/sampling/explain/{id}")).await;
     let (first, _) = sent
         .iter()
         .find(|(_, trace)| !trace.has_error)

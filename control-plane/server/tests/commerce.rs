@@ -196,7 +196,7 @@ async fn a_month_costs_what_its_invoice_says_and_labels_say_whose_it_was() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tenants_are_listed_by_name_through_pages() {
     let node = Node::start().await;
-    let mut tenants = wire::tenant_service_client::TenantServiceClient::new(node.routes.clone());
+    let mut tenants = TenantServiceClient::new(node.routes.clone());
     for (tenant, name) in [
         ("t1", "Zeta"),
         ("t2", ""),

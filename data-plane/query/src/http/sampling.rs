@@ -48,7 +48,7 @@ async fn explain(Path(id): Path<String>, query: Query) -> Response {
     query
         .answer(Op::Traces, async |asked: QueryRequest| {
             let frontend = &asked.state.frontend;
-            let explained = frontend.explain(&asked.tenants, trace(&id)?).await?;
+            let explained = Box::pin(frontend.explain(&asked.tenants, trace(&id)?)).await?;
             document(&asked, &explained).await
         })
         .await
@@ -69,7 +69,7 @@ async fn explain_many(query: Query) -> Response {
         .answer(Op::Traces, async |asked: QueryRequest| {
             let mut traces = Vec::new();
             for id in ids(&asked)? {
-                traces.push(asked.state.frontend.explain(&asked.tenants, id).await?);
+                traces.push(Box::pin(asked.state.frontend.explain(&asked.tenants, id)).await?);
             }
             document(&asked, &json!({ "traces": traces })).await
         })

@@ -1,6 +1,8 @@
 import { create, toBinary } from "@bufbuild/protobuf";
+import { useQuery as useAnswer } from "@connectrpc/connect-query";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
+import { LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { PolicySetSchema } from "../../api/gen/takt/admin/v1/policies_pb";
 import type { PolicySpec } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { usePriced } from "../../api/priced";
@@ -84,8 +86,9 @@ const show = (element: HTMLElement | null) => element?.scrollIntoView({ block: "
 type OutcomeProps = { simulated: Simulated; seconds: number } & Pick<Props, "tenant" | "isChange" | "children">;
 
 function Outcome({ simulated, seconds, tenant, isChange, children }: OutcomeProps) {
-  const now = usePriced(tenant, used(simulated, simulated.now.bytes, seconds));
-  const tried = usePriced(tenant, used(simulated, simulated.kept.bytes, seconds));
+  const sent = useAnswer(LedgerService.method.getUsage, { tenant }, { retry: false }).data?.usage.at(-1)?.quantities;
+  const now = usePriced(tenant, used(simulated, simulated.now.bytes, seconds, sent));
+  const tried = usePriced(tenant, used(simulated, simulated.kept.bytes, seconds, sent));
   if (simulated.seen.traces === 0) return <p>No trace came in that time.</p>;
   const { says, bad } = failing(simulated);
   const unpriced = now.error ?? tried.error;

@@ -56,6 +56,8 @@ test("all that is received is priced, and what is kept of it", () => {
     received_spans: 2_700_000n,
     kept_bytes: 30_000n,
   });
+  const sent = { received_bytes: 4_000n, received_spans: 2n };
+  expect(used(simulated, 1_000, 86_400, sent).received_bytes).toBe(2_000n * 2_700_000n);
   const { USAGE, MINIMUM, TAX } = InvoiceLineKind;
   const lines = [USAGE, USAGE, MINIMUM, TAX].map((kind) => ({ kind, amount: 1_250_000n }));
   expect(cost(create(InvoiceSchema, { currency: "EUR", lines }))).toBe("EUR 2.50");

@@ -19,10 +19,17 @@ export function compared({ seen, now, kept }: Simulated, seconds: number): Row[]
   ];
 }
 
-/** What is billed in a month in which so many of the bytes that were seen are kept. */
-export function used({ seen }: Simulated, kept: number, seconds: number) {
+/** What is billed in a month in which so many of the bytes that were seen are kept. Those are of spans alone, and a bill counts whole requests: `sent` tells their size. */
+export function used({ seen }: Simulated, kept: number, seconds: number, sent: Record<string, bigint> = {}) {
+  const perSpan = Number(sent.received_bytes) / Number(sent.received_spans);
+  const scale = (perSpan * seen.spans) / seen.bytes;
+  const size = (bytes: number) => bytes * (Number.isFinite(scale) ? scale : 1);
   const monthly = (value: number) => BigInt(Math.round((value * MONTH) / seconds));
-  return { received_bytes: monthly(seen.bytes), received_spans: monthly(seen.spans), kept_bytes: monthly(kept) };
+  return {
+    received_bytes: monthly(size(seen.bytes)),
+    received_spans: monthly(seen.spans),
+    kept_bytes: monthly(size(kept)),
+  };
 }
 
 /** What the usage on a bill costs: minimum, credits and tax have nothing to do with policies. */
