@@ -55,7 +55,7 @@ async fn who_looks_after_the_money_looks_after_nothing_else() {
         .iter()
         .filter(|may| may.ends_with(":write"))
         .collect();
-    assert_eq!(writes, ["ledger:write"], "{told:?}");
+    assert_eq!(writes, ["ledger:write", "licence:write"], "{told:?}");
     let authorization = format!("Bearer {token}");
     for (method, is_allowed) in [
         (AdminMethod::BillingListRateCards, true),
