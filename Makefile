@@ -4,7 +4,6 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/takt/target
 TOOLS ?= $(HOME)/.cache/takt/tools
 PYTHON := $(TOOLS)/python/.installed
 NODE_BIN := $(TOOLS)/node_modules/.bin
-DENY := $(TOOLS)/bin/cargo-deny
 VERSITYGW := $(TOOLS)/bin/versitygw
 BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64/x64/)/bin/buf
 # The console is part of the binary. Without npm it is left out, and `/console/` says so.
@@ -20,23 +19,25 @@ DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 
-.PHONY: run test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
+
+console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
 
 test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, the OpenTelemetry SDK and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked
 	$(MAKE) test-console
 
 test-console: $(CHROMIUM) ## the console in a browser, against the server that the tests have built
-	cd web-admin && npx vitest run && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console
+	cd web-admin && npx vitest run && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console --project budgets --grep-invert @quiet
 
 budgets: $(CHROMIUM) $(CONSOLE) ## what pages of the console cost, on a quiet machine
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(DENY) $(PYTHON) $(NODE_BIN)/azurite-blob $(CONSOLE) ## everything a machine can check without running the server; changes nothing
+verify: $(PYTHON) $(NODE_BIN)/azurite-blob $(CONSOLE) ## everything a machine can check without running the server; changes nothing
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
@@ -48,7 +49,7 @@ verify: $(DENY) $(PYTHON) $(NODE_BIN)/azurite-blob $(CONSOLE) ## everything a ma
 	cd web-admin && $(BUF) generate --output node_modules/.gen && diff -r src/api/gen node_modules/.gen/src/api/gen
 	cd web-admin && npx tsc --noEmit && npx biome check
 	cargo fetch --quiet --locked
-	$(DENY) --offline check bans licenses sources
+	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
 	$(TOOLS)/python/bin/typos
 
 fix: $(PYTHON) $(NODE_BIN)/azurite-blob $(MODULES) ## writes what verify checks, where a machine can
@@ -76,8 +77,8 @@ bench-sampling: ## what deciding and explaining cost; with NEZHA=DIR of that dat
 bench-blocks: ## finding something among 100,000 blocks of 1,000 tenants, behind a store that takes 20 ms a request
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)
 
-demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)')
-demo: ## sends a sample to the server of `make run` and asks for it; OTLP= and API= where it listens elsewhere, TOKEN= where it asks who you are
+demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
+demo: ## sends a sample to the server of `make run` and asks for it; OTLP= and API= where it listens elsewhere, TOKEN= and TENANT= where it asks for them
 	$(QUICK) send tests/golden/shop-3k/shop-3k.otlp.zst --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
 	$(QUICK) query '{ status = error }' $(if $(API),--endpoint $(API)) $(SHOWN)
 
@@ -148,7 +149,7 @@ $(PYTHON): tests/services/python.py tests/services/requirements.txt
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
 	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15
-	for try in 1 2 3; do $(TOOLS)/installer/bin/python $< 3.12.9 $(AS_OF) $(TOOLS)/python && break; done
+	for try in 1 2 3; do $(TOOLS)/installer/bin/python $< $(AS_OF) $(TOOLS)/python && break; done
 	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement $(word 2,$^)
 	rm -rf $(TOOLS)/installer
 	touch $@
@@ -165,7 +166,3 @@ $(VERSITYGW): | $(PYTHON)
 		$(TOOLS)/python/bin/go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
 	rm -rf $(TOOLS)/build
 	touch $@
-
-$(DENY):
-	CARGO_TARGET_DIR=$(TOOLS)/build cargo install --locked --debug --root $(TOOLS) cargo-deny@0.20.2
-	rm -rf $(TOOLS)/build

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// How long each target runs.
+    /// How long each target has a processor.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// Only this target.

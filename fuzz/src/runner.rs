@@ -1,4 +1,4 @@
-//! One target for a bounded time.
+//! One target for a bounded time. All times are those of its thread on a processor, so a busy machine tries as much as an idle one.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use takt_kit::clock::thread_time;
 use takt_testkit::Usage;
-use tokio::time::Instant;
 
 use crate::mutate::{Random, mutate};
 use crate::pool::Pool;
@@ -33,9 +33,9 @@ pub(crate) fn run(
         let effect = judge(&target, input, failures)?;
         pool.offer(input, effect, &mut random);
     }
-    let began = Instant::now();
+    let until = thread_time() + time;
     let mut inputs = seeds.len();
-    while began.elapsed() < time {
+    while thread_time() < until {
         let mut input = pool.pick(&mut random).to_vec();
         let other = pool.pick(&mut random).to_vec();
         mutate(&mut random, &mut input, &other, target.words);
@@ -62,9 +62,9 @@ pub(crate) fn run(
 
 /// Runs one input; a panic or a very long run is a failure, kept on disk.
 fn judge(target: &Target, input: &[u8], failures: &Path) -> anyhow::Result<Effect> {
-    let began = Instant::now();
+    let began = thread_time();
     let outcome = catch_unwind(AssertUnwindSafe(|| (target.run)(input)));
-    let took = began.elapsed();
+    let took = thread_time().saturating_sub(began);
     match outcome {
         Ok(effect) if took < TOO_LONG => Ok(effect),
         outcome => {

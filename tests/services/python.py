@@ -1,4 +1,4 @@
-"""Installs a Python from conda-forge, as it was on a day: `python.py VERSION DAY DIRECTORY`."""
+"""Installs Python and programs that take minutes to compile from conda-forge, as it was on a day: `python.py DAY DIRECTORY`."""
 
 import asyncio
 import sys
@@ -6,11 +6,13 @@ from datetime import datetime, timezone
 
 from rattler import VirtualPackage, install, solve
 
+PACKAGES = ["python=3.12.9", "cargo-deny=0.19.0"]
 
-async def main(version: str, day: str, directory: str) -> None:
+
+async def main(day: str, directory: str) -> None:
     packages = await solve(
         ["conda-forge"],
-        [f"python={version}"],
+        PACKAGES,
         virtual_packages=VirtualPackage.detect(),
         exclude_newer=datetime.fromisoformat(day).replace(tzinfo=timezone.utc),
     )

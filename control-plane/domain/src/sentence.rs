@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use takt_model::TenantId;
+use takt_model::{Limits, TenantId};
 
 use crate::ledger::{Currency, chain};
 use crate::licences::Standing;
@@ -59,7 +59,15 @@ impl Display for Money {
         let digits = format!("{micros:06}");
         let (cents, rest) = digits.split_at(2);
         let rest = rest.trim_end_matches('0');
-        write!(f, "{currency} {sign}{whole}.{cents}{rest}")
+        write!(f, "{currency} {sign}{}.{cents}{rest}", grouped(whole))
+    }
+}
+
+/// With commas between its thousands.
+fn grouped(number: u64) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
     }
 }
 
@@ -119,16 +127,34 @@ impl Display for tenants::Event {
     }
 }
 
+/// The value of a limit, as in `120,000,000 bytes per second`.
+fn with_unit(name: &str, value: &str) -> String {
+    let field = Limits::fields().iter().find(|field| field.name == name);
+    let (Some(field), Ok(number)) = (field, value.parse()) else {
+        return value.to_owned();
+    };
+    let number = match field.unit {
+        _ if number == 0 && field.zero_is_unbounded => return "unbounded".to_owned(),
+        "bytes" => format!("{} bytes", grouped(number)),
+        _ => grouped(number),
+    };
+    match field.per {
+        "" => number,
+        per => format!("{number} per {per}"),
+    }
+}
+
 impl Display for overrides::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Set { layer, name, value } => match layer {
-                Layer::Defaults => write!(f, "{name} is {value} for all tenants"),
-                Layer::Tenant(tenant) => write!(f, "{name} is {value} for {tenant}"),
-                Layer::OfTenantItself(tenant) => {
-                    write!(f, "{name} is {value} for {tenant}, which set it itself")
+            Self::Set { layer, name, value } => {
+                write!(f, "{name} is {} for ", with_unit(name, value))?;
+                match layer {
+                    Layer::Defaults => write!(f, "all tenants"),
+                    Layer::Tenant(tenant) => write!(f, "{tenant}"),
+                    Layer::OfTenantItself(tenant) => write!(f, "{tenant}, which set it itself"),
                 }
-            },
+            }
             Self::Cleared { layer, name } => match layer {
                 Layer::Defaults => write!(f, "{name} is as built in for all tenants"),
                 Layer::Tenant(tenant) => write!(f, "{tenant} inherits {name}"),
@@ -287,6 +313,14 @@ impl Display for decisions::Event {
     }
 }
 
+fn realm(realm: &access::Realm) -> String {
+    let part = if realm.is_whole() { "" } else { "a part of " };
+    match &realm.tenants {
+        access::Tenants::All => format!("{part}all tenants"),
+        access::Tenants::One(tenant) => format!("{part}{tenant}"),
+    }
+}
+
 impl Display for access::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let scopes = |spec: &access::PolicySpec| list(spec.scopes.iter().map(|scope| scope.name()));
@@ -297,7 +331,12 @@ impl Display for access::Event {
                 write!(f, "Access policy {name} is switched off")
             }
             Self::PolicyCreated { name, spec } | Self::PolicyUpdated { name, spec } => {
-                write!(f, "Access policy {name} allows {}", scopes(spec))
+                let whose = list(spec.realms.iter().map(realm));
+                write!(
+                    f,
+                    "Access policy {name} allows {} for {whose}",
+                    scopes(spec)
+                )
             }
             Self::PolicyDeleted { name } => write!(f, "Access policy {name} is deleted"),
             Self::TokenCreated { name, spec } => {
@@ -374,8 +413,12 @@ fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::
             }
         }
         chain::What::Entry(entry) => {
-            let debits = entry.lines.iter().filter(|line| line.amount > 0);
-            let moved = list(debits.map(|line| Money(line.currency, line.amount)));
+            let mut debits = BTreeMap::<_, i64>::new();
+            for line in entry.lines.iter().filter(|line| line.amount > 0) {
+                let sum = debits.entry(line.currency).or_default();
+                *sum = sum.saturating_add(line.amount);
+            }
+            let moved = list(debits.into_iter().map(|(of, sum)| Money(of, sum)));
             let why = Why(&entry.memo);
             write!(f, "{moved} moved in the books of {tenant}{why}")
         }

@@ -146,6 +146,3 @@ pub(crate) fn begin(txn: &WriteTransaction, after: Revision) -> Result<(), redb:
     };
     put_value(txn, TRAIL, &trail.encode_to_vec())
 }
-
-#[cfg(test)]
-mod tests;

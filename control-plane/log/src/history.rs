@@ -108,6 +108,3 @@ pub(crate) fn leave(
     trail.extent.gap = (up_to > after).then_some(Stretch { after, up_to });
     trail.close()
 }
-
-#[cfg(test)]
-mod tests;

@@ -204,6 +204,3 @@ pub(crate) fn oldest_checkpoint(
     let oldest = table.first()?;
     Ok(oldest.map(|(revision, sealed)| (revision.value(), sealed.value().to_vec())))
 }
-
-#[cfg(test)]
-mod tests;

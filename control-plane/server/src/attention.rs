@@ -1,9 +1,11 @@
 //! What needs a person: all that is broken, lost or waits for somebody, as sentences.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use takt_domain::ledger::invoice;
 use takt_domain::licences::{self, merged};
-use takt_domain::{Resource, Standing, State, Subject, jobs, ledger, nodes};
+use takt_domain::{Resource, Standing, State, Subject, jobs, ledger, nodes, ring};
 use takt_kit::blocking;
 use takt_log::Cluster;
 use takt_model::{TenantId, UnixNano};
@@ -17,6 +19,10 @@ use crate::rows::subject_to_wire;
 
 /// More than this many of a kind are one line: who has a hundred failed jobs has one problem.
 const FEW: usize = 3;
+/// Within so long the control plane finds an owner for a new partition, if there is one to be found.
+const OWNED_WITHIN: Duration = Duration::from_secs(30);
+/// Who has not billed a month anew within so long has meant it to stay without an invoice.
+const BILLED_ANEW_WITHIN: Duration = Duration::from_hours(31 * 24);
 
 pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
     methods.on(move |call, _: wire::GetAttentionRequest| {
@@ -53,6 +59,9 @@ fn attention(
         let lost = together(lost_nodes(state), Resource::Node, "nodes are lost");
         needs.extend(lost);
     }
+    if may(Verb::Read, Kind::Ring)? {
+        needs.extend(unowned_partitions(state, call.now()));
+    }
     if may(Verb::Read, Kind::Job)? {
         let failed = together(failed_jobs(state), Resource::Job, "jobs were given up");
         needs.extend(failed);
@@ -74,7 +83,8 @@ fn attention(
     }
     if may(Verb::Write, Kind::Ledger)? {
         needs.extend(drafts(state));
-        let stuck = missing_invoices(state, call.now());
+        let mut stuck = missing_invoices(state, call.now());
+        stuck.extend(taken_back(state, call.now()));
         needs.extend(together(stuck, Resource::Account, "invoices are missing"));
     }
     needs.sort_by_key(|need| !need.grave);
@@ -147,6 +157,31 @@ fn lost_nodes(state: &State) -> Vec<wire::Need> {
         }
     })
     .collect()
+}
+
+/// For each ring, the partitions that no node answers for.
+fn unowned_partitions(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> {
+    let is_there = |owner: &ring::Holder| {
+        let node = state.nodes.by_name.get(&owner.node);
+        node.is_some_and(|node| node.standing != nodes::Standing::Lost)
+    };
+    let is_unowned = move |partition: &ring::Partition| {
+        let mut seats = partition.seats.values();
+        now.since(partition.created_at) >= OWNED_WITHIN
+            && !seats.any(|seat| seat.owner.as_ref().is_some_and(is_there))
+    };
+    let rings = state.ring.by_purpose.iter();
+    rings.filter_map(move |(purpose, ring)| {
+        let all = ring.partitions.values();
+        let what = match all.filter(|partition| is_unowned(partition)).count() {
+            0 => return None,
+            1 => format!("A partition of the ring {purpose} has no owner"),
+            count => format!("{count} partitions of the ring {purpose} have no owner"),
+        };
+        let subject = Subject::named(Resource::Ring, purpose.name());
+        let why = "Their nodes are lost, or no node with the role for them has joined.";
+        Some(grave(&subject, what, why))
+    })
 }
 
 fn failed_jobs(state: &State) -> Vec<wire::Need> {
@@ -241,6 +276,35 @@ fn missing_invoices(state: &State, now: UnixNano) -> Vec<wire::Need> {
         .collect()
 }
 
+/// A month whose invoice was taken back gets no other until somebody asks for it.
+fn taken_back(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> {
+    state.ledger.books.iter().flat_map(move |(tenant, book)| {
+        book.invoices.iter().filter_map(move |(id, void)| {
+            let (period, since) = (void.bill.period, void.settled_at?);
+            let is_last = |other: &invoice::Invoice| {
+                other.bill.period != period
+                    || other.standing == invoice::Standing::Void && other.version <= void.version
+            };
+            let is_due = now.since(since) < BILLED_ANEW_WITHIN
+                && book.invoices.values().all(|other| is_last(other));
+            let subject = Subject {
+                name: id.to_string(),
+                ..Subject::of_tenant(Resource::Invoice, tenant)
+            };
+            let what = format!("{tenant} has no invoice for {period}");
+            is_due.then(|| wire::Need {
+                grave: false,
+                since: since.0,
+                ..grave(
+                    &subject,
+                    what,
+                    "It was taken back, and none was drafted anew.",
+                )
+            })
+        })
+    })
+}
+
 fn drafts(state: &State) -> Option<wire::Need> {
     let books = state.ledger.books.values();
     let drafts = books.flat_map(|book| book.drafts());
@@ -253,7 +317,7 @@ fn drafts(state: &State) -> Option<wire::Need> {
     let months: BTreeSet<_> = periods.into_iter().collect();
     let months: Vec<String> = months.iter().map(ToString::to_string).collect();
     let why = format!(
-        "For {}. Look through them before they get their numbers.",
+        "For {}. A draft can be corrected until it gets its number.",
         months.join(", ")
     );
     Some(wire::Need {

@@ -61,7 +61,10 @@ pub(crate) fn methods(methods: &mut Methods) {
     methods.on(|call, request: wire::ListHistoryRequest| async move {
         reached(&call.shared.views, Revision(request.min_revision)).await?;
         let page = Page::asked(request.page_size, &request.page_token, revision)?;
-        let before = page.after.unwrap_or(Revision(u64::MAX));
+        let before = page.after.unwrap_or_else(|| match request.max_revision {
+            0 => Revision(u64::MAX),
+            last => Revision(last.saturating_add(1)),
+        });
         let size = match request.page_size {
             0 => 100,
             asked => page::size(asked),

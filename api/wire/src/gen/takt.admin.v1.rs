@@ -14665,6 +14665,9 @@ pub struct ListHistoryRequest {
     /// Waits until the node that is asked has this revision; say the one a change was answered with to find it here.
     #[prost(uint64, tag = "6")]
     pub min_revision: u64,
+    /// Only decisions that were made by this revision; 0 is all.
+    #[prost(uint64, tag = "7")]
+    pub max_revision: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHistoryResponse {

@@ -9,21 +9,26 @@ use std::process::Command;
 
 #[test]
 fn a_log_without_the_stale_check_is_caught() {
-    let said = caught("skip-stale-check", 100);
+    let said = caught("skip-stale-check", 30);
     assert!(said.contains("DecidedRightly"), "{said}");
 }
 
 #[test]
 fn a_log_that_acknowledges_entries_before_it_syncs_them_is_caught() {
-    caught("acknowledge-entries-before-sync", 100);
+    caught("acknowledge-entries-before-sync", 0);
 }
 
-/// What a seed that does not hold with a flaw says; so many are tried at most. It says the same again, the
-/// command that shows it again is printed, and without the flaw the seed holds.
-fn caught(flaw: &str, seeds: u64) -> String {
+/// What a seed that does not hold with a flaw says. It says the same again, the command that shows it again is printed,
+/// and without the flaw the seed holds. The search begins with the seed that caught it last, and goes on when the simulation has changed.
+fn caught(flaw: &str, first: u64) -> String {
     let broken = format!("--flaw={flaw}");
-    let (held, many) = sim(&["--seeds", &seeds.to_string(), "--until-failure", &broken]);
-    assert!(!held, "`{flaw}` was caught by none of {seeds} seeds");
+    let (held, many) = sim(&[
+        "--seeds=100",
+        &format!("--first={first}"),
+        "--until-failure",
+        &broken,
+    ]);
+    assert!(!held, "`{flaw}` was caught by none of 100 seeds");
     let command = |line: &str| {
         let (seed, flaw) = line
             .trim()

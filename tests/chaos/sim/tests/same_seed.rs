@@ -12,22 +12,17 @@ use std::process::{Child, Command, Stdio};
 /// Two processes, because what differs between them (addresses, hashing keys, the time of day) must
 /// not matter.
 #[test]
-fn the_same_seed_twice_gives_the_same_trace_byte_for_byte() {
+fn the_same_seed_twice_gives_the_same_trace_byte_for_byte_and_another_does_not() {
     let dir = tempfile::tempdir().unwrap();
+    let mut before = Vec::new();
     for seed in [0, 1, 7] {
         let runs = ["one", "other"].map(|name| start(seed, &dir.path().join(name)));
         let [one, other] = runs.map(Run::trace);
         assert!(one.len() > 100_000, "seed {seed} traces little");
         assert!(one == other, "seed {seed} gave two traces");
+        assert!(one != before, "seed {seed} gave the trace of another");
+        before = one;
     }
-}
-
-#[test]
-fn another_seed_gives_another_trace() {
-    let dir = tempfile::tempdir().unwrap();
-    let runs = [2, 3].map(|seed| start(seed, &dir.path().join(seed.to_string())));
-    let [one, other] = runs.map(Run::trace);
-    assert!(one != other);
 }
 
 struct Run {

@@ -1,0 +1,241 @@
+//! What people decided is there when what machines reported is long forgotten.
+#![expect(
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "helpers of tests stop at the first surprise"
+)]
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::local::LocalFileSystem;
+use takt_domain::nodes::{self, NodeName, Profile, Role, Zone};
+use takt_domain::{Command, CommandId, RECONCILER, Resource, Subject, cluster, tenants};
+use takt_kit::{Clock as _, ManualClock};
+use takt_log::{Archive, Handle, Proposal, Recorded, Settings, restore};
+use takt_model::{ByteSize, NodeId, Revision, TenantId, UnixNano};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::voter::{start, start_with, stop};
+
+const ALL: Revision = Revision(u64::MAX);
+const DAY: Duration = Duration::from_hours(24);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn decisions_of_people_outlive_a_flood_of_reports_restarts_and_restores() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = settings(&dir);
+    let (log, tasks, _) = start(settings.clone()).await;
+    let decided = [create(&log, 1).await, create(&log, 2).await];
+    report(&log, 0..200).await;
+    let third = create(&log, 3).await;
+    assert!(log.kept_after().await.unwrap() > decided[1]);
+    check(&log, &[third, decided[1], decided[0]]).await;
+    let backup: Vec<u8> = log.backup().try_collect::<Vec<_>>().await.unwrap().concat();
+    stop(log, tasks).await;
+
+    let (log, tasks, _) = start(settings).await;
+    check(&log, &[third, decided[1], decided[0]]).await;
+    stop(log, tasks).await;
+
+    let restored = dir.path().join("restored");
+    restore(backup.as_slice(), &restored, NodeId(1), "in-process").unwrap();
+    let (log, tasks, _) = start(Settings::new(restored)).await;
+    check(&log, &[third, decided[1], decided[0]]).await;
+    stop(log, tasks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_older_than_wanted_is_forgotten() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, tasks, clock) = start(settings(&dir)).await;
+    let first = create(&log, 1).await;
+    pass(&log, &clock, 6).await;
+    let second = create(&log, 2).await;
+    pass(&log, &clock, 6).await;
+    report(&log, 0..200).await;
+    check(&log, &[second]).await;
+    assert_eq!(kept_after(&log).await, first);
+    assert_eq!(log.about(&tenant(1), ALL, 10).await.unwrap(), []);
+    stop(log, tasks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_from_the_future_makes_nobody_forget() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, tasks, clock) = start(settings(&dir)).await;
+    let first = create(&log, 1).await;
+    clock.advance(3000 * DAY);
+    let second = create(&log, 2).await;
+    clock.set(UnixNano::from_secs(1_800_000_000));
+    report(&log, 0..200).await;
+    check(&log, &[second, first]).await;
+    stop(log, tasks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_does_not_fit_is_forgotten_oldest_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = Settings {
+        audit_bytes: ByteSize(1000),
+        ..settings(&dir)
+    };
+    let (log, tasks, _) = start(settings).await;
+    let mut decided = Vec::new();
+    for number in 0..100 {
+        decided.push(create(&log, number).await);
+    }
+    report(&log, 0..200).await;
+    let kept = people(&log.before(ALL, 1000).await.unwrap());
+    assert!((5..50).contains(&kept.len()), "{}", kept.len());
+    decided.reverse();
+    assert_eq!(kept, decided[..kept.len()]);
+    let oldest = kept_after(&log).await;
+    assert_eq!(oldest, decided[kept.len()]);
+    stop(log, tasks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_forgotten_is_read_from_the_archive() {
+    let dir = tempfile::tempdir().unwrap();
+    let bucket = tempfile::tempdir().unwrap();
+    let archive = Archive {
+        store: Arc::new(LocalFileSystem::new_with_prefix(bucket.path()).unwrap()),
+        dir: "audit".into(),
+    };
+    let (log, tasks, clock) = start_with(settings(&dir), Some(archive.clone())).await;
+    let mut decided = Vec::new();
+    for number in 0..5 {
+        decided.push(create(&log, number).await);
+        pass(&log, &clock, 3).await;
+        report(&log, number * 100..number * 100 + 100).await;
+    }
+    // Nothing goes before it is archived.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let mut incarnations = 500..;
+    while people(&log.before(ALL, 1000).await.unwrap()).len() == 5 {
+        assert!(Instant::now() < deadline, "nothing is archived");
+        let next = incarnations.next().unwrap();
+        report(&log, next..next + 1).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let here = people(&log.before(ALL, 1000).await.unwrap());
+    assert!(here.len() < 5);
+    let (all, kept_after) = audited(&log, UnixNano(0)).await;
+    assert_eq!((all, kept_after), (decided.clone(), Revision(0)));
+
+    // What is here is shown without the archive.
+    std::fs::remove_dir_all(bucket.path().join("audit")).unwrap();
+    std::fs::write(bucket.path().join("audit"), "no directory").unwrap();
+    let now = clock.now();
+    let (newest, _) = audited(&log, now.minus(DAY)).await;
+    assert_eq!(newest, decided[5 - here.len()..]);
+    stop(log, tasks).await;
+}
+
+/// Who decided what, page by page.
+async fn audited(log: &Handle, from: UnixNano) -> (Vec<Revision>, Revision) {
+    let (mut after, mut found) = (Revision(0), Vec::new());
+    loop {
+        let page = log.audit(after, from, 7).await.unwrap();
+        found.extend(people(&page.recorded));
+        match page.recorded.last() {
+            Some(last) if page.more => after = last.revision,
+            Some(_) | None => return (found, page.kept_after),
+        }
+    }
+}
+
+/// Holds every way to look back against what was decided, newest first.
+async fn check(log: &Handle, decided: &[Revision]) {
+    let mut all = log.before(ALL, 1000).await.unwrap();
+    assert_eq!(people(&all), decided);
+    let newest = log.newest(1000).await.unwrap();
+    let whole = newest.windows(2);
+    assert!(
+        whole
+            .into_iter()
+            .all(|two| two[0].batch.decided_at == two[1].revision)
+    );
+    all.reverse();
+    assert_eq!(log.after(Revision(0), 1000).await.unwrap(), all);
+    let [.., second, last] = all.as_slice() else {
+        panic!("{all:?}");
+    };
+    let rest = log.after(second.revision, 1000).await.unwrap();
+    assert_eq!(rest, std::slice::from_ref(last));
+    for recorded in all.iter().filter(|recorded| !recorded.batch.is_routine()) {
+        let subject = recorded.batch.events[0].subject();
+        let about = log.about(&subject, ALL, 10).await.unwrap();
+        assert_eq!(about, std::slice::from_ref(recorded));
+    }
+}
+
+async fn kept_after(log: &Handle) -> Revision {
+    let page = log.audit(Revision(0), UnixNano(0), 1).await;
+    page.unwrap().kept_after
+}
+
+fn people(recorded: &[Recorded]) -> Vec<Revision> {
+    let people = recorded.iter().filter(|one| one.batch.actor == "ada");
+    people.map(|one| one.revision).collect()
+}
+
+fn settings(dir: &tempfile::TempDir) -> Settings {
+    Settings {
+        snapshot_every: 10,
+        history_keep: 30,
+        audit_keep: 10 * DAY,
+        ..Settings::new(dir.path().join("log"))
+    }
+}
+
+fn tenant(number: u64) -> Subject {
+    let tenant = TenantId::new(&format!("t{number}")).unwrap();
+    Subject::of_tenant(Resource::Tenant, &tenant)
+}
+
+async fn create(log: &Handle, number: u64) -> Revision {
+    let tenant = tenant(number).tenant.unwrap();
+    propose(log, "ada", tenants::Command::create(tenant).into()).await
+}
+
+/// Days go by, and the log hears of them.
+async fn pass(log: &Handle, clock: &ManualClock, days: u32) {
+    for _ in 0..days {
+        clock.advance(DAY);
+        propose(log, RECONCILER, cluster::Command::NoteTime.into()).await;
+    }
+}
+
+/// A node that starts again and again.
+async fn report(log: &Handle, incarnations: std::ops::Range<u64>) {
+    for incarnation in incarnations {
+        let join = nodes::Command::Join {
+            node: NodeName::new("worker").unwrap(),
+            incarnation: incarnation + 1,
+            profile: Profile {
+                roles: BTreeSet::from([Role::Worker]),
+                zone: Zone::new("a").unwrap(),
+                build: String::new(),
+                feature_level: 8,
+                address: String::new(),
+            },
+        };
+        propose(log, "token:worker", join.into()).await;
+    }
+}
+
+async fn propose(log: &Handle, actor: &str, command: Command) -> Revision {
+    let proposal = Proposal {
+        id: CommandId(Uuid::from_u128(u128::from(log.state().revision.0) + 1)),
+        actor: actor.to_owned(),
+        fingerprint: None,
+        command,
+        dry_run: false,
+    };
+    log.propose(proposal).await.unwrap().revision
+}

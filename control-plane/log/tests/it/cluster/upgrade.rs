@@ -1,0 +1,153 @@
+//! Voters are replaced one by one by a build with a new level of events, and by the old one again, while commands flow.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use takt_kit::Tasks;
+use takt_log::{Handle, OpenError, PastError};
+use takt_model::{NodeId, Revision};
+
+use super::nodes::{Node, Place, cluster_of, create, eventually, leader, tenant};
+
+const OLD: u32 = 8;
+const NEW: u32 = 9;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_with_a_new_level_comes_and_goes_while_commands_flow() {
+    let places = (1..=3).map(|node| Place {
+        level: Some(OLD),
+        snapshot_every: 10,
+        ..Place::new(node)
+    });
+    let mut cluster = Cluster::of(cluster_of(places).await);
+
+    cluster.restart(1, NEW).await;
+    cluster.restart(2, NEW).await;
+    // Half way a node of the old build is sent a snapshot by one of the new.
+    let listener = Place::new(4).start(&[]).await;
+    let first = cluster.led_by(1).await;
+    first.add_member(&listener.place.address).await.unwrap();
+    listener.log.read().await.unwrap();
+    let beginning = listener.log.state_at(Revision(1)).await;
+    assert!(matches!(beginning, Err(PastError::Forgotten { .. })));
+
+    // And back, from what the new build wrote.
+    cluster.restart(1, OLD).await;
+    cluster.restart(2, OLD).await;
+    assert!(cluster.levels().iter().all(|level| *level == OLD));
+
+    for node in 1..=3 {
+        cluster.restart(node, NEW).await;
+    }
+    let raised = || async { cluster.levels().iter().all(|level| *level == NEW) };
+    eventually("the new level", raised).await;
+    // Who has no vote is not waited for, and must not pass over what it does not understand.
+    eventually("the end of the old build", || async {
+        listener.is_stopped()
+    })
+    .await;
+    cluster.commands(20).await;
+
+    let mut place = cluster.nodes.remove(0).stop().await;
+    place.level = Some(OLD);
+    match place.try_start(&[]).await {
+        Err(OpenError::Level {
+            announced: OLD,
+            committed: NEW,
+        }) => {}
+        Err(other) => panic!("{other}"),
+        Ok(_) => panic!("the old build started"),
+    }
+    cluster.commands(10).await;
+    cluster.tasks.stop();
+    assert_eq!(cluster.tasks.drain(Duration::from_secs(10)).await, [""; 0]);
+    for node in &cluster.nodes {
+        let state = node.log.read().await.unwrap();
+        let done = cluster.flow.done.load(Ordering::Relaxed);
+        assert!((0..done).all(|number| state.tenants.contains_key(&tenant(number))));
+        assert!(!node.is_stopped());
+    }
+}
+
+struct Cluster {
+    nodes: Vec<Node>,
+    flow: Flow,
+    tasks: Tasks,
+}
+
+impl Cluster {
+    fn of(nodes: Vec<Node>) -> Self {
+        let (flow, tasks) = (Flow::default(), Tasks::default());
+        tasks.spawn("commands", flow.clone().run(tasks.clone()));
+        let cluster = Self { nodes, flow, tasks };
+        cluster.serve();
+        cluster
+    }
+
+    /// Tells who proposes which nodes there are.
+    fn serve(&self) {
+        let logs = self.nodes.iter().map(|node| node.log.clone());
+        *self.flow.logs.lock() = logs.collect();
+    }
+
+    /// Waits for so many more.
+    async fn commands(&self, count: u64) {
+        let done = || self.flow.done.load(Ordering::Relaxed);
+        let wanted = done() + count;
+        eventually("commands", || async { done() >= wanted }).await;
+    }
+
+    /// Starts a voter again as a build of this level, and gives it the time for a snapshot of its own.
+    async fn restart(&mut self, node: u64, level: u32) {
+        let mut nodes = self.nodes.iter();
+        let at = nodes.position(|there| there.place.node == NodeId(node));
+        let mut place = self.nodes.remove(at.unwrap()).stop().await;
+        self.serve();
+        self.commands(10).await;
+        place.level = Some(level);
+        self.nodes.push(place.start(&[]).await);
+        self.serve();
+        self.commands(20).await;
+    }
+
+    async fn led_by(&self, node: u64) -> &Handle {
+        eventually("another leader", || async {
+            let first = &self.nodes[leader(&self.nodes).await].log;
+            first.transfer_leader(NodeId(node)).await.is_ok()
+        })
+        .await;
+        &self.nodes[leader(&self.nodes).await].log
+    }
+
+    fn levels(&self) -> Vec<u32> {
+        let states = self.nodes.iter().map(|node| node.log.state());
+        states.map(|state| state.cluster.level).collect()
+    }
+}
+
+/// Proposes one command after the other, each until somebody says yes.
+#[derive(Clone, Default)]
+struct Flow {
+    logs: Arc<Mutex<Vec<Handle>>>,
+    done: Arc<AtomicU64>,
+}
+
+impl Flow {
+    async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
+        while !tasks.is_stopped() {
+            let number = self.done.load(Ordering::Relaxed);
+            let logs = self.logs.lock().clone();
+            for log in logs {
+                if log.propose(create(number)).await.is_ok() {
+                    self.done.store(number + 1, Ordering::Relaxed);
+                    break;
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(())
+    }
+}

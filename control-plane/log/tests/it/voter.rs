@@ -1,0 +1,33 @@
+//! A voter that is alone, with a clock that stands until it is moved.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::registry::Registry;
+use takt_kit::{ManualClock, Tasks};
+use takt_log::{Archive, Handle, Parts, Settings, open};
+use takt_model::UnixNano;
+
+pub(crate) async fn start(settings: Settings) -> (Handle, Tasks, ManualClock) {
+    start_with(settings, None).await
+}
+
+pub(crate) async fn start_with(
+    settings: Settings,
+    archive: Option<Archive>,
+) -> (Handle, Tasks, ManualClock) {
+    let tasks = Tasks::default();
+    let clock = ManualClock::at(UnixNano::from_secs(1_800_000_000));
+    let parts = Parts {
+        archive,
+        ..Parts::new(Arc::new(clock.clone()))
+    };
+    let log = open(settings, parts, &tasks, &mut Registry::default()).await;
+    (log.expect("the log opens"), tasks, clock)
+}
+
+pub(crate) async fn stop(log: Handle, tasks: Tasks) {
+    drop(log);
+    tasks.stop();
+    assert_eq!(tasks.drain(Duration::from_secs(10)).await, [""; 0]);
+}

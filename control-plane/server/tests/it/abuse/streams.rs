@@ -1,0 +1,122 @@
+//! Streams that were opened with something that does not count any more.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::Response;
+use futures::{StreamExt as _, future, stream};
+use http_body_util::BodyExt as _;
+use prost::Message as _;
+use takt_server::auth::MAX_REQUEST_BYTES;
+use takt_wire::methods::AdminMethod;
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::control::v1 as control;
+use takt_wire::takt::control::v1::subscribe_request::Said;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+use super::bearer;
+use super::node::{Answer, Node, frame, policy};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_ends_with_what_opened_it() {
+    let node = Node::start().await;
+    let begin = control::SubscribeRequest {
+        said: Some(Said::Begin(control::Begin::default())),
+    };
+    let show = wire::ShowLogRequest {
+        follow: true,
+        ..wire::ShowLogRequest::default()
+    };
+    for (method, request) in [
+        (AdminMethod::ControlSubscribe, begin.encode_to_vec()),
+        (AdminMethod::LogShowLog, show.encode_to_vec()),
+        (AdminMethod::ResourceWatch, Vec::new()),
+        (AdminMethod::StatusWatchStatus, Vec::new()),
+    ] {
+        let path = method.path();
+        let names = ["kept", "revoked", "narrowed"].map(|name| {
+            let service = path.rsplit('/').next().unwrap().to_lowercase();
+            format!("{name}-{service}")
+        });
+        let mut streams = Vec::new();
+        for name in &names {
+            let token = node.token(name, &policy(&["admin"], "*")).await;
+            streams.push(follow(&node, method, &token, &request).await);
+        }
+        let [kept, revoked, narrowed] = streams.try_into().unwrap();
+
+        node.revoke(&names[1]).await;
+        let narrower = wire::UpdateAccessPolicyRequest {
+            name: names[2].clone(),
+            spec: Some(policy(&["traces:read"], "*")),
+            ..wire::UpdateAccessPolicyRequest::default()
+        };
+        let update = AdminMethod::AccessPolicyUpdateAccessPolicy;
+        assert_eq!(node.ask(update, &narrower).await.code, Code::Ok);
+
+        let ends = future::join(Answer::all_of(revoked), Answer::all_of(narrowed));
+        let (revoked, narrowed) = tokio::select! {
+            ends = timeout(Duration::from_secs(10), ends) => ends.unwrap(),
+            kept = Answer::all_of(kept) => panic!("{path} ended: {kept:?}"),
+        };
+        for (answer, code) in [
+            (revoked, Code::Unauthenticated),
+            (narrowed, Code::PermissionDenied),
+        ] {
+            let said = (answer.code, answer.reason.as_str());
+            assert_eq!(said, (code, "ACCESS_ENDED"), "{path}");
+        }
+    }
+    node.stop().await;
+}
+
+/// A stream that has begun.
+async fn follow(node: &Node, method: AdminMethod, token: &str, request: &[u8]) -> Response {
+    let said = stream::iter([Ok::<_, std::io::Error>(frame(request))]);
+    let body = if node.streams(method) {
+        Body::from_stream(said.chain(stream::pending()))
+    } else {
+        Body::from_stream(said)
+    };
+    let mut response = node.open(method, &bearer(token), body, None).await;
+    let first = response.body_mut().frame().await;
+    assert!(first.unwrap().unwrap().is_data(), "{}", method.path());
+    response
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_requests_that_never_end_hold_up_no_small_ones() {
+    let node = Node::start().await;
+    let method = AdminMethod::TenantListTenants;
+    let token = bearer(&node.tenant_admin);
+    let begin = || {
+        let most = vec![0; MAX_REQUEST_BYTES - 1];
+        let said = stream::iter([Ok::<_, std::io::Error>(most)]);
+        let body = Body::from_stream(said.chain(stream::pending()));
+        node.open(method, &token, body, None)
+    };
+    // So many that there is no room for the last one.
+    let all = future::select_all((0..17).map(|_| Box::pin(begin())));
+    let (refused, _, held) = timeout(Duration::from_secs(10), all).await.unwrap();
+    let refused = Status::from_header_map(refused.headers()).unwrap();
+    assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+    assert_eq!(node.call(method, &token, &[]).await.code, Code::Ok);
+    drop(held);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn strangers_hide_no_refusal_of_somebody_known() {
+    let node = Node::start().await;
+    let method = AdminMethod::ClusterGetCluster;
+    let refused = node.call(method, &bearer(&node.tenant_admin), &[]).await;
+    assert_eq!(refused.code, Code::PermissionDenied);
+    for _ in 0..1100 {
+        node.call(method, "", &[]).await;
+    }
+    let listed = node.refusals(0).await;
+    let known = |refusal: &wire::Refusal| refusal.principal == "token:owner";
+    assert!(listed.iter().any(known));
+    node.stop().await;
+}

@@ -1,0 +1,23 @@
+//! The admin API as its callers see it. One program, so that clients and server are compiled once.
+
+mod abuse;
+mod admin;
+mod cluster;
+mod commerce;
+mod follow;
+mod sampling;
+mod v3;
+mod voters;
+mod work;
+
+use takt_wire::takt::admin::v1::GetAttentionRequest;
+use takt_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
+use tonic::service::Routes;
+
+/// The headlines of what needs a person.
+async fn needs(routes: &Routes) -> Vec<String> {
+    let mut attention = AttentionServiceClient::new(routes.clone());
+    let told = attention.get_attention(GetAttentionRequest {}).await;
+    let needs = told.expect("anybody may ask").into_inner().needs;
+    needs.into_iter().map(|need| need.what).collect()
+}

@@ -1,0 +1,145 @@
+//! Estimates from a sample of the traces, held against what all of them say.
+
+#![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
+
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use prost::Message as _;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use takt_engine::{Bound, Interval, MetricsOptions, MetricsPlan, Scope, accumulate, evaluate};
+use takt_model::TimeRange;
+use takt_trace::{SpanColumns, reorder};
+use takt_traceql::{Body, parse};
+
+const SECOND: u64 = 1_000_000_000;
+const WINDOW: Interval = Interval {
+    start: 1_789_999_920 * SECOND,
+    end: 1_790_000_700 * SECOND,
+    step: 780 * SECOND,
+};
+/// With how many times its lower bound the upper one may be, in the median: bounds that say nothing always hold.
+const QUERIES: [(&str, f64); 5] = [
+    ("{ } | rate()", 2.0),
+    ("{ status = error } | rate()", 12.0),
+    ("({ status = error } | rate()) / ({ } | rate())", 24.0),
+    ("{ } | quantile_over_time(duration, .5)", 8.0),
+    ("{ kind = server } | quantile_over_time(duration, .9)", 8.0),
+];
+
+fn shop(state: &str) -> SpanColumns {
+    let requests = crate::corpus::requests().into_iter().map(|request| {
+        let mut request = ExportTraceServiceRequest::decode(&request[..]).unwrap();
+        let scopes = request
+            .resource_spans
+            .iter_mut()
+            .flat_map(|resource| &mut resource.scope_spans);
+        scopes
+            .flat_map(|scope| &mut scope.spans)
+            .for_each(|span| span.trace_state = state.into());
+        request.encode_to_vec()
+    });
+    crate::common::columns(&requests.collect::<Vec<_>>())
+}
+
+/// The samples of the only series, in so many steps.
+fn series(columns: &SpanColumns, query: &str, bound: Option<Bound>, steps: u64) -> Vec<f64> {
+    let window = Interval {
+        step: WINDOW.step / steps,
+        ..WINDOW
+    };
+    let Body::Metrics(expr) = parse(query).unwrap().body else {
+        unreachable!("a metrics query")
+    };
+    let options = MetricsOptions {
+        exemplars: 0,
+        max_groups: 10,
+        extrapolate: true,
+        sample: None,
+        bound,
+    };
+    let (mut plans, scope) = (Vec::new(), Scope::new(TimeRange::ALL, &|| true));
+    expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, window, options).unwrap()));
+    let partials: Vec<_> = plans
+        .iter()
+        .map(|plan| accumulate(columns, plan, &scope).unwrap())
+        .collect();
+    let series = evaluate(&expr, &plans, &partials, &scope).unwrap();
+    series
+        .into_iter()
+        .flat_map(|series| series.samples)
+        .collect()
+}
+
+/// Not a number, and so within no bounds, where there is no sample.
+fn ask(columns: &SpanColumns, query: &str, bound: Option<Bound>) -> f64 {
+    series(columns, query, bound, 1).pop().unwrap_or(f64::NAN)
+}
+
+fn bounds(columns: &SpanColumns, query: &str) -> [f64; 2] {
+    [Bound::Lower, Bound::Upper].map(|bound| ask(columns, query, Some(bound)))
+}
+
+#[test]
+fn the_truth_is_within_the_bounds_in_95_percent_of_1000_samples_of_5_percent() {
+    let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
+    let mut random = StdRng::seed_from_u64(1);
+    let samples = (0..1000).map(|_| {
+        let kept: Vec<u32> = (0..)
+            .take(weighed.traces.len())
+            .filter(|_| random.random_bool(0.05))
+            .collect();
+        let kept = reorder::select(&weighed, &kept);
+        QUERIES.map(|(query, _)| bounds(&kept, query))
+    });
+    let samples: Vec<_> = samples.collect();
+    for (at, (query, widest)) in QUERIES.into_iter().enumerate() {
+        let truth = ask(&whole, query, None);
+        assert_eq!(
+            bounds(&whole, query).map(f64::to_bits),
+            [truth.to_bits(); 2],
+            "what is whole is exact"
+        );
+        let all = samples.iter().map(|sample| sample[at]);
+        let held = all
+            .clone()
+            .filter(|[lower, upper]| (*lower..=*upper).contains(&truth))
+            .count();
+        let mut widths: Vec<f64> = all.map(|[lower, upper]| upper / lower).collect();
+        widths.sort_by(f64::total_cmp);
+        println!(
+            "{query}: {held} of 1000, upper is {:.1} times lower",
+            widths[500]
+        );
+        assert!(held >= 950 && widths[500] <= widest, "{query}");
+    }
+}
+
+/// In most of them nothing is kept by chance, and in many an error, which says nothing of the rest.
+#[test]
+fn bounds_hold_in_1000_short_steps_where_errors_are_kept_and_5_percent_of_the_rest() {
+    const STEPS: u64 = 1300;
+    let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
+    let has_error = |trace: &u32| {
+        whole
+            .rows_of(*trace)
+            .any(|row| whole.status[row as usize] == 2)
+    };
+    let (errors, mut rest): (Vec<_>, Vec<_>) = (0..).take(whole.traces.len()).partition(has_error);
+    let mut random = StdRng::seed_from_u64(1);
+    rest.retain(|_| random.random_bool(0.05));
+    let kept = reorder::join(&[
+        reorder::select(&whole, &errors),
+        reorder::select(&weighed, &rest),
+    ]);
+    let [lower, upper] =
+        [Bound::Lower, Bound::Upper].map(|bound| series(&kept, "{ } | rate()", Some(bound), STEPS));
+    let truth = series(&whole, "{ } | rate()", None, STEPS);
+    let busy = truth.iter().enumerate().filter(|(_, truth)| **truth > 0.0);
+    let (all, held) = (
+        busy.clone().count(),
+        busy.filter(|(at, truth)| (lower[*at]..=upper[*at]).contains(truth))
+            .count(),
+    );
+    println!("short steps: {held} of {all}");
+    assert!(all > 900 && held * 100 >= all * 95);
+}
