@@ -1,5 +1,6 @@
-//! `takt canary`: one round with an exit code, or one after the other with metrics.
+//! `takt canary`: one round with an exit code, or one after the other with metrics; and the same as a role of `takt serve`.
 
+use std::convert::Infallible;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,9 +13,10 @@ use http::header::CONTENT_TYPE;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use takt_canary::{Canary, Client, Finding, Metrics};
-use takt_kit::{Clock as _, SystemClock, ids};
+use takt_kit::{Clock as _, SystemClock, Tasks, ids};
 use tokio::net::TcpListener;
 
+use crate::config::{self, Secret};
 use crate::query::{self, Server};
 
 /// Where to send and ask, and how often.
@@ -50,14 +52,8 @@ pub(crate) struct Args {
 /// # Errors
 /// When a check of the only round fails, or metrics cannot be served.
 pub(crate) async fn run(args: Args) -> Result<()> {
-    let client = || -> Result<Client> {
-        let query::client::Client { http, base } = query::client::Client::new(&args.server)?;
-        let [otlp, api] =
-            [&args.otlp, base.as_str()].map(|url| url.trim_end_matches('/').to_owned());
-        Ok(Client { http, otlp, api })
-    };
     let canary = Canary {
-        clients: [client()?, client()?],
+        clients: clients(&args.server, &args.otlp)?,
         stranger: args.stranger,
         metered: args.server.tenant.clone().filter(|_| args.metered),
         patience: Duration::from_secs(args.patience.into()),
@@ -97,11 +93,8 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
     println!("metrics are at http://{}/metrics", listener.local_addr()?);
     let rounds = async {
         loop {
-            for finding in canary.round(ids::seed(), SystemClock.now()).await {
-                metrics.observe(&finding);
-                if finding.outcome.is_err() {
-                    tell(&finding)?;
-                }
+            for finding in failures(canary, &metrics).await {
+                tell(&finding)?;
             }
             tokio::time::sleep(pause).await;
         }
@@ -110,6 +103,79 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
         ended = axum::serve(listener, Router::new().route("/metrics", get(page))) => Ok(ended?),
         ended = rounds => ended,
     }
+}
+
+/// The canary as a role of a server, until `tasks` stop. What it finds stops nothing.
+///
+/// # Errors
+/// When its token or its authority cannot be used.
+pub(crate) fn spawn(
+    settings: &config::Canary,
+    registry: &mut Registry,
+    tasks: &Tasks,
+) -> Result<()> {
+    let bearer = |token: &Secret| {
+        (
+            "authorization".to_owned(),
+            format!("Bearer {}", token.reveal()),
+        )
+    };
+    let server = Server {
+        endpoint: settings.api_url.to_string(),
+        tenant: Some(settings.tenant.to_string()),
+        headers: settings.token.iter().map(bearer).collect(),
+        ca: settings.ca_file.clone(),
+    };
+    let canary = Canary {
+        clients: clients(&server, settings.otlp_url.as_str()).context("`canary`")?,
+        stranger: settings.stranger.as_ref().map(ToString::to_string),
+        metered: server.tenant.filter(|_| settings.metered),
+        patience: settings.patience,
+    };
+    let (metrics, pause, stopped) = (Metrics::register(registry), settings.pause, tasks.stopped());
+    let rounds = async move {
+        loop {
+            // First, so that a server that is still reading its journal does not count as failing.
+            tokio::time::sleep(pause).await;
+            for Finding {
+                kind,
+                trace,
+                check,
+                outcome,
+            } in failures(&canary, &metrics).await
+            {
+                let (kind, check, why) = (kind.name(), check.name(), outcome.err());
+                tracing::warn!(kind, check, trace, why, "a check of the canary failed");
+            }
+        }
+    };
+    tasks.spawn("canary", async move {
+        tokio::select! {
+            () = stopped => Ok::<(), Infallible>(()),
+            never = rounds => never,
+        }
+    });
+    Ok(())
+}
+
+/// Two, so that each has a connection of its own.
+fn clients(server: &Server, otlp: &str) -> Result<[Client; 2]> {
+    let client = || -> Result<Client> {
+        let query::client::Client { http, base } = query::client::Client::new(server)?;
+        let [otlp, api] = [otlp, base.as_str()].map(|url| url.trim_end_matches('/').to_owned());
+        Ok(Client { http, otlp, api })
+    };
+    Ok([client()?, client()?])
+}
+
+/// One round, counted; the checks that did not pass.
+async fn failures(canary: &Canary, metrics: &Metrics) -> Vec<Finding> {
+    let mut findings = canary.round(ids::seed(), SystemClock.now()).await;
+    for finding in &findings {
+        metrics.observe(finding);
+    }
+    findings.retain(|finding| finding.outcome.is_err());
+    findings
 }
 
 fn tell(finding: &Finding) -> Result<()> {

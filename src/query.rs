@@ -74,16 +74,16 @@ pub(crate) struct Server {
         env = "TAKT_ENDPOINT",
         default_value = "http://127.0.0.1:3200"
     )]
-    endpoint: String,
+    pub(crate) endpoint: String,
     /// Tenant to ask for (several with `|` between); needed where multi-tenancy is on.
     #[arg(long, global = true)]
     pub(crate) tenant: Option<String>,
     /// Another header of every request, `name: value`; may be given several times.
     #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::header)]
-    headers: Vec<(String, String)>,
+    pub(crate) headers: Vec<(String, String)>,
     /// PEM of the authority that signed the server's certificate.
     #[arg(long, global = true, env = "TAKT_CA", value_name = "FILE")]
-    ca: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

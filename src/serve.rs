@@ -58,15 +58,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let control = server.control(ports.nodes.take()).await?;
     let storage = server.storage(control.following.view().clone()).await?;
     let (lane, dropped) = (storage.lane.clone(), storage.dropped.lane.clone());
-    let gateway = Gateway::new(
-        config.settings.gateway.clone(),
-        storage.view.clone(),
-        Arc::clone(&server.clock),
-        Keys::new(Arc::new(HttpKeys::new()?), Arc::clone(&server.clock)),
-        &mut server.registry,
-    )?;
-    let keys = gateway.clone().fetch_keys(server.stages.api.clone());
-    server.stages.api.spawn("issuer_keys", keys);
+    let gateway = server.gateway(&storage.view)?;
     let cells = Cells::start(
         config.settings.routing.clone(),
         storage.view.clone(),
@@ -85,6 +77,9 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     }
     let frontend = server.frontend(storage)?.among(cells);
     let rules = server.ruler(&frontend, control.following.view())?;
+    if let Some(canary) = &config.settings.canary {
+        crate::canary::spawn(canary, &mut server.registry, &server.stages.receive)?;
+    }
     let Server {
         settings,
         stages,
@@ -354,6 +349,19 @@ impl Server<'_> {
         };
         let control = takt_compact::Control::new(replicas, wire::node(self.settings));
         takt_compact::spawn(settings, parts, &control, tasks);
+    }
+
+    fn gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {
+        let gateway = Gateway::new(
+            self.settings.gateway.clone(),
+            view.clone(),
+            Arc::clone(&self.clock),
+            Keys::new(Arc::new(HttpKeys::new()?), Arc::clone(&self.clock)),
+            &mut self.registry,
+        )?;
+        let tasks = &self.stages.api;
+        tasks.spawn("issuer_keys", gateway.clone().fetch_keys(tasks.clone()));
+        Ok(gateway)
     }
 
     fn receiver(&mut self, storage: &Storage, gateway: Gateway, cells: Cells) -> Result<Receiver> {

@@ -3,6 +3,7 @@
 //! Within a section, fields stand before sections.
 
 mod auth;
+mod canary;
 mod compaction;
 mod control;
 mod cors;
@@ -21,11 +22,12 @@ mod telemetry;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub(crate) use canary::Canary;
 pub(crate) use control::{Auth, Control, Nodes};
 pub(crate) use cors::Cors;
 pub(crate) use ingest::Ingest;
 pub(crate) use receivers::Receivers;
-pub(crate) use server::{ClientAuth, Multitenancy, Server, Tls};
+pub(crate) use server::{ClientAuth, Multitenancy, Server, Tls, reachable};
 pub(crate) use storage::{Backend, Storage};
 pub(crate) use telemetry::{LogFormat, SelfTracing, Telemetry};
 
@@ -49,6 +51,8 @@ pub(crate) struct Settings {
     pub(crate) query: takt_query::Settings,
     /// `None` when rules are not evaluated here.
     pub(crate) ruler: Option<takt_rules::Settings>,
+    /// `None` when this process runs none.
+    pub(crate) canary: Option<Canary>,
     pub(crate) control: Control,
     pub(crate) overrides: takt_model::Limits,
     pub(crate) telemetry: Telemetry,
@@ -73,6 +77,7 @@ impl Settings {
         let report_every = metering::read(fields);
         let query = query::read(fields, &server, &multitenancy);
         let ruler = ruler::read(fields, &server, &multitenancy);
+        let canary = canary::read(fields, &server, &receivers);
         let control = Control::read(fields, &data);
         if callers.auth == takt_gateway::Auth::Required
             && !query.queriers.is_empty()
@@ -111,6 +116,7 @@ impl Settings {
             report_every,
             query,
             ruler,
+            canary,
             control,
             overrides,
             telemetry: Telemetry::read(fields),

@@ -1,10 +1,8 @@
 //! What whoever started Takt wants to know next: where it listens, and what to try. The terminal and the page at `/` say the same.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-
 use takt_gateway::Auth;
 
-use crate::config::Settings;
+use crate::config::{Settings, reachable};
 
 pub(super) fn text(settings: &Settings) -> String {
     let base = match settings.server.tls {
@@ -50,12 +48,4 @@ Something to look at, from another terminal:
 ",
         version = env!("CARGO_PKG_VERSION"),
     )
-}
-
-/// An address that can be asked from this machine: nobody can be called at «any address».
-fn reachable(listening: SocketAddr) -> SocketAddr {
-    match listening.ip() {
-        ip if ip.is_unspecified() => (IpAddr::V4(Ipv4Addr::LOCALHOST), listening.port()).into(),
-        _ => listening,
-    }
 }

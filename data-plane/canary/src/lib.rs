@@ -111,9 +111,11 @@ impl Canary {
             Err(why) => return checks.note(Check::Metering, Err(why)),
         };
         checks.note(Check::Write, client.send(request).await)?;
-        let grown = async || match client.metered(tenant).await?.saturating_sub(before) {
-            grown if grown == sent => Ok(()),
-            grown => Err(format!("{grown} bytes are metered, of {sent}")),
+        let grown = || async {
+            match client.metered(tenant).await?.saturating_sub(before) {
+                grown if grown == sent => Ok(()),
+                grown => Err(format!("{grown} bytes are metered, of {sent}")),
+            }
         };
         checks.until(Check::Metering, grown).await
     }
@@ -125,7 +127,7 @@ impl Canary {
         checks.note(Check::Write, client.send(probe::request(first)).await)?;
         if probe.kind == Kind::Late {
             checks
-                .until(Check::TraceById, async || {
+                .until(Check::TraceById, || async {
                     probe::same(first, &client.spans(probe).await?)
                 })
                 .await?;
@@ -134,7 +136,7 @@ impl Canary {
             checks.began = Instant::now();
             checks.note(Check::Write, second.send(probe::request(rest)).await)?;
         }
-        let whole = async || {
+        let whole = || async {
             let found = client.spans(probe).await?;
             probe::same(&probe.spans, &found).map(|()| found)
         };
@@ -154,13 +156,15 @@ impl Canary {
             )?,
             None => 1.0,
         };
-        let search = async || match (client.is_found(probe).await?, weight > 0.0) {
-            (false, true) => Err("it is not found".to_owned()),
-            (true, false) => Err("it is found, though it was dropped".to_owned()),
-            _ => Ok(()),
+        let search = || async {
+            match (client.is_found(probe).await?, weight > 0.0) {
+                (false, true) => Err("it is not found".to_owned()),
+                (true, false) => Err("it is found, though it was dropped".to_owned()),
+                _ => Ok(()),
+            }
         };
         checks.until(Check::Search, search).await;
-        let count = async || {
+        let count = || async {
             let (counted, expected) = (client.count(probe).await?, weight * found.len() as f64);
             let is_right = (counted - expected).abs() <= expected * 1e-4;
             is_right
@@ -189,10 +193,11 @@ impl Checks<'_> {
         result.ok()
     }
 
-    async fn until<T>(
+    /// Not by `AsyncFn`, of whose futures the compiler cannot prove that they may go to another thread.
+    async fn until<T, F: Future<Output = Result<T, String>>>(
         &mut self,
         check: Check,
-        attempt: impl AsyncFn() -> Result<T, String>,
+        attempt: impl Fn() -> F,
     ) -> Option<T> {
         let end = Instant::now() + self.patience;
         loop {

@@ -1,6 +1,6 @@
 //! `server` and `multitenancy`: who may reach this process, and how large it may grow.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -152,5 +152,13 @@ impl Multitenancy {
                 "Whether a tenant nobody created is served with the default limits or refused.",
             ),
         })
+    }
+}
+
+/// An address that can be asked from this machine: nobody can be called at «any address».
+pub(crate) fn reachable(listening: SocketAddr) -> SocketAddr {
+    match listening.ip() {
+        ip if ip.is_unspecified() => (IpAddr::V4(Ipv4Addr::LOCALHOST), listening.port()).into(),
+        _ => listening,
     }
 }

@@ -72,3 +72,21 @@ async fn it_fails_where_tenants_are_not_kept_apart_or_spans_do_not_come_back() {
     keep_errors_and_half(&server).await;
     failed(canary(&server, &["--patience", "1"]), "trace_by_id");
 }
+
+#[tokio::test]
+async fn as_a_role_it_counts_what_it_finds_and_stops_with_its_server() {
+    let dir = directory();
+    // Without tenants, the stranger sees everything.
+    let role = "canary: { tenant: single-tenant, stranger: other, pause: 1s }\n";
+    let mut server = start(&dir, role).await;
+    let leaked = r#"takt_canary_failures_total{kind="late",check="isolation"}"#;
+    let found = eventually(SOON, || async {
+        ensure!(metric(&server, leaked).await? > 0);
+        Ok(())
+    });
+    found.await.expect("a round is over");
+    let searched = r#"takt_canary_freshness_seconds_count{kind="late",check="search"}"#;
+    assert!(metric(&server, searched).await.unwrap() > 0);
+    assert!(server.log().contains("a check of the canary failed"));
+    assert!(server.stop().await.expect("the server stops").success());
+}

@@ -1,7 +1,11 @@
 //! Traces that are decided before they are due, and after.
 
+use bytes::Bytes;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use prost::Message as _;
+use takt_journal::{Append, Local, Logs as _, Topic};
+use takt_kit::{Clock as _, SystemClock};
+use takt_model::{TenantId, UnixNano};
 
 use super::*;
 
@@ -28,7 +32,7 @@ async fn send_span(server: &Server, number: u8, has_failed: bool) {
     send_spans(server, "single-tenant", vec![span(number, has_failed)]).await;
 }
 
-pub(super) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) {
+fn request(spans: Vec<Span>) -> Bytes {
     let scope_spans = vec![ScopeSpans {
         spans,
         ..ScopeSpans::default()
@@ -37,14 +41,16 @@ pub(super) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) 
         scope_spans,
         ..ResourceSpans::default()
     }];
+    TracesData { resource_spans }.encode_to_vec().into()
+}
+
+pub(super) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) {
     let mut sender = server
         .sender()
         .await
         .expect("OTLP is served")
         .tenant(tenant);
-    let sent = sender
-        .send(TracesData { resource_spans }.encode_to_vec().into())
-        .await;
+    let sent = sender.send(request(spans)).await;
     sent.expect("the request is taken");
 }
 
@@ -157,4 +163,56 @@ async fn a_trace_that_was_brought_back_is_billed_and_followed_by_its_late_spans(
         told["restored"] == true && told["revived"].is_null(),
         "{told}"
     );
+}
+
+/// A sampler that went by its own clock would decide each of these on its first span, or wait for all that it reads in one go.
+#[tokio::test]
+async fn ten_minutes_behind_a_sampler_keeps_what_it_would_have_kept_in_time() {
+    const BEHIND: usize = 600;
+    let dir = directory();
+    let mut server = start(&dir, "").await;
+    let three = "{and: {policies: [{span_count: {min_spans: 3}}, {probabilistic: {share: 100%}}]}}";
+    sample_by(&server, &[("three", three)]).await;
+    server.stop().await.expect("the server stops");
+
+    // A trace begins each second. The third span of every other one comes within the ten seconds that a trace waits.
+    let mut seconds = vec![Vec::new(); BEHIND + 30];
+    let mut expected = BTreeMap::new();
+    for first in 0..BEHIND {
+        let is_in_time = first % 2 == 0;
+        let id = first as u128 + 1;
+        for (number, after) in [(1, 0), (2, 4), (3, if is_in_time { 8 } else { 20 })] {
+            seconds[first + after].push(Span {
+                trace_id: id.to_be_bytes().into(),
+                ..span(number, false)
+            });
+        }
+        expected.extend(is_in_time.then(|| (format!("{id:032x}"), 3)));
+    }
+    let began = SystemClock.now().as_secs() - seconds.len() as u64;
+    let records = (began..).zip(seconds).map(|(second, spans)| Append {
+        tenant: TenantId::single(),
+        received: UnixNano::from_secs(second),
+        origin: None,
+        body: request(spans),
+    });
+    let settings = takt_journal::Settings::in_dir(&server.data("journal"));
+    let journal = Local::new(settings, takt_journal::Metrics::default());
+    let arrivals = journal.take(Topic::ARRIVALS).await.expect("nobody has it");
+    arrivals
+        .intake
+        .append_all(records.collect())
+        .await
+        .expect("there is room");
+    arrivals.log.close().await;
+    drop((arrivals, journal));
+
+    server.run().await.expect("the server starts again");
+    let decided = eventually(SOON, || async {
+        let dropped = metric(&server, "takt_sampler_spans_dropped_total").await?;
+        ensure!(dropped == 3 * expected.len(), "{dropped} spans are dropped");
+        ensure!(found(&server, BEHIND).await == expected);
+        is_conserved(&server).await
+    });
+    decided.await.expect("it catches up");
 }
