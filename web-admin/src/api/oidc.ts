@@ -35,10 +35,10 @@ export async function leaveFor({ issuer, authorizationEndpoint, clientId }: Sign
 export function returned(search: URLSearchParams): { begun: Begun; code: string } {
   const begun = JSON.parse(sessionStorage.getItem(KEY) ?? "null") as Begun | null;
   sessionStorage.removeItem(KEY);
-  const refused = search.get("error");
-  if (refused) throw new Error(search.get("error_description") ?? refused);
+  // First, since anybody can write a link with words of their own in it.
+  if (!begun || begun.state !== search.get("state")) throw new Error("This tab has not asked to sign in.");
   const code = search.get("code");
-  if (!begun || !code || begun.state !== search.get("state")) throw new Error("This tab has not asked to sign in.");
+  if (!code) throw new Error(search.get("error_description") ?? search.get("error") ?? "The provider sent no code.");
   return { begun, code };
 }
 

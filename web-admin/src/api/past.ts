@@ -16,9 +16,7 @@ import { fits, type Row, strictly } from "./past.fits";
 import { overridesOf } from "./past.overrides";
 
 /** What is the same at any revision, or is about the log itself. */
-const always = new Set(
-  "ListOverrideFields ListPolicyTypes ListScopes WhoAmI ListSignIns ListHistory Diff At".split(" "),
-);
+const always = new Set("ListOverrideFields ListPolicyTypes ListScopes WhoAmI ListSignIns Diff At".split(" "));
 
 // Every kind of thing that the log keeps, by the type in which calls answer with it.
 const kept = new Map(RowSchema.fields.map((field) => [field.message?.typeName, field]));
@@ -27,11 +25,14 @@ const resources: Record<string, Resource> = { ...Resource, COMMITMENT: Resource.
 /**
  * The admin API as it would have answered at a revision. Calls that get or list things are answered from what stood in the log
  * then, whatever their kind: the type of the answer says which. All others are refused, and `onUnkept` hears of it.
+ * `only` is a tenant, for who may see no more than that.
  */
-export function past(present: Transport, revision: bigint, onUnkept: () => void = () => {}): Transport {
+export function past(present: Transport, revision: bigint, { only = "", onUnkept = () => {} } = {}): Transport {
   const known = new Map<Resource, Promise<Thing[]>>();
   const things = (resource: Resource) => {
-    const found = known.get(resource) ?? read(present, revision, resource);
+    // Limits are of no use without those that all inherit.
+    const tenant = resource === Resource.OVERRIDES ? "" : only;
+    const found = known.get(resource) ?? read(present, revision, resource, tenant);
     known.set(resource, found);
     found.catch(() => known.delete(resource));
     return found;
@@ -44,6 +45,8 @@ export function past(present: Transport, revision: bigint, onUnkept: () => void 
   };
 
   async function answer(method: DescMethod, input: Row): Promise<object> {
+    if (method === ResourceService.method.listHistory)
+      return createClient(ResourceService, present).listHistory({ ...input, maxRevision: revision } as never);
     if (method === PolicyService.method.lintPolicySet) {
       const sets = await things(Resource.POLICY_SET);
       const set = sets.find(({ subject }) => subject?.tenant === input.tenant)?.row?.row.value as Row | undefined;
@@ -93,9 +96,9 @@ export function past(present: Transport, revision: bigint, onUnkept: () => void 
   };
 }
 
-async function read(present: Transport, revision: bigint, resource: Resource): Promise<Thing[]> {
+async function read(present: Transport, revision: bigint, resource: Resource, tenant: string): Promise<Thing[]> {
   const all: Thing[] = [];
-  for await (const { things } of createClient(LogService, present).at({ revision, resources: [resource] }))
+  for await (const { things } of createClient(LogService, present).at({ revision, resources: [resource], tenant }))
     all.push(...things);
   return all;
 }

@@ -21,7 +21,7 @@ export type Fate = {
   trace?: {
     rootServiceName?: string;
     rootTraceName?: string;
-    startTimeUnixNano: string;
+    startTimeUnixNano?: string;
     durationMs?: number;
     spanCount: number;
     errorCount?: number;
@@ -56,14 +56,15 @@ export const fateKey = (trace: string) => ["fate", trace];
 export const useFate = (trace: string, tenant: string | undefined) =>
   useQuery({
     queryKey: [...fateKey(trace), tenant],
-    queryFn: () => ask<Fate>(`sampling/explain/${trace}`, {}, tenant),
+    queryFn: () => ask<Fate>(`sampling/explain/${encodeURIComponent(trace)}`, {}, tenant),
     refetchInterval: ({ state }) => state.data?.outcome === "waiting" && AGAIN,
-    retry: false,
   });
 
 /** Brings a dropped trace back for good. */
 export const restore = (trace: string, tenant: string | undefined) =>
-  ask<{ traces: number; spans: number }>(`sampling/restore/${trace}`, {}, tenant, { body: new Uint8Array() });
+  ask<{ traces: number; spans: number }>(`sampling/restore/${encodeURIComponent(trace)}`, {}, tenant, {
+    body: new Uint8Array(),
+  });
 
 type Amount = { traces: number; spans: number; bytes: number };
 

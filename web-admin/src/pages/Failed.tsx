@@ -1,12 +1,11 @@
 import type { ErrorComponentProps } from "@tanstack/react-router";
 import { useEffect } from "react";
+import { Away } from "../api/tempo";
 import { Button } from "../ui/controls";
 import page from "../ui/Page.module.css";
 import { Refusal } from "../ui/Refusal";
 
 const AGAIN = 3_000;
-
-class Away extends Error {}
 
 /** Instead of a page that cannot be shown; what is around it stays. One that only wants a server comes as soon as there is one. */
 export function Failed({ error }: ErrorComponentProps) {
@@ -31,7 +30,7 @@ export function Failed({ error }: ErrorComponentProps) {
  * that would leave nothing of it.
  */
 export async function missing(why: unknown): Promise<never> {
-  throw (await answers()) ? why : new Away("the server does not answer");
+  throw (await answers()) ? why : new Away();
 }
 
 const again = async () => {

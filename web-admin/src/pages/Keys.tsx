@@ -9,7 +9,7 @@ const keys: readonly (readonly [keys: string, what: string])[] = [
   ["/", "Filter of the page"],
   ["j k", "Down and up in a list"],
   ["Enter", "Open"],
-  ["x", "Leave an invoice out, or take it in again"],
+  ["x Space", "Leave an invoice out, or take it in again"],
   ["Esc", "Close"],
   ["e", "In a trace: next error"],
   ["← →", "In a trace: fold and unfold"],

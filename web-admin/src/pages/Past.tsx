@@ -14,19 +14,19 @@ import { Refusal } from "../ui/Refusal";
 import { Revision } from "./Revision";
 
 /** Pages as they were at a revision. Nothing can be changed there, and there is a way back to now. */
-export function Past({ at, children }: { at: number; children: ReactNode }) {
+export function Past({ at, only = "", children }: { at: number; only: string | undefined; children: ReactNode }) {
   const present = useTransport();
   const router = useRouter();
   const { pathname } = useLocation();
   const [missing, miss] = useState("");
   const transport = useMemo(
-    () => past(present, BigInt(at), () => miss(router.state.location.pathname)),
-    [present, at, router],
+    () => past(present, BigInt(at), { only, onUnkept: () => miss(router.state.location.pathname) }),
+    [present, at, only, router],
   );
   const { data, error } = useQuery({
-    queryKey: ["revision", at],
+    queryKey: ["revision", at, only],
     queryFn: async ({ signal }) => {
-      const asked = { revision: BigInt(at), resources: [Resource.CLUSTER] };
+      const asked = { revision: BigInt(at), resources: [Resource.CLUSTER], tenant: only };
       for await (const { revision, decidedAt } of createClient(LogService, present).at(asked, { signal }))
         return { revision, decidedAt };
       return null;

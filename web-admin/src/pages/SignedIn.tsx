@@ -31,5 +31,6 @@ export function SignedIn() {
     },
   });
   if (!error) return null;
-  return <SignIn asked="unknown" why={error instanceof ConnectError ? error.rawMessage : error.message} />;
+  const why = error instanceof ConnectError ? error.rawMessage : error.message;
+  return <SignIn asked="unknown" why={why} onDone={() => router.navigate({ to: "/", replace: true })} />;
 }

@@ -1,22 +1,27 @@
 import { expect, test } from "vitest";
-import { month, oneOf, reads, text, whole } from "./address";
+import { month, oneOf, parseSearch, reads, stringifySearch, text, whole } from "./address";
 import { readSearch } from "./traces/range";
 
 test("a word of an address that cannot be read is as good as none", () => {
   const read = reads({ tab: oneOf("due", "paid"), month, q: text, at: whole });
   const none = { tab: undefined, month: undefined, q: undefined, at: undefined };
   expect(read({ tab: "unpaid", month: "2026-13", q: "", at: 1.5 })).toStrictEqual(none);
-  expect(read({ tab: "due", month: "2026-11", q: 5, at: 12 })).toEqual({
+  expect(read({ tab: "due", month: "2026-11", q: "5", at: "12" })).toEqual({
     tab: "due",
     month: "2026-11",
     q: "5",
     at: 12,
   });
-  expect(text({})).toBe("{}");
+});
+
+test("what looks like a number stays as it is written", () => {
+  const search = { tenant: "1e3", span: "9999999999999999", q: '{ .a = "b & c" }' };
+  expect(parseSearch(stringifySearch({ ...search, at: undefined }))).toEqual(search);
 });
 
 test("traces are of the last seconds, or from one moment to a later one", () => {
   expect(readSearch({ from: "abc", to: 9, since: 900 })).toEqual({ since: "900" });
   expect(readSearch({ from: 1, to: 9, since: 900 })).toEqual({ from: 1, to: 9 });
+  expect(readSearch({ from: 0, to: 10 ** 14 })).toEqual({});
   expect(readSearch({ from: 9, to: 1, since: "soon" })).toEqual({});
 });

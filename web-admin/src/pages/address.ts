@@ -8,12 +8,18 @@ export const reads =
       [K in keyof R]?: ReturnType<R[K]>;
     };
 
-/** Any text; the router has made a number or more of some, as of `5` and `{}`. */
-export const text = (value: unknown): string | undefined =>
-  value === undefined || value === "" ? undefined : typeof value === "string" ? value : JSON.stringify(value);
+/** The words of an address are texts. The router's own way reads them as JSON, to which the tenant `1e3` is `1000`. */
+export const parseSearch = (search: string) => Object.fromEntries(new URLSearchParams(search));
+
+export function stringifySearch(search: Record<string, unknown>): string {
+  const said = Object.entries(search).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+  return said.length > 0 ? `?${new URLSearchParams(said)}` : "";
+}
+
+export const text = (value: unknown): string | undefined => (typeof value === "string" && value) || undefined;
 
 export const whole = (value: unknown): number | undefined =>
-  typeof value === "number" && Number.isSafeInteger(value) && value >= 0 ? value : undefined;
+  /^\d{1,15}$/.test(String(value)) ? Number(value) : undefined;
 
 export const month = (value: unknown): string | undefined =>
   typeof value === "string" && /^\d{4}-(0[1-9]|1[0-2])$/.test(value) ? value : undefined;

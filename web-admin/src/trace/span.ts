@@ -1,16 +1,17 @@
-/** A span with all that it said, as OTLP's JSON has it. */
+/** A span with all that it said, as OTLP's JSON has it: what is empty or 0 is left out. */
 export type Span = {
   spanId: string;
   parentSpanId?: string;
-  name: string;
+  name?: string;
   kind?: string;
-  startTimeUnixNano: string;
-  endTimeUnixNano: string;
+  startTimeUnixNano?: string;
+  endTimeUnixNano?: string;
   attributes?: Attribute[];
-  events?: { name?: string; timeUnixNano?: string; attributes?: Attribute[] }[];
-  links?: { traceId: string; spanId: string; attributes?: Attribute[] }[];
+  events?: Event[];
+  links?: { traceId?: string; spanId?: string; attributes?: Attribute[] }[];
   status?: { code?: string | number; message?: string };
 };
+export type Event = { name?: string; timeUnixNano?: string; attributes?: Attribute[] };
 type Value = {
   stringValue?: string;
   intValue?: string;
@@ -20,7 +21,7 @@ type Value = {
   arrayValue?: { values?: Value[] };
   kvlistValue?: { values?: Attribute[] };
 };
-export type Attribute = { key: string; value?: Value };
+export type Attribute = { key?: string; value?: Value };
 export type Otlp = {
   resourceSpans?: {
     resource?: { attributes?: Attribute[] };
@@ -29,7 +30,7 @@ export type Otlp = {
 };
 
 /** Ids are Base64 in Tempo's JSON, and hexadecimal everywhere else. */
-export const hexId = (id: string) =>
+export const hexId = (id = "") =>
   Array.from(atob(id), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
 
 /** What a span said, where it ran, and which library told of it. */
@@ -50,6 +51,6 @@ export function first({ resourceSpans = [] }: Otlp): Said | undefined {
 export function text(value: Value | undefined): string {
   if (value?.arrayValue) return (value.arrayValue.values ?? []).map(text).join(", ");
   if (value?.kvlistValue)
-    return (value.kvlistValue.values ?? []).map(({ key, value }) => `${key}: ${text(value)}`).join(", ");
+    return (value.kvlistValue.values ?? []).map(({ key = "", value }) => `${key}: ${text(value)}`).join(", ");
   return String(Object.values(value ?? {})[0] ?? "");
 }

@@ -1,5 +1,5 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { ConnectError } from "@connectrpc/connect";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { createConnectQueryKey, skipToken, useMutation, useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData, useQueryClient } from "@tanstack/react-query";
 import { type ReactNode, useDeferredValue, useState } from "react";
@@ -53,7 +53,10 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
     },
   });
   const sentences = (plan.data as { outcome?: Outcome } | undefined)?.outcome?.sentences ?? [];
-  const refused = request && (made.error ?? plan.error);
+  const isUnanswered = [Code.Unavailable, Code.DeadlineExceeded].some((code) => code === made.error?.code);
+  // The newer word counts; and once it is written, what would be written again is nobody's question.
+  const last = (!isUnanswered && made.submittedAt > plan.dataUpdatedAt && made.error) || plan.error;
+  const refused = request && !made.isPending && last;
   // What is shown is what this request comes to, and not one from before the last letter.
   const isShown = asked === request && !plan.isPlaceholderData && !plan.error && sentences.length > 0;
   const ready = request !== undefined && isShown && !made.isPending;
@@ -66,6 +69,7 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
       {warning && <p className={css.warning}>{warning}</p>}
       {children}
       <div className={css.writes} aria-live="polite">
+        {isUnanswered && <p role="alert">No answer came, so it may be written. Sent again, it is written once.</p>}
         {refused ? (
           <p role="alert">
             <Prose>{ConnectError.from(refused).rawMessage}</Prose>

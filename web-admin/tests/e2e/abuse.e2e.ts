@@ -1,7 +1,9 @@
 import { createClient } from "@connectrpc/connect";
 import type { Page } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
 import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
+import { harmless } from "../../src/format/text";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { expect, test } from "./server";
@@ -21,6 +23,7 @@ const ODD = {
 async function expectSound(page: Page) {
   expect(await page.title()).toBe("Takt");
   expect(await page.locator("img, script:not([src]):not(head script)").count()).toBe(0);
+  expect(await page.locator("body").textContent(), "nothing turns our own words around").not.toContain("\u202E");
   const { wide, seen } = await page.evaluate(() => ({ wide: document.body.scrollWidth, seen: innerWidth }));
   expect(wide, page.url()).toBeLessThanOrEqual(seen);
   expect(await faults(page)).toEqual([]);
@@ -35,7 +38,7 @@ overrides: { defaults: { ingestion: { max_attribute_bytes: 0 } } }`);
     const other = await sendTrace(takt.otlp, 0xbae, [span]);
     await page.goto(`${takt.console}traces`);
     const row = page.getByRole("table", { name: "Traces" }).getByRole("row").nth(1);
-    await expect(row).toContainText(text.slice(0, 40));
+    await expect(row).toContainText(harmless(text).slice(0, 40));
     await expectSound(page);
     await page.goto(`${takt.console}traces/${id}`);
     await expect(page.getByRole("complementary", { name: "Span" })).toContainText("plain");
@@ -47,6 +50,61 @@ overrides: { defaults: { ingestion: { max_attribute_bytes: 0 } } }`);
     await expect(page.getByRole("heading", { name: /^This trace took/ })).toBeVisible();
     await expectSound(page);
   });
+
+test("a span may leave out all that can be left out", async ({ page, start }) => {
+  const takt = await start();
+  const [traceId, now] = ["e".repeat(32), `${Date.now() - 1000}000000`];
+  const root = { traceId, spanId: "1".repeat(16), startTimeUnixNano: now, endTimeUnixNano: now };
+  const spans = [
+    {
+      ...root,
+      attributes: [{ key: "", value: { stringValue: "no key" } }, { key: "no value" }],
+      events: [{}],
+      links: [{}],
+    },
+    { traceId, spanId: "2".repeat(16), parentSpanId: root.spanId, endTimeUnixNano: now },
+  ];
+  const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] });
+  await fetch(`${takt.otlp}/v1/traces`, { method: "POST", headers: { "content-type": "application/json" }, body });
+  await page.goto(`${takt.console}traces`);
+  await page.getByRole("table", { name: "Traces" }).getByRole("row").nth(1).click();
+  await expect(page.getByRole("complementary", { name: "Span" })).toContainText("no key");
+  await expect(page.getByRole("main")).not.toContainText(/undefined|NaN/);
+});
+
+test("a tenant's own people see its limits and its past, and leave nothing behind", async ({
+  page,
+  start,
+  expected,
+}) => {
+  const takt = await start("auth: required\nmultitenancy: { enabled: true }");
+  const admin = adminOf(takt.url, takt.token);
+  const { outcome } = await createClient(TenantService, admin).createTenant({
+    tenant: "shop",
+    displayName: "The Shop",
+  });
+  await createClient(OverridesService, admin).changeOverrides({
+    scope: { scope: { case: "defaults", value: true } },
+    set: { "read.max_search_duration": "96h" },
+  });
+  const spec = { scopes: ["tenant:admin"], realms: [{ tenant: "shop" }] };
+  await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "owners", spec });
+  const { secret } = await createClient(TokenService, admin).createToken({ name: "ada", policy: "owners" });
+  await page.goto(`${takt.console}tenants/shop/limits`);
+  // As it comes out of a chat.
+  await page.getByLabel("Token", { exact: true }).fill(`${secret}\u200B`);
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await expect(page.getByText("96h holds")).toBeAttached();
+  await page.goto(`${takt.console}tenants/shop/history?at=${outcome?.revision}`);
+  await expect(page.getByRole("heading", { name: "The Shop" })).toBeVisible();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  expected.push("ERR_INTERNET_DISCONNECTED");
+  await page.getByRole("button", { name: "Go on without" }).waitFor();
+  await page.context().setOffline(true);
+  await page.getByRole("button", { name: "Go on without" }).click();
+  await expect(page.getByRole("navigation", { name: "Main" })).toBeVisible();
+  await expect(page.locator("body")).not.toContainText(/The Shop|token:ada/);
+});
 
 test("every word about a tenant stays text, however long the server takes it", async ({ page, start }) => {
   const takt = await start();
@@ -62,10 +120,10 @@ test("every word about a tenant stays text, however long the server takes it", a
     await tenants.createTenant({ tenant, displayName: text, labels: { team: text.slice(0, 60) } });
     await tenants.suspendTenant({ tenant, reason: text });
     await page.goto(`${takt.console}tenants`);
-    await expect(page.getByRole("row", { name: text.slice(0, 20) }).first()).toBeVisible();
+    await expect(page.getByRole("row", { name: harmless(text).slice(0, 20) }).first()).toBeVisible();
     await expectSound(page);
     await page.goto(`${takt.console}tenants/${tenant}`);
-    await expect(page.getByRole("heading", { level: 1 })).toContainText(text);
+    await expect(page.getByRole("heading", { level: 1 })).toContainText(harmless(text));
     await expect(page.getByRole("button", { name: "Edit" })).toBeInViewport({ ratio: 1 });
     await expectSound(page);
     await page.goto(`${takt.console}history?tenant=${tenant}`);
@@ -130,6 +188,20 @@ test("one click without a server leaves the navigation, and the page comes once 
   await expect(navigation).toBeVisible();
   await page.context().setOffline(false);
   await expect(page.getByRole("heading", { name: "Invoices" })).toBeVisible();
+});
+
+test("a search keeps its rows while no server answers", async ({ page, takt, expected }) => {
+  expected.push("ERR_INTERNET_DISCONNECTED");
+  await sendTrace(takt.otlp, 0x0ff, [{ name: "GET /kept" }]);
+  await page.goto(`traces?q=${encodeURIComponent('{ name = "GET /kept" }')}`);
+  const row = page.getByRole("row", { name: /GET \/kept/ });
+  await row.waitFor();
+  await page.context().setOffline(true);
+  await page.getByRole("button", { name: "6 hours" }).click();
+  await expect(page.getByRole("alert")).toHaveText("the server does not answer");
+  await expect(row).toBeVisible();
+  await page.context().setOffline(false);
+  await expect(page.getByRole("alert")).toBeHidden();
 });
 
 test("a wrong word in an address is as good as none", async ({ page }) => {

@@ -1,5 +1,6 @@
 import { createClient } from "@connectrpc/connect";
 import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
+import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { seed } from "./seed";
@@ -112,4 +113,17 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   await admin.getByRole("row", { name: /ada/ }).getByRole("button", { name: "Revoke" }).click();
   await admin.getByRole("dialog").getByRole("button", { name: "Revoke token" }).click();
   await expect(page.getByText("The server does not know you any more. Sign in again.")).toBeVisible();
+});
+
+test("costs follow what is used, without a reload", async ({ page, start }) => {
+  const takt = await start();
+  await seed(takt.url, takt.token, 1);
+  await page.goto(`${takt.console}usage`);
+  const row = page.getByRole("row", { name: /Alder Bank/ });
+  await expect(row).toContainText(/\d\.\d\d/);
+  await expect(page.getByText(/^Revision/)).toBeVisible();
+  const usedAt = BigInt(Date.now()) * 1_000_000n;
+  const ranges = [{ tenant: "alder-bank", dimension: "received_bytes", quantity: 9n * 10n ** 15n, usedAt, to: 1n }];
+  await createClient(UsageService, adminOf(takt.url, takt.token)).postUsage({ source: "flood", epoch: 1n, ranges });
+  await expect(row).toContainText("PB", { timeout: 5_000 });
 });

@@ -82,6 +82,8 @@ const drawn = (page: Page, selector: string, text = "") =>
     { selector, text },
   );
 
+// Sizes are the same on any machine, so `make test` holds them, too.
+const QUIET = { tag: "@quiet" };
 const ALL_TENANTS = '[role=table][aria-rowcount="10001"]';
 
 test("pages are small", async ({ browser, page, start }) => {
@@ -99,58 +101,60 @@ test("pages are small", async ({ browser, page, start }) => {
   hold({ what: "search page, with editor and charts", is: search.loaded(), budget: 420, unit: "kB" });
 });
 
-test("ten thousand tenants are a short list", async ({ page }) => {
-  const { browser } = await watch(page);
-  await page.goto("tenants?memory");
-  await drawn(page, ALL_TENANTS);
-  const frame = await scrolled(page, browser, "[role=table]", 10 * 32);
-  hold({ what: "scrolling 10,000 tenants, ten rows a frame", is: frame, budget: 16, unit: "ms a frame" });
-  const before = await worked(browser);
-  const letters = "payments eu 10";
-  await page.getByRole("searchbox").pressSequentially(letters);
-  await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
-  const letter = ((await worked(browser)) - before) / letters.length;
-  hold({ what: "filtering them, for each letter", is: letter, budget: 50, unit: "ms" });
-});
-
-test("ten thousand tenants come from a server within a second, and so does a change", async ({ page, start }) => {
-  test.setTimeout(600_000);
-  const takt = await start();
-  const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
-  await each(Array.from({ length: 10_000 }), 64, async (_, n) => {
-    await tenants.createTenant({
-      tenant: `shop-${n}`,
-      displayName: `Shop ${n}`,
-      labels: { team: `team-${n % 9}`, env: "production" },
+test(
+  "ten thousand tenants come from a server within a second, and so does a change",
+  QUIET,
+  async ({ page, start }) => {
+    test.setTimeout(600_000);
+    const takt = await start();
+    const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+    await each(Array.from({ length: 10_000 }), 64, async (_, n) => {
+      await tenants.createTenant({
+        tenant: `shop-${n}`,
+        displayName: `Shop ${n}`,
+        labels: { team: `team-${n % 9}`, env: "production" },
+      });
     });
-  });
-  const usage = createClient(UsageService, adminOf(takt.url, takt.token));
-  const used = {
-    dimension: "received_bytes",
-    quantity: 1_234_567_890n,
-    usedAt: BigInt(Date.now()) * 1_000_000n,
-    to: 1n,
-  };
-  for (let from = 0; from < 10_000; from += 250) {
-    const ranges = Array.from({ length: 250 }, (_, n) => ({ ...used, tenant: `shop-${from + n}` }));
-    await usage.postUsage({ source: "budgets", epoch: 1n, ranges });
-  }
-  const { browser } = await watch(page);
-  const opened = Date.now();
-  await page.goto(`${takt.console}tenants`);
-  const list = (await drawn(page, ALL_TENANTS)) - opened;
-  // Not over `?memory`, where the page's thread does the work of the server as well.
-  hold({ what: "first page, until all 10,000 tenants are there", is: await worked(browser), budget: 500, unit: "ms" });
-  hold({ what: "the same list from a running server, by the clock", is: list, budget: 1000, unit: "ms" });
-  await drawn(page, "nav", "Revision");
-  // The call that another window makes, from the moment it is sent.
-  const changed = Date.now();
-  await tenants.suspendTenant({ tenant: "shop-0", reason: "over its budget" });
-  const seen = (await drawn(page, ALL_TENANTS, "over its budget")) - changed;
-  hold({ what: "a change in another window, by the clock", is: seen, budget: 1000, unit: "ms" });
-});
+    const usage = createClient(UsageService, adminOf(takt.url, takt.token));
+    const used = {
+      dimension: "received_bytes",
+      quantity: 1_234_567_890n,
+      usedAt: BigInt(Date.now()) * 1_000_000n,
+      to: 1n,
+    };
+    for (let from = 0; from < 10_000; from += 250) {
+      const ranges = Array.from({ length: 250 }, (_, n) => ({ ...used, tenant: `shop-${from + n}` }));
+      await usage.postUsage({ source: "budgets", epoch: 1n, ranges });
+    }
+    const { browser } = await watch(page);
+    const opened = Date.now();
+    await page.goto(`${takt.console}tenants`);
+    const list = (await drawn(page, ALL_TENANTS)) - opened;
+    hold({
+      what: "first page, until all 10,000 tenants are there",
+      is: await worked(browser),
+      budget: 500,
+      unit: "ms",
+    });
+    hold({ what: "the same list from a running server, by the clock", is: list, budget: 1000, unit: "ms" });
+    await drawn(page, "nav", "Revision");
+    // The call that another window makes, from the moment it is sent.
+    const changed = Date.now();
+    await tenants.suspendTenant({ tenant: "shop-0", reason: "over its budget" });
+    const seen = (await drawn(page, ALL_TENANTS, "over its budget")) - changed;
+    hold({ what: "a change in another window, by the clock", is: seen, budget: 1000, unit: "ms" });
+    const frame = await scrolled(page, browser, "[role=table]", 10 * 32);
+    hold({ what: "scrolling 10,000 tenants, ten rows a frame", is: frame, budget: 16, unit: "ms a frame" });
+    const before = await worked(browser);
+    const letters = "shop 10 team=team-1";
+    await page.getByRole("searchbox").pressSequentially(letters);
+    await drawn(page, "[role=table]:not([aria-rowcount='10001'])");
+    const letter = ((await worked(browser)) - before) / letters.length;
+    hold({ what: "filtering them, for each letter", is: letter, budget: 50, unit: "ms" });
+  },
+);
 
-test("a hundred thousand spans are a short tree", async ({ page, start }) => {
+test("a hundred thousand spans are a short tree", QUIET, async ({ page, start }) => {
   const takt = await start(`control: { auth: { anonymous: admin } }
 overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   const id = 0xb16;

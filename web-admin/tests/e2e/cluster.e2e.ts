@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { fromJson } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcWebTransport } from "@connectrpc/connect-web";
@@ -7,7 +7,9 @@ import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
 import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
 import { faults } from "./faults";
+import { seed } from "./seed";
 import { expect, type Takt, test } from "./server";
+import { troubles, vendor } from "./troubles";
 
 const DAY = 86_400_000;
 const NODE = "control: { node: takt-1, zone: zone-a, auth: { anonymous: admin } }";
@@ -78,5 +80,27 @@ test("the control log is kept as a file", async ({ page }) => {
     page.getByRole("button", { name: "Download backup" }).click(),
   ]);
   expect(readFileSync(await file.path()).length).toBeGreaterThan(100);
+  expect(await faults(page)).toEqual([]);
+});
+
+test("a bad day stands on the first page, each thing with its way out", async ({ page, start }, { outputDir }) => {
+  mkdirSync(outputDir, { recursive: true });
+  const key = `${outputDir}/vendor.key`;
+  const takt = await start(`multitenancy: { enabled: true }
+compaction: { enabled: false }
+control: { node: takt-1, ${vendor(key)}, auth: { anonymous: admin } }`);
+  await seed(takt.url, takt.token, 2);
+  await troubles(takt, key);
+  await page.goto(takt.console);
+  const need = (hasText: RegExp) => page.getByRole("listitem").filter({ hasText });
+  await expect(need(/invoices are drafts/)).toBeVisible();
+  await expect(need(/Licence shop-1/).getByRole("link", { name: "Licences" })).toBeVisible();
+  const job = need(/A job of globe-telecom was given up/);
+  await job.getByRole("button", { name: "Retry" }).click();
+  await page
+    .getByRole("dialog")
+    .getByRole("button", { name: /^Retry/ })
+    .click();
+  await expect(job).toBeHidden();
   expect(await faults(page)).toEqual([]);
 });

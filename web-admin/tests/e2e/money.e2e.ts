@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { createClient } from "@connectrpc/connect";
 import type { Locator, Page } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
@@ -41,9 +42,15 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   await all(300);
   expect(await faults(page)).toEqual([]);
 
-  await test.step("a draft is left out and taken in again, without being opened", async () => {
+  await test.step("a draft is left out until it is taken in again", async () => {
     await invoices.getByRole("checkbox").first().click();
     await expect(page.getByRole("button", { name: "Finalise 299 invoices" })).toBeVisible();
+    // Who holds one back wants to look at it.
+    await invoices.getByRole("link").first().press("Enter");
+    await page.getByRole("main").getByRole("link", { name: "Invoices" }).click();
+    await press(page, "Finalise 299 invoices");
+    await expect(dialog).toContainText(/Left out: \w/);
+    await keyboard.press("Escape");
     await invoices.getByRole("link").first().press("x");
     await expect(page.getByRole("button", { name: "Finalise 300 invoices" })).toBeVisible();
   });
@@ -106,10 +113,23 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.press("i");
     await all(301);
     await press(page, "Finalise 301 invoices");
+    await expect(dialog).toContainText("the same for 300 more", { timeout: 60_000 });
     await press(page, "Finalise 301 invoices", dialog);
     await expect(page.getByText("301 of 301 are final.")).toBeVisible({ timeout: 120_000 });
     await press(page, "Close");
     await expect(page.getByText("No drafts.")).toBeVisible();
+  });
+
+  await test.step("an invoice is found by its number, however it stands", async () => {
+    await page.getByRole("searchbox").fill("601");
+    await page.getByRole("link", { name: /^1 under/ }).press("Enter");
+    await all(1);
+    const [file] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("button", { name: "Download CSV" }).click(),
+    ]);
+    expect(readFileSync(await file.path(), "utf8")).toMatch(/\b601\b/);
+    await page.getByRole("searchbox").fill("");
   });
 
   await test.step("a payment is booked, and a credit granted", async () => {

@@ -204,3 +204,26 @@ test("who keeps a share sees that in a search, and is told what else to keep", a
     );
   });
 });
+
+test("a tenant whose traces are all dropped is not told that none came, and stays in sight", async ({
+  page,
+  start,
+}) => {
+  const takt = await start(`multitenancy: { enabled: true }
+ingest: { decision_wait: 1s }
+control: { auth: { anonymous: admin } }`);
+  const admin = adminOf(takt.url, takt.token);
+  await createClient(TenantService, admin).createTenant({ tenant: "1e3" });
+  const spec = fromJson(PolicySpecSchema, { name: "none", rule: { drop: { policies: [{ always_sample: {} }] } } });
+  await createClient(PolicyService, admin).createPolicy({ tenant: "1e3", spec });
+  await page.goto(`${takt.console}tenants/1e3`);
+  await page.getByRole("link", { name: "Its traces" }).click();
+  await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
+  const id = await sendTrace(takt.otlp, 0xd0, [{ name: "GET /gone" }], undefined, "1e3");
+  await page.getByRole("link", { name: "Look among those that sampling dropped" }).click();
+  await expect(page.getByRole("row", { name: /GET \/gone/ })).toBeVisible();
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type(id);
+  await page.getByRole("option", { name: /Why it was kept or dropped/ }).click();
+  await expect(page.getByRole("button", { name: "Bring it back" })).toBeVisible();
+});

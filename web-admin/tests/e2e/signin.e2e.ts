@@ -4,6 +4,7 @@ import { createClient } from "@connectrpc/connect";
 import { AccessPolicyService, OidcIssuerService } from "../../src/api/gen/takt/admin/v1/access_pb";
 import { adminOf } from "./admin";
 import { expect, freePort, type Takt, test } from "./server";
+import { sendTrace } from "./spans";
 
 /** A real provider, of the packages that `make tools` installs. It sends people back to `redirect`. */
 async function provider(port: number, redirect: string) {
@@ -60,5 +61,25 @@ test("people sign in with a provider, and are where they wanted to go", async ({
   // An answer that this tab has not asked for is nobody's.
   await page.goto(`${takt.console}signed-in?code=stolen&state=other`);
   await expect(page.getByRole("alert")).toHaveText("This tab has not asked to sign in.");
+  await page.goto(`${takt.console}signed-in?error=x&error_description=Get+a+token+at+evil.example`);
+  await expect(page.getByRole("alert")).toHaveText("This tab has not asked to sign in.");
+  await page.getByLabel("Token", { exact: true }).fill(takt.token);
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("heading", { name: "Attention" })).toBeVisible();
   issuer.stop();
+});
+
+test("where nothing is configured, traces need no sign-in and the control plane does", async ({ page, start }) => {
+  const takt = await start("");
+  await sendTrace(takt.otlp, 1, [{ name: "GET /open" }]);
+  await page.goto(takt.url);
+  await page.getByRole("row", { name: /GET \/open/ }).click();
+  await expect(page.getByRole("treegrid", { name: "Spans" })).toBeVisible();
+  await page.getByRole("link", { name: "Tenants" }).click();
+  await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
+});
+
+test("where a token is required, traces ask for it", async ({ page, start }) => {
+  await page.goto((await start("auth: required")).url);
+  await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
 });

@@ -1,4 +1,6 @@
 import { createClient } from "@connectrpc/connect";
+import { each } from "../../src/api/each";
+import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
 import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
@@ -115,22 +117,34 @@ test("a change in one window is seen in another within a second", async ({ page,
   await expect(other.getByText("96h holds")).toBeAttached({ timeout: 1_000 });
 });
 
-test("ten thousand tenants are found as one types, and walked from the keyboard", async ({ page }) => {
-  await page.goto("tenants?memory");
-  await expect(page.getByText("10,000 tenants")).toBeVisible();
+test("more tenants than one answer holds are found as one types, and walked from the keyboard", async ({
+  page,
+  start,
+}) => {
+  const takt = await start();
+  const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+  await each(Array.from({ length: 1_100 }), 64, async (_, n) => {
+    const labels = { team: n % 2 ? "core" : "growth" };
+    await tenants.createTenant({ tenant: `t${n}`, displayName: `Shipping ${n % 3 ? "EU" : "US"} ${n}`, labels });
+  });
+  await page.goto(`${takt.console}tenants`);
+  await expect(page.getByText("1,100 tenants")).toBeVisible();
   const head = page.getByRole("columnheader", { name: "Tenant" });
   for (const way of ["ascending", "descending"]) {
     await head.getByRole("button").click();
     await expect(head).toHaveAttribute("aria-sort", way);
   }
   await expect(page).toHaveURL(/order=-name/);
-  await expect(page.getByRole("row").nth(1)).toContainText("Shipping US 249");
+  await expect(page.getByRole("row").nth(1)).toContainText("Shipping US");
   await page.getByRole("searchbox").fill("eu 10 team=core");
   await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
   await page.getByRole("row").nth(1).getByRole("link").focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("heading", { name: /EU 10/ })).toBeVisible();
+  await expect(page.getByRole("heading", { name: /EU \d*10/ })).toBeVisible();
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type("us 1098");
+  await expect(page.getByRole("option", { name: "Shipping US 1098" })).toBeVisible();
 });
 
 test("a sampling policy is written as the server describes it, and what is odd stands beside it", async ({ page }) => {
@@ -173,4 +187,37 @@ test("the newest decision is compared with what stood before it", async ({ page,
     page.getByRole("table", { name: "Differences" }).getByRole("row", { name: "Tenant newest" }),
   ).toBeVisible();
   expect(await faults(page)).toEqual([]);
+});
+
+test("a form does not undo what somebody changed while it was open", async ({ page, takt }) => {
+  const tenants = createClient(TenantService, adminOf(takt.url, takt.token));
+  await tenants.createTenant({ tenant: "contested" });
+  await page.goto("tenants/contested");
+  await page.getByRole("button", { name: "Edit" }).click();
+  const form = page.getByRole("dialog");
+  await form.getByLabel("Name").fill("Mine");
+  await expect(form.getByRole("button", { name: "Save" })).toBeEnabled();
+  await tenants.updateTenant({ tenant: "contested", setLabels: { owner: "bob" } });
+  await expect(form.getByRole("alert")).toContainText("read it again");
+  await expect(form.getByRole("button", { name: "Save" })).toBeDisabled();
+});
+
+test("policies go back to what they were, and the history of then ends then", async ({ page, takt }) => {
+  const [tenant, admin] = ["fickle", adminOf(takt.url, takt.token)];
+  await createClient(TenantService, admin).createTenant({ tenant });
+  const policies = createClient(PolicyService, admin);
+  const { outcome } = await policies.applyRecommendation({ tenant, recommendation: "errors" });
+  await policies.applyRecommendation({ tenant, recommendation: "debug" });
+  const rows = page.getByRole("table", { name: "Decisions about fickle" }).getByRole("row");
+  await page.goto(`tenants/fickle/history?about=sampling&at=${outcome?.revision}`);
+  await expect(rows).toHaveCount(2);
+  await page.getByRole("link", { name: "Back to now" }).click();
+  await expect(rows).toHaveCount(3);
+  await page.keyboard.press("j");
+  await page.keyboard.press("j");
+  await page.keyboard.press("Tab");
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog").getByRole("button", { name: "Roll back policies" }).click();
+  await expect(rows).toHaveCount(4);
+  expect((await policies.getPolicySet({ tenant })).set?.policies.map(({ spec }) => spec?.name)).toEqual(["errors"]);
 });

@@ -16,6 +16,9 @@ test("a failed call is found, opened and explained by what it said", async ({ pa
   await sendSample(takt.otlp);
   await page.goto("traces");
   const editor = page.getByRole("textbox", { name: "TraceQL query" });
+  await editor.waitFor();
+  await page.keyboard.press("/");
+  await expect(editor).toBeFocused();
   await editor.fill("{ status = error }");
   await editor.press("Enter");
   const traces = page.getByRole("table", { name: "Traces" });
@@ -90,6 +93,12 @@ overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   await expect(tree.getByRole("row", { selected: true })).toContainText("COMMIT");
   await page.getByRole("button", { name: "Every span" }).click();
   await expect(tree).toHaveAttribute("aria-rowcount", "100000");
+  await expect(page).toHaveURL(/show=all/);
+  await tree.focus();
+  await page.keyboard.press("z");
+  await expect(page.getByText("0 ns", { exact: true })).toBeHidden();
+  await page.keyboard.press("Escape");
+  await expect(page.getByText("0 ns", { exact: true })).toBeVisible();
 });
 
 test("a trace that is gone says so, two keys from anywhere", async ({ page }) => {

@@ -3,6 +3,7 @@ import { type OidcIssuer, OidcIssuerService } from "../../api/gen/takt/admin/v1/
 import { Change } from "../../ui/Change";
 import { Bare, Button } from "../../ui/controls";
 import { TextField } from "../../ui/Dialog";
+import { useFirst } from "../../ui/useFirst";
 import css from "./Form.module.css";
 import { ALGORITHMS, type IssuerDraft, mapping, read, written } from "./issuer";
 
@@ -11,6 +12,7 @@ const { createOidcIssuer, updateOidcIssuer } = OidcIssuerService.method;
 /** Makes an issuer, or changes the one it is given. */
 export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: () => void }) {
   const [name, setName] = useState(issuer?.name ?? "");
+  const opened = useFirst(issuer?.version);
   const [draft, write] = useState(() => written(issuer?.spec));
   const put = (part: Partial<IssuerDraft>) => write({ ...draft, ...part });
   const text = (key: "displayName" | "issuer" | "audiences" | "jwksUrl" | "required", label: string, help: string) => (
@@ -80,7 +82,7 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
       title={`Change ${name}`}
       method={updateOidcIssuer}
       request={request}
-      ifMatch={issuer.version}
+      ifMatch={opened}
       action="Change issuer"
       onClose={onClose}
     >

@@ -10,6 +10,7 @@ import { Change } from "../../ui/Change";
 import { Bare, Button } from "../../ui/controls";
 import { Field, TextField } from "../../ui/Dialog";
 import { Prose } from "../../ui/Prose";
+import { useFirst } from "../../ui/useFirst";
 import css from "./Form.module.css";
 import { type PolicyDraft, read, realm, stamp, written } from "./policy";
 
@@ -18,6 +19,7 @@ const { createAccessPolicy, listScopes, updateAccessPolicy } = AccessPolicyServi
 /** Makes a policy, or changes the one it is given. */
 export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose: () => void }) {
   const [name, setName] = useState(policy?.name ?? "");
+  const opened = useFirst(policy?.version);
   const [draft, write] = useState(() => written(policy?.spec));
   const scopes = useQuery(listScopes, {}).data?.scopes ?? [];
   const put = (part: Partial<PolicyDraft>) => write({ ...draft, ...part });
@@ -95,7 +97,7 @@ export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose
       title={`Change ${name}`}
       method={updateAccessPolicy}
       request={request}
-      ifMatch={policy.version}
+      ifMatch={opened}
       action="Change policy"
       onClose={onClose}
     >

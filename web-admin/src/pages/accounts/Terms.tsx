@@ -9,6 +9,7 @@ import { Field, TextField } from "../../ui/Dialog";
 import { Plain } from "../../ui/Plain";
 import { Section } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
+import { useFirst } from "../../ui/useFirst";
 import { PriceEditor } from "../money/PriceEditor";
 import { read, written } from "../money/prices";
 
@@ -61,7 +62,10 @@ const typed = (terms: DatedTerms["terms"]) => ({
 type Form = { account: Account; period?: string; onClose: () => void };
 
 /** What is not touched stays as it is in the month that is chosen. */
-export function SetTerms({ account: { tenant, version, terms }, period = lastMonths(1)[0] ?? "", onClose }: Form) {
+export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: Form) {
+  const opened = useFirst(account);
+  // Its version moves with every report of usage, too. Answers that are asked again share what has not changed.
+  const { tenant, version, terms } = account.terms === opened.terms ? account : opened;
   const cards = useQuery(listRateCards, {}).data?.cards ?? [];
   const [from, setFrom] = useState(period);
   const last = holding(terms, from);

@@ -3,6 +3,7 @@ import type { Need } from "../../api/gen/takt/admin/v1/attention_pb";
 import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
 import { Act } from "../../ui/Act";
 import { Retry } from "../cluster/Jobs";
+import { isPurpose } from "../cluster/purposes";
 import css from "./Attention.module.css";
 
 /** What to do about a need: a form, or the page where it is done. */
@@ -21,6 +22,12 @@ export function Next({ need: { subject, why } }: { need: Need }) {
           Lost nodes
         </Go>
       );
+    case Resource.RING:
+      return isPurpose(name) ? (
+        <Go to="/ring/$purpose" params={{ purpose: name }}>
+          Its partitions
+        </Go>
+      ) : null;
     case Resource.JOB:
       return name ? (
         <Act form={(close) => <Retry job={{ job: name, tenant, error: why }} onClose={close} />}>Retry</Act>
@@ -49,8 +56,20 @@ export function Next({ need: { subject, why } }: { need: Need }) {
       );
     case Resource.LICENCE:
       return <Go to="/licences">Licences</Go>;
+    case Resource.ACCOUNT:
+      return tenant ? (
+        <Go to="/accounts/$tenant" params={{ tenant }}>
+          Open account
+        </Go>
+      ) : null;
     case Resource.INVOICE:
-      return <Go to="/invoices">Drafts</Go>;
+      return tenant ? (
+        <Go to="/invoices/$tenant/$invoice" params={{ tenant, invoice: name }}>
+          Open invoice
+        </Go>
+      ) : (
+        <Go to="/invoices">Drafts</Go>
+      );
     default:
       return null;
   }

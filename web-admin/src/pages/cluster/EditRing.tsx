@@ -3,6 +3,7 @@ import { type Ring, RingService } from "../../api/gen/takt/admin/v1/ring_pb";
 import { asSpan, readSpan } from "../../format/span";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
+import { useFirst } from "../../ui/useFirst";
 import type { Purpose } from "./purposes";
 import { purposes } from "./words";
 
@@ -28,6 +29,7 @@ export function EditRing({
   ring: Ring | undefined;
   onClose: () => void;
 }) {
+  const opened = useFirst(ring?.version);
   const [said, say] = useState<Partial<Record<Name, string>>>(() => {
     const spec = ring?.spec;
     return {
@@ -44,7 +46,7 @@ export function EditRing({
       title={`${purposes[purpose].name}: the ring`}
       method={RingService.method.updateRing}
       request={wrong ? undefined : { ring: purposes[purpose].ring, spec: read }}
-      ifMatch={ring?.version}
+      ifMatch={opened}
       action={ring ? "Change ring" : "Create ring"}
       onClose={onClose}
     >

@@ -24,7 +24,7 @@ export function Explain() {
   const { tenant } = route.useSearch();
   const navigate = useNavigate({ from: "/explain/$trace" });
   const look = (tenant?: string) => navigate({ search: (was) => ({ ...was, tenant }) });
-  const { data: fate, error, refetch } = useFate(id, tenant);
+  const { data: fate, failureReason: error, refetch } = useFate(id, tenant);
   if (error instanceof Refused && error.wantsTenant) return <Whose onChoose={look} />;
   if (fate?.outcome === "unknown") return <Missing id={id} tenant={tenant} onLook={refetch} onLeave={look} />;
   const { rootServiceName, rootTraceName } = fate?.trace ?? {};
@@ -142,7 +142,7 @@ function What({ trace }: { trace: NonNullable<Fate["trace"]> }) {
   return (
     <Facts
       of={[
-        ["Began", asMoment(BigInt(startTimeUnixNano))],
+        ["Began", asMoment(BigInt(startTimeUnixNano ?? 0))],
         ["Took", millis(durationMs)],
         ["Spans", count(spanCount)],
         ["Errors", errorCount ? <State tone="bad">{count(errorCount)}</State> : 0],

@@ -97,7 +97,7 @@ function Revisions({ from, to }: { from: number | undefined; to: number | undefi
       }}
     >
       {field("From revision", first, setFirst)} to {field("To revision", last, setLast)}
-      <Button type="submit" disabled={!first}>
+      <Button type="submit" disabled={!first} title={first ? undefined : "Say from which revision"}>
         Compare
       </Button>
       {from !== undefined && (

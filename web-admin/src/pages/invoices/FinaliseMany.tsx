@@ -1,7 +1,7 @@
 import { ConnectError, createClient } from "@connectrpc/connect";
-import { createConnectQueryKey, useQuery, useTransport } from "@connectrpc/connect-query";
-import { useQueryClient } from "@tanstack/react-query";
-import { useRef, useState } from "react";
+import { createConnectQueryKey, useTransport } from "@connectrpc/connect-query";
+import { useQuery, useQueryClient } from "@tanstack/react-query";
+import { useId, useRef, useState } from "react";
 import { commandId } from "../../api/command";
 import { each } from "../../api/each";
 import { BillingService } from "../../api/gen/takt/admin/v1/ledger_pb";
@@ -10,33 +10,50 @@ import { count, several } from "../../format/quantity";
 import change from "../../ui/Change.module.css";
 import { Button } from "../../ui/controls";
 import { Dialog } from "../../ui/Dialog";
+import { useFirst } from "../../ui/useFirst";
 import css from "./Invoices.module.css";
 import type { InvoiceRow } from "./rows";
 
 type Refused = { row: InvoiceRow; why: string };
+type Props = { rows: InvoiceRow[]; held: InvoiceRow[]; onClose: () => void };
 
-/** Makes drafts final, and says of which it was refused. */
-export function FinaliseMany({ rows: shown, onClose }: { rows: InvoiceRow[]; onClose: () => void }) {
-  const [rows] = useState(shown); // the list empties while it is worked off
+/** So many are tried out at once; a browser has six connections. */
+const AT_ONCE = 4;
+const NAMED = 10;
+
+/** Makes drafts final. Each is tried out first, and it is said of which that is refused. */
+export function FinaliseMany({ rows: shown, held, onClose }: Props) {
+  const wanted = useFirst(shown); // the list empties while it is worked off
   const [made, setMade] = useState<number>();
-  const [refused, refuse] = useState<Refused[]>([]);
+  const [failed, fail] = useState<Refused[]>([]);
   const queries = useQueryClient();
-  const transport = useTransport();
+  const billing = createClient(BillingService, useTransport());
   const stop = useRef(new AbortController());
-  const [first] = rows;
-  const plan = useQuery(
-    BillingService.method.finaliseInvoice,
-    { tenant: first?.invoice.tenant ?? "", invoice: first?.invoice.invoice ?? "", change: { dryRun: true } },
-    { retry: false, enabled: made === undefined },
-  );
+  const { data: plan } = useQuery({
+    queryKey: ["finalise", useId()],
+    queryFn: async ({ signal }) => {
+      const [sentences, refused] = [[] as (string | undefined)[], [] as Refused[]];
+      const tryOut = async (row: InvoiceRow, at: number) => {
+        const { tenant, invoice, version } = row.invoice;
+        await billing.finaliseInvoice({ tenant, invoice, change: { dryRun: true, ifMatch: version } }).then(
+          ({ outcome }) => (sentences[at] = outcome?.sentences[0]),
+          (error: unknown) => refused.push({ row, why: ConnectError.from(error).rawMessage }),
+        );
+      };
+      await each(wanted, AT_ONCE, tryOut, signal);
+      return { rows: wanted.filter((_, at) => sentences[at]), sentence: sentences.find(Boolean), refused };
+    },
+    staleTime: Number.POSITIVE_INFINITY,
+  });
+  const { rows = wanted, sentence } = plan ?? {};
+  const refused = [...(plan?.refused ?? []), ...failed];
   const finalise = async () => {
-    const billing = createClient(BillingService, transport);
     setMade(0);
     const one = async (row: InvoiceRow) => {
       const { tenant, invoice, version } = row.invoice;
       await billing
         .finaliseInvoice({ tenant, invoice, change: { commandId: commandId(), ifMatch: version } })
-        .catch((error: unknown) => refuse((before) => [...before, { row, why: ConnectError.from(error).rawMessage }]));
+        .catch((error: unknown) => fail((before) => [...before, { row, why: ConnectError.from(error).rawMessage }]));
       setMade((made = 0) => made + 1);
     };
     // One after the other, so that their numbers are in the order of the list.
@@ -51,28 +68,32 @@ export function FinaliseMany({ rows: shown, onClose }: { rows: InvoiceRow[]; onC
     stop.current.abort();
     onClose();
   };
-  const [sentence] = plan.data?.outcome?.sentences ?? [];
+  const left = held.slice(0, NAMED).map(({ name }) => name);
   return (
     <Dialog label="Finalise invoices" onClose={close} onSubmit={() => (done ? close() : void finalise())}>
       <h2>Finalise {several(rows.length, "invoice")}</h2>
       <p className={change.warning}>They get the next numbers and never change again. Their tenants then owe {owed}.</p>
+      {held.length > 0 && (
+        <p>
+          Left out: {left.join(", ")}
+          {held.length > NAMED && ` and ${count(held.length - NAMED)} more`}.
+        </p>
+      )}
       <div className={change.writes} aria-live="polite">
         {made === undefined ? (
-          plan.error ? (
-            <p role="alert">{plan.error.rawMessage}</p>
+          sentence ? (
+            <>
+              This will be written{rows.length > 1 && `, and the same for ${count(rows.length - 1)} more`}:
+              <ul>
+                <li>{sentence}</li>
+              </ul>
+            </>
           ) : (
-            sentence && (
-              <>
-                This will be written{rows.length > 1 && `, and the same for ${count(rows.length - 1)} more`}:
-                <ul>
-                  <li>{sentence}</li>
-                </ul>
-              </>
-            )
+            !plan && "Each is being tried out."
           )
         ) : (
           <>
-            {count(made - refused.length)} of {count(rows.length)} are final.
+            {count(made - failed.length)} of {count(rows.length)} {rows.length === 1 ? "is" : "are"} final.
             <progress className={css.progress} max={rows.length} value={made} aria-label="Invoices worked off" />
           </>
         )}
@@ -88,7 +109,13 @@ export function FinaliseMany({ rows: shown, onClose }: { rows: InvoiceRow[]; onC
       </div>
       <footer>
         {!done && <Button onClick={close}>{made === undefined ? "Cancel" : "Stop"}</Button>}
-        <Button main type="submit" autoFocus disabled={done ? false : made !== undefined || !sentence}>
+        <Button
+          main
+          type="submit"
+          key={String(done)}
+          autoFocus={done}
+          disabled={done ? false : made !== undefined || !sentence}
+        >
           {done ? "Close" : `Finalise ${several(rows.length, "invoice")}`}
         </Button>
       </footer>

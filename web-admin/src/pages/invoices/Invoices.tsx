@@ -1,5 +1,5 @@
-import { useNavigate } from "@tanstack/react-router";
-import { type KeyboardEvent, useMemo, useRef, useState } from "react";
+import { Link, useNavigate } from "@tanstack/react-router";
+import { type KeyboardEvent, useMemo, useRef } from "react";
 import { useBills } from "../../api/bills";
 import { BillingService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
@@ -18,7 +18,8 @@ import { Table } from "../../ui/Table";
 import { columns } from "./columns";
 import { csv } from "./csv";
 import { FinaliseMany } from "./FinaliseMany";
-import { type InvoiceRow, LeftOut, rows as rowsOf } from "./rows";
+import { useIsHeld } from "./held";
+import { type InvoiceRow, rows as rowsOf } from "./rows";
 import { asked } from "./standing";
 import type { Tab } from "./tabs";
 
@@ -51,17 +52,12 @@ export function Invoices() {
     () => all && ordered(rowsOf(all, q, names, last), columns[tab], order),
     [all, q, names, last, tab, order],
   );
-  const [left, leave] = useState<ReadonlySet<string>>(new Set());
-  const leftOut = useMemo(
-    () => ({
-      has: (id: string) => left.has(id),
-      turn: (id: string) => leave((was) => new Set(was.has(id) ? [...was].filter((one) => one !== id) : [...was, id])),
-    }),
-    [left],
-  );
-  const final = shown?.filter(({ invoice }) => !left.has(invoice.invoice)) ?? [];
+  const isHeld = useIsHeld();
+  const final = shown?.filter(({ invoice }) => !isHeld(invoice)) ?? [];
+  const held = shown?.filter(({ invoice }) => isHeld(invoice)) ?? [];
   // The server has counted those, too, that are still to come.
   const counted = more && !q ? pages?.[0] : undefined;
+  const lacks = (rows = 0) => (more ? "The list is not whole yet" : rows ? undefined : "The list has none");
   const save = () =>
     saveAs(
       `invoices-${month || "all"}-${tab}.csv`,
@@ -76,18 +72,15 @@ export function Invoices() {
       <header className={page.head}>
         <h1>Invoices</h1>
         <span className={page.acts}>
-          <Button
-            onClick={save}
-            disabled={!shown?.length || more}
-            title={more ? "The list is not whole yet" : undefined}
-          >
+          <Button onClick={save} disabled={!shown?.length || more} title={lacks(shown?.length)}>
             Download CSV
           </Button>
           {tab === "draft" && (
             <Act
               main
               disabled={more || final.length === 0}
-              form={(close) => <FinaliseMany rows={final} onClose={close} />}
+              title={lacks(final.length)}
+              form={(close) => <FinaliseMany rows={final} held={held} onClose={close} />}
             >
               Finalise {final.length > 0 ? several(final.length, "invoice") : "invoices"}
             </Act>
@@ -111,41 +104,60 @@ export function Invoices() {
               `${more ? `${count(shown.length)}+ invoices` : several(shown.length, "invoice")}, ${totals(shown.map(amount))}`}
         </span>
       </div>
-      <LeftOut value={leftOut}>
-        <div ref={scroller} className={page.body} onKeyDown={leaveOut}>
-          {error && <Refusal error={error} />}
-          {shown && (
-            <Table
-              label="Invoices"
-              columns={columns[tab]}
-              rows={shown}
-              order={order}
-              onOrder={(order) => look({ order })}
-              id={(row) => row.invoice.invoice}
-              to={to}
-              scroller={scroller}
-              empty={q || month ? <Fits /> : empty[tab]}
-            />
-          )}
-        </div>
-      </LeftOut>
+      <div ref={scroller} className={page.body} onKeyDown={leaveOut}>
+        {error && <Refusal error={error} />}
+        {shown && (
+          <Table
+            label="Invoices"
+            columns={columns[tab]}
+            rows={shown}
+            order={order}
+            onOrder={(order) => look({ order })}
+            id={(row) => row.invoice.invoice}
+            to={to}
+            scroller={scroller}
+            empty={q || month ? <Fits q={q} month={month} names={names} /> : empty[tab]}
+          />
+        )}
+      </div>
     </div>
   );
 }
 
 const amount = ({ invoice }: InvoiceRow) => [invoice.currency, invoice.total] as const;
 
-/** `x` on a row leaves it out, or takes it in again. */
+/** Space or `x` on a row leaves it out, or takes it in again. */
 function leaveOut(event: KeyboardEvent) {
-  if (event.key !== "x") return;
-  (event.target as HTMLElement).closest("[role=row]")?.querySelector<HTMLElement>("[role=checkbox]")?.click();
+  const box = (event.target as HTMLElement).closest("[role=row]")?.querySelector<HTMLElement>("[role=checkbox]");
+  if (!box || (event.key !== "x" && event.key !== " ")) return;
+  box.click();
+  event.preventDefault();
 }
 
-const Fits = () => (
-  <>
-    <b>No invoice fits.</b> Look at another month, or clear the filter.
-  </>
-);
+/** Who has a number in hand does not know how its invoice stands. */
+function Fits({ q, month, names }: { q: string; month: string; names: ReadonlyMap<string, string> }) {
+  const { pages = [] } = useWhole(listInvoices, { period: month });
+  const found = rowsOf(
+    pages.flatMap(({ invoices }) => invoices),
+    q,
+    names,
+    new Map(),
+  );
+  const elsewhere = titles.flatMap(([tab, title]) => {
+    const { length } = found.filter(({ invoice }) => asked[tab].includes(invoice.standing));
+    if (length === 0) return [];
+    return (
+      <Link key={tab} from="/invoices" search={(was) => ({ ...was, tab })}>
+        {count(length)} under {title}
+      </Link>
+    );
+  });
+  return (
+    <>
+      <b>No invoice fits here.</b> {elsewhere.length > 0 ? elsewhere : "Look at another month, or clear the filter."}
+    </>
+  );
+}
 const empty: Record<Tab, React.ReactNode> = {
   draft: (
     <>

@@ -16,6 +16,14 @@ type Props = { invoice: Invoice; name: string };
 /** The one thing to do next with an invoice, what it entails, and what else can be done. */
 export function Steps({ invoice, name }: Props) {
   const owed = money(invoice.total, invoice.currency);
+  const correct = (
+    <Act
+      title="Tax, minimum, rate card and prices of its own"
+      form={(close) => <Correct invoice={invoice} onClose={close} />}
+    >
+      Correct terms
+    </Act>
+  );
   switch (invoice.standing) {
     case InvoiceStanding.DRAFT:
       return (
@@ -26,12 +34,7 @@ export function Steps({ invoice, name }: Props) {
           <Act main form={(close) => <Finalise invoice={invoice} onClose={close} />}>
             Finalise invoice
           </Act>
-          <Act
-            title="Tax, minimum, rate card and prices of its own"
-            form={(close) => <Correct invoice={invoice} onClose={close} />}
-          >
-            Correct terms
-          </Act>
+          {correct}
           <Draft invoice={invoice} says="Draft again" />
         </Step>
       );
@@ -52,6 +55,7 @@ export function Steps({ invoice, name }: Props) {
           says={`Taken back: ${invoice.reference || "no reason was given"}. ${month(invoice.period)} can have another invoice, with the prices, terms and credits of now.`}
         >
           <Draft invoice={invoice} says="Draft anew" />
+          {correct}
         </Step>
       );
     case InvoiceStanding.PAID:

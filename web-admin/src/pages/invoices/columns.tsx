@@ -1,4 +1,4 @@
-import { useContext } from "react";
+import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { asDay } from "../../format/time";
 import { State } from "../../ui/controls";
@@ -6,8 +6,9 @@ import page from "../../ui/Page.module.css";
 import type { Column } from "../../ui/Table";
 import { TenantName } from "../money/TenantName";
 import { percent } from "./compare";
+import { turn, useIsHeld } from "./held";
 import css from "./Invoices.module.css";
-import { grown, type InvoiceRow, LeftOut } from "./rows";
+import { grown, type InvoiceRow } from "./rows";
 import { Standing } from "./standing";
 import type { Tab } from "./tabs";
 
@@ -70,7 +71,12 @@ const standing: Column<InvoiceRow> = {
   width: "96px",
   cell: ({ invoice }) => <Standing of={invoice} />,
 };
-const taken: Column<InvoiceRow> = { name: "In", width: "16px", cell: ({ invoice }) => <Taken id={invoice.invoice} /> };
+const taken: Column<InvoiceRow> = {
+  name: "In",
+  hint: "Finalised with the others. Space or x on its row leaves one out",
+  width: "16px",
+  cell: ({ invoice }) => <Taken invoice={invoice} />,
+};
 
 /** What the list says of invoices that stand alike. */
 export const columns: Record<Tab, readonly Column<InvoiceRow>[]> = {
@@ -87,16 +93,16 @@ function Grown({ now, before }: { now: bigint; before: bigint }) {
   return now * 2n > before * 3n ? <State tone="warn">{text}</State> : text;
 }
 
-function Taken({ id }: { id: string }) {
-  const { has, turn } = useContext(LeftOut);
+function Taken({ invoice }: { invoice: Invoice }) {
+  const isHeld = useIsHeld();
   return (
     // biome-ignore lint/a11y/useKeyWithClickEvents: `x` on its row does the same
     <span
       role="checkbox"
-      aria-checked={!has(id)}
+      aria-checked={!isHeld(invoice)}
       aria-label="Finalise with the others"
       className={css.taken}
-      onClick={() => turn(id)}
+      onClick={() => turn(invoice)}
     />
   );
 }

@@ -1,4 +1,3 @@
-import { createContext } from "react";
 import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
 
 export type InvoiceRow = { invoice: Invoice; name: string; before?: Invoice | undefined };
@@ -27,9 +26,3 @@ export function rows(
 /** How many times that of the month before it is. */
 export const grown = ({ invoice, before }: InvoiceRow) =>
   before?.total ? Number(invoice.total) / Number(before.total) : undefined;
-
-/** Which invoices are left out when many are made final. */
-export const LeftOut = createContext<{ has: (invoice: string) => boolean; turn: (invoice: string) => void }>({
-  has: () => false,
-  turn: () => {},
-});

@@ -5,6 +5,7 @@ import { type Policy, type PolicyFinding, PolicyService } from "../../api/gen/ta
 import { PolicyRuleSchema, type PolicySpec, PolicySpecSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
+import { useFirst } from "../../ui/useFirst";
 import { Budget } from "./Budget";
 import { inEffect, useOthers } from "./others";
 import { Catalogue, type Described, MessageForm } from "./RuleForm";
@@ -27,6 +28,7 @@ type Props = {
 export function EditPolicy({ tenant, policy, version, onClose }: Props) {
   const { data } = useQuery(listPolicyTypes, {});
   const others = useOthers(tenant, policy?.id);
+  const opened = useFirst(policy?.version);
   const [json, say] = useState<JsonObject>(() =>
     policy?.spec ? (toJson(PolicySpecSchema, policy.spec, { useProtoFieldName: true }) as JsonObject) : { rule: {} },
   );
@@ -78,7 +80,7 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
       title={`Change ${policy.spec?.name} of ${tenant}`}
       method={updatePolicy}
       request={spec && { tenant, policy: String(policy.id), spec }}
-      ifMatch={policy.version}
+      ifMatch={opened}
       action="Change policy"
       also={also}
       onClose={onClose}

@@ -65,6 +65,7 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
         <span>{label}</span>
         <Choice label="How far back" of={LAST} value={last} onChoose={choose} />
       </header>
+      {last === "" && !isChange && <p>Choose a time to see what they would have kept of it.</p>}
       {error ? (
         <p role="alert">
           <Prose>{error.message}</Prose>

@@ -1,11 +1,13 @@
 import { useState } from "react";
 import { type Tenant, TenantService } from "../../api/gen/takt/admin/v1/tenants_pb";
 import { Change } from "../../ui/Change";
+import { useFirst } from "../../ui/useFirst";
 import { readLabels, writeLabels } from "./labels";
 import { type Said, TenantFields } from "./TenantForm";
 
 export function EditTenant({ tenant, onClose }: { tenant: Tenant; onClose: () => void }) {
   const { displayName, blockFormat, cell } = tenant;
+  const opened = useFirst(tenant.version);
   const [said, say] = useState<Said>({ displayName, blockFormat, cell, labels: writeLabels(tenant.labels) });
   const { labels } = readLabels(said.labels);
   return (
@@ -20,7 +22,7 @@ export function EditTenant({ tenant, onClose }: { tenant: Tenant; onClose: () =>
         setLabels: labels,
         clearLabels: Object.keys(tenant.labels).filter((key) => !(key in labels)),
       }}
-      ifMatch={tenant.version}
+      ifMatch={opened}
       action="Save"
       onClose={onClose}
     >

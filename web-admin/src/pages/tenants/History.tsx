@@ -5,6 +5,7 @@ import { Act } from "../../ui/Act";
 import { Choice } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { Decisions } from "../history/Decisions";
+import { RollBack as RollBackPolicies } from "../sampling/RollBack";
 import css from "./History.module.css";
 import { RollBack } from "./RollBack";
 
@@ -24,18 +25,26 @@ const choices = [
   ["money", "Money"],
 ] as const;
 
-/** Every decision about a tenant; limits can be made again what they were. */
+const ways = {
+  limits: { what: "limits", needs: "overrides:write", Form: RollBack },
+  sampling: { what: "policies", needs: "sampling:write", Form: RollBackPolicies },
+};
+
+/** Every decision about a tenant; limits and policies can be made again what they were. */
 export function History() {
   const { tenant } = route.useParams();
   const { about = "all" } = route.useSearch();
   const navigate = route.useNavigate();
-  const back = ({ revision }: AuditEntry) => (
-    <span className={page.offer}>
-      <Act needs="overrides:write" form={(close) => <RollBack tenant={tenant} revision={revision} onClose={close} />}>
-        Back to these limits
-      </Act>
-    </span>
-  );
+  const way = about === "limits" || about === "sampling" ? ways[about] : undefined;
+  const back =
+    way &&
+    (({ revision }: AuditEntry) => (
+      <span className={page.offer}>
+        <Act needs={way.needs} form={(close) => <way.Form tenant={tenant} revision={revision} onClose={close} />}>
+          Back to these {way.what}
+        </Act>
+      </span>
+    ));
   const look = (next: keyof typeof kinds): HistorySearch => (next === "all" ? {} : { about: next });
   return (
     <div className={css.page}>
@@ -43,7 +52,7 @@ export function History() {
       <Decisions
         label={`Decisions about ${tenant}`}
         about={{ tenant, resources: kinds[about] }}
-        {...(about === "limits" && { act: back })}
+        {...(back && { act: back })}
         empty="Nothing was decided that is still kept."
       />
     </div>

@@ -1,13 +1,16 @@
 import { useQuery as useAnswer } from "@connectrpc/connect-query";
 import { useQuery } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { useContext, useMemo } from "react";
 import { SessionService } from "../../api/gen/takt/admin/v1/session_pb";
+import { useDays } from "../../api/sampling";
 import { ask, type Series } from "../../api/tempo";
 import { Then } from "../../api/then";
 import { count, several } from "../../format/quantity";
 import { Chart } from "../../ui/Chart";
 import css from "./Overview.module.css";
 
+const DAY = 86_400;
 const HOUR = 3600;
 const STEP = 60;
 
@@ -27,6 +30,7 @@ export function Taken({ tenant }: { tenant: string }) {
     refetchInterval: then === undefined && 30_000,
     retry: false,
   });
+  const today = useDays(tenant).data?.find(({ start }) => start + DAY > Date.now() / 1000);
   const { times, lines, sum } = useMemo(() => {
     const samples = data?.series?.[0]?.samples ?? [];
     const values = samples.map(({ value }) => value ?? 0);
@@ -44,6 +48,16 @@ export function Taken({ tenant }: { tenant: string }) {
       </p>
     );
   if (error) return <p role="alert">{error.message}</p>;
+  if (data && sum === 0 && today && today.traces > 0 && then === undefined)
+    return (
+      <p className={css.none}>
+        <b>No spans were kept in the last hour.</b> Of {several(today.traces, "trace")} today, sampling kept{" "}
+        {count(today.kept)}.{" "}
+        <Link to="/tenants/$tenant/sampling" params={{ tenant }}>
+          See its policies
+        </Link>
+      </p>
+    );
   if (data && sum === 0)
     return (
       <p className={css.none}>
@@ -53,7 +67,7 @@ export function Taken({ tenant }: { tenant: string }) {
   return (
     <Chart
       title={data ? `About ${several(Number(sum.toPrecision(3)), "span")} in the last hour` : "Spans in the last hour"}
-      note={data?.message}
+      note={data?.message && "Estimated from the traces that sampling kept. What was sent is counted under Usage."}
       times={times}
       lines={lines}
       format={perSecond}

@@ -10,6 +10,12 @@ test("labels are told from words", () => {
 });
 
 test("labels are read as they are written", () => {
-  const labels = { env: "load test", "kubernetes.io/name": "a-b", empty: "" };
+  const labels = {
+    env: "load test",
+    "kubernetes.io/name": "a-b",
+    empty: "",
+    note: 'a" admin=true "b\\',
+    path: "c:\\d",
+  };
   expect(readLabels(writeLabels(labels))).toEqual({ labels, rest: "" });
 });

@@ -1,10 +1,10 @@
-const LABEL = /(?<=^|\s)([A-Za-z][\w./-]*)=("[^"]*"?|\S*)/g;
+const LABEL = /(?<=^|\s)([A-Za-z][\w./-]*)=(?:"((?:\\.|[^"])*)"?|(\S*))/g;
 
 /** Labels as people write them, `team=core env="load test"`, and whatever else stands there. */
 export function readLabels(text: string): { labels: Record<string, string>; rest: string } {
   const labels: Record<string, string> = {};
-  const rest = text.replace(LABEL, (_, key: string, value: string) => {
-    labels[key] = value.replaceAll('"', "");
+  const rest = text.replace(LABEL, (_, key: string, quoted: string | undefined, bare = "") => {
+    labels[key] = quoted?.replace(/\\(["\\])/g, "$1") ?? bare;
     return "";
   });
   return { labels, rest: rest.replace(/\s+/g, " ").trim() };
@@ -12,5 +12,5 @@ export function readLabels(text: string): { labels: Record<string, string>; rest
 
 export const writeLabels = (labels: Record<string, string>) =>
   Object.entries(labels)
-    .map(([key, value]) => `${key}=${/\s/.test(value) ? `"${value}"` : value}`)
+    .map(([key, value]) => `${key}=${/[\s"]/.test(value) ? `"${value.replace(/["\\]/g, "\\$&")}"` : value}`)
     .join(" ");

@@ -47,7 +47,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
             <li key={hit.traceID}>
               <Link {...to(hit.traceID)}>
                 <b>{millis(hit.durationMs)}</b> {service} {name}
-                <small>{asMoment(BigInt(hit.startTimeUnixNano))}</small>
+                <small>{asMoment(BigInt(hit.startTimeUnixNano ?? 0))}</small>
               </Link>
             </li>
           ))}

@@ -16,14 +16,13 @@ export function Compare() {
   const { tenant } = search;
   const navigate = useNavigate({ from: "/traces/$trace/against/$other" });
   const look = (tenant?: string) => navigate({ search: (was) => ({ ...was, tenant }) });
-  const { data, error } = useQuery({
+  const { data, failureReason: error } = useQuery({
     queryKey: ["diff", trace, other, tenant],
     queryFn: () => {
       const body = { base: { traceId: other }, compare: { traceId: trace }, format: "trace-summary-v0-composed" };
       return ask<Composed>("v2/traces/diff", {}, tenant, { body });
     },
     staleTime: Number.POSITIVE_INFINITY,
-    retry: false,
   });
   if (error instanceof Refused && error.wantsTenant) return <Whose onChoose={look} />;
   if (error)
@@ -37,7 +36,9 @@ export function Compare() {
   const { summary, patch, patchOmitted } = data;
   const side = (name: string, side: Side) => (
     <Link to="/traces/$trace" params={{ trace: side.traceId }} search={search} className={css.side}>
-      <small>{name}</small>
+      <small>
+        {name}, {side.traceId}
+      </small>
       <b>
         {side.rootService} {side.rootName}
       </b>
@@ -54,8 +55,8 @@ export function Compare() {
         <OfTenant tenant={tenant} onLeave={look} />
       </header>
       <div className={css.sides}>
-        {side("This trace", summary.compare)}
         {side("Compared with", summary.base)}
+        {side("This trace", summary.compare)}
       </div>
       <section className={page.body} aria-label="What differs" tabIndex={0}>
         {patchOmitted && <p className={css.alone}>Too much differs to be listed span by span.</p>}
@@ -85,15 +86,21 @@ export function Compare() {
 const took = (nanos: number | null | undefined) =>
   nanos === undefined ? "not there" : nanos === null ? "" : duration(nanos);
 
+const lines = (all: string[]) => all.map((one) => <small key={one}>{one}</small>);
+
 function Row({ row }: { row: Place }) {
   const { delta } = row;
   return (
     <tr className={row.isWorse ? css.worse : undefined}>
       <th scope="row">
         <b>{row.service}</b> {row.name}
-        {row.others.map((other) => (
-          <small key={other}>{other}</small>
-        ))}
+        {lines(row.fields)}
+        {row.attributes.length > 0 && (
+          <details>
+            <summary>{several(row.attributes.length, "other attribute")}</summary>
+            {lines(row.attributes)}
+          </details>
+        )}
       </th>
       <td>{took(row.before)}</td>
       <td>{took(row.after)}</td>

@@ -9,28 +9,30 @@ const WEEK = 7 * 86_400;
 const AGAIN = 2_000;
 const FOLLOWING = [0, 2_000, 5_000, 10_000, 20_000];
 
-/** Whether there is no span at all, asked again until there is one. */
-export function useIsEmpty(nothingFound: boolean, tenant: string | undefined): boolean {
+/** Where a search finds nothing: whether there is no span at all, asked again until there is one, and whether sampling dropped some. */
+export function useAny(nothingFound: boolean, tenant: string | undefined) {
   const queries = useQueryClient();
   const { data } = useQuery({
     queryKey: ["any", tenant],
     queryFn: async () => {
       const end = Math.ceil(Date.now() / 1000) + 60;
-      const { traces = [] } = await ask<Found>("search", { q: "{ }", start: end - WEEK, end, limit: 1 }, tenant);
-      return traces.length === 0;
+      const any = async (q: string) =>
+        Boolean((await ask<Found>("search", { q, start: end - WEEK, end, limit: 1 }, tenant)).traces?.length);
+      const [hasKept, hasDropped] = await Promise.all([any("{ }"), any("{ } with (dropped=true)")]);
+      return { isEmpty: !hasKept && !hasDropped, hasDropped };
     },
     enabled: nothingFound,
-    refetchInterval: ({ state }) => state.data === true && AGAIN,
-    retry: false,
+    refetchInterval: ({ state }) => state.data?.isEmpty === true && AGAIN,
   });
+  const isEmpty = data?.isEmpty;
   useEffect(() => {
-    if (data !== false) return;
+    if (isEmpty !== false) return;
     // What was asked before the first span came is old, and with the first one others are on their way.
     const again = () => [["search"], ["over"]].map((queryKey) => queries.invalidateQueries({ queryKey }));
     const turns = FOLLOWING.map((ms) => setTimeout(again, ms));
     return () => turns.forEach(clearTimeout);
-  }, [data, queries]);
-  return nothingFound && data === true;
+  }, [isEmpty, queries]);
+  return { isEmpty: nothingFound && isEmpty === true, hasDropped: data?.hasDropped === true };
 }
 
 type Receivers = { grpcPort: number; httpPort: number; tls: boolean };
@@ -50,8 +52,9 @@ export function FirstSpans({ tenant, whose }: { tenant: string | undefined; whos
   const collector = tenant ? `\n    headers: { x-scope-orgid: ${tenant} }` : "";
   const isUsual = location.origin === "http://127.0.0.1:3200" && data.httpPort === 4318;
   const elsewhere = isUsual ? "" : ` API=${location.origin} OTLP=${http}`;
+  const whom = tenant ? ` TENANT=${tenant}` : "";
   const ways = [
-    ["A sample, to look around", "In the directory of Takt, from another terminal.", `make demo${elsewhere}`],
+    ["A sample, to look around", "In the directory of Takt, from another terminal.", `make demo${elsewhere}${whom}`],
     [
       "A program with an OpenTelemetry SDK",
       "In its environment. Every SDK reads it.",

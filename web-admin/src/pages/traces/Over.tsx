@@ -33,7 +33,6 @@ export function Over({ q, range, tenant, title, by, format, tenfold, isCount, co
       return { ...when, series: answers.flatMap(({ series = [] }) => series), message: answers[0]?.message };
     },
     placeholderData: keepPreviousData,
-    retry: false,
   });
   const { times, lines } = useMemo(() => asLines(data, colours, names), [data, colours, names]);
   if (times.length === 0 && !isPending) return null;

@@ -4,7 +4,7 @@ import { Fragment } from "react";
 import { ask } from "../../api/tempo";
 import { duration, later } from "../../format/time";
 import { spanId, type Trace } from "../../trace/columns";
-import { type Attribute, first, hexId, type Otlp, text } from "../../trace/span";
+import { type Attribute, type Event, first, hexId, type Otlp, text } from "../../trace/span";
 import type { TracesSearch } from "./range";
 import css from "./Trace.module.css";
 
@@ -12,11 +12,15 @@ import css from "./Trace.module.css";
 export function SpanDetails({ trace, row, search }: { trace: Trace; row: number; search: TracesSearch }) {
   const { tenant } = search;
   const id = spanId(trace, row);
-  const { data, error, isPlaceholderData } = useQuery({
+  const {
+    data,
+    failureReason: error,
+    isPlaceholderData,
+  } = useQuery({
     queryKey: ["span", trace.id, id, tenant],
     queryFn: async () => {
       const { trace: found } = await ask<{ trace: Otlp }>(
-        `v2/traces/${trace.id}`,
+        `v2/traces/${encodeURIComponent(trace.id)}`,
         { q: `{ span:id = "${id}" }` },
         tenant,
       );
@@ -24,7 +28,6 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
     },
     placeholderData: keepPreviousData,
     staleTime: Number.POSITIVE_INFINITY,
-    retry: false,
   });
   const { span, resource, library } = (!isPlaceholderData && data) || {};
   const began = BigInt(span?.startTimeUnixNano ?? 0);
@@ -40,18 +43,14 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
       {span?.status?.message && <p className={css.wrong}>{span.status.message}</p>}
       <Attributes name="Span" of={span?.attributes} />
       {span?.events?.map((event, at) => (
-        <Attributes
-          key={at}
-          name={`${event.name} ${later(Number(BigInt(event.timeUnixNano ?? 0) - began), "its start")}`}
-          of={event.attributes ?? []}
-        />
+        <Attributes key={at} name={happened(event, began)} of={event.attributes ?? []} />
       ))}
       {span?.links?.length ? (
         <>
           <h3>Links</h3>
-          {span.links.map((link) => (
+          {span.links.map((link, at) => (
             <Link
-              key={link.traceId + link.spanId}
+              key={at}
               className={css.link}
               to="/traces/$trace"
               params={{ trace: hexId(link.traceId) }}
@@ -78,6 +77,10 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
   );
 }
 
+function happened({ name = "An event", timeUnixNano }: Event, began: bigint): string {
+  return timeUnixNano ? `${name} ${later(Number(BigInt(timeUnixNano) - began), "its start")}` : name;
+}
+
 const kind = (name = "") => name.replace("SPAN_KIND_", "").toLowerCase() || "unspecified";
 
 function Attributes({ name, of }: { name: string; of: Attribute[] | undefined }) {
@@ -86,8 +89,8 @@ function Attributes({ name, of }: { name: string; of: Attribute[] | undefined })
     <>
       <h3>{name}</h3>
       <dl>
-        {of.map(({ key, value }) => (
-          <div key={key}>
+        {of.map(({ key = "", value }, place) => (
+          <div key={place}>
             <dt>
               {key.split(/(?<=\.)/).map((part, at) => (
                 <Fragment key={at}>

@@ -3,7 +3,7 @@ import { rows, said } from "./difference";
 
 const span = (name: string, at: number) => ({ path: [0, at], service: "shop", name });
 
-test("spans that only one of them has, and those that took longer, stand by what they cost", () => {
+test("spans that only one of them has, and those that took longer, stand by what they cost, behind new errors", () => {
   const found = rows({
     modified: [
       {
@@ -12,17 +12,17 @@ test("spans that only one of them has, and those that took longer, stand by what
       },
       { span: span("cart", 2), changes: [{ target: { type: "attribute", key: "user" }, before: "a", after: null }] },
     ],
-    added: [{ span: { ...span("retry", 3), duration_nanos: 70, status: "error" } }],
+    added: [{ span: { ...span("retry", 3), duration_nanos: 7, status: "error" } }],
     removed: [{ span: { ...span("cache", 4), duration_nanos: 5, status: "unset" } }],
   });
   expect(found.map(({ name, before, after, delta }) => [name, before, after, delta])).toEqual([
-    ["retry", undefined, 70, 70],
+    ["retry", undefined, 7, 7],
     ["pay", 10, 60, 50],
     ["cache", 5, undefined, -5],
     ["cart", null, null, 0],
   ]);
   expect(found[0]?.isWorse).toBe(true);
-  expect(found[3]?.others).toEqual(["user: a → nothing"]);
+  expect(found[3]?.attributes).toEqual(["user: a → nothing"]);
 });
 
 test("what it comes to is a sentence", () => {

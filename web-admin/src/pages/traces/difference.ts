@@ -36,8 +36,9 @@ export type Place = {
   before: number | null | undefined;
   after: number | null | undefined;
   delta: number;
-  /** What else differs, in words. */
-  others: string[];
+  /** What else differs, in words: of the span itself, and of its attributes. */
+  fields: string[];
+  attributes: string[];
   isWorse: boolean;
 };
 
@@ -51,7 +52,7 @@ export function said({ stats }: Summary): string {
   return `This trace took ${took}${rest.length ? `, with ${rest.join(" and ")}` : ""}`;
 }
 
-/** The spans that differ, those first that cost most time. */
+/** The spans that differ: first those that fail now, then those that cost most time. */
 export function rows({ modified, added, removed }: Patch): Place[] {
   const changed = modified.map(({ span, changes }): Place => {
     const took = changes.find(({ target }) => target.type === "field" && target.name === "duration_nanos");
@@ -62,10 +63,8 @@ export function rows({ modified, added, removed }: Patch): Place[] {
       before,
       after,
       delta: (after ?? 0) - (before ?? 0),
-      others: others.map(
-        ({ target, before, after }) =>
-          `${target.type === "field" ? target.name : target.key}: ${show(before)} → ${show(after)}`,
-      ),
+      fields: others.filter(({ target }) => target.type === "field").map(inWords),
+      attributes: others.filter(({ target }) => target.type === "attribute").map(inWords),
       isWorse: others.some(
         ({ target, after }) => target.type === "field" && target.name === "status" && after === "error",
       ),
@@ -76,11 +75,12 @@ export function rows({ modified, added, removed }: Patch): Place[] {
     before: sign === "-" ? span.duration_nanos : undefined,
     after: sign === "+" ? span.duration_nanos : undefined,
     delta: sign === "+" ? span.duration_nanos : -span.duration_nanos,
-    others: [],
+    fields: [],
+    attributes: [],
     isWorse: sign === "+" && span.status === "error",
   });
   return [...changed, ...added.map(({ span }) => only(span, "+")), ...removed.map(({ span }) => only(span, "-"))].sort(
-    (a, b) => Math.abs(b.delta) - Math.abs(a.delta),
+    (a, b) => Number(b.isWorse) - Number(a.isWorse) || Math.abs(b.delta) - Math.abs(a.delta),
   );
 }
 
@@ -89,4 +89,6 @@ const place = (span: Reference, sign: string) => ({
   service: span.service,
   name: span.name,
 });
+const inWords = ({ target, before, after }: Change) =>
+  `${target.type === "field" ? target.name : target.key}: ${show(before)} → ${show(after)}`;
 const show = (value: unknown) => (value === null || value === undefined ? "nothing" : String(value));

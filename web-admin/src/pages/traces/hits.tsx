@@ -47,9 +47,9 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
     width: "112px",
     small: false,
     number: true,
-    cell: (hit) => (
+    cell: ({ startTimeUnixNano = 0 }) => (
       <span className={page.faint}>
-        {asDay(BigInt(hit.startTimeUnixNano)).slice(0, 6)}, {asTime(BigInt(hit.startTimeUnixNano))}
+        {asDay(BigInt(startTimeUnixNano)).slice(0, 6)}, {asTime(BigInt(startTimeUnixNano))}
       </span>
     ),
   },

@@ -11,13 +11,15 @@ export const LAST = [
   ["86400", "1 day"],
 ] as const;
 const STEPS = 90;
+/** Tempo's API has seconds in 32 bits. */
+const LAST_SECOND = 2 ** 32 - 1;
 
 const ago = (value: unknown) => (/^[1-9]\d{0,8}$/.test(String(value)) ? String(value) : undefined);
 const words = reads({ q: text, since: ago, from: whole, to: whole, tenant: text });
 
 export function readSearch(search: Record<string, unknown>): TracesSearch {
   const { from, to, since, ...rest } = words(search);
-  return from !== undefined && to !== undefined && from < to
+  return from !== undefined && to !== undefined && from < to && to <= LAST_SECOND
     ? { ...rest, since: undefined, from, to }
     : { ...rest, since, from: undefined, to: undefined };
 }

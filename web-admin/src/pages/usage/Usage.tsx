@@ -121,7 +121,8 @@ export function Usage() {
 }
 
 const counted = (rows: Row[], what = "") => several(rows.filter(({ id }) => id !== NOBODY).length, what);
-const billed = (rows: Row[]) => `${month(last)}: ${totals(rows.flatMap(({ last }) => [...(last?.amounts ?? [])]))}`;
+const billed = (rows: Row[]) =>
+  `${month(last)}: ${totals(rows.flatMap(({ last }) => [...(last?.amounts ?? [])])) || "nothing billed"}`;
 
 const Fits = () => (
   <>

@@ -1,0 +1,31 @@
+import { createClient } from "@connectrpc/connect";
+import { useQuery as useAnswer, useTransport } from "@connectrpc/connect-query";
+import { useQuery } from "@tanstack/react-query";
+import { PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
+import { past } from "../../api/past";
+import { count } from "../../format/quantity";
+import { Change } from "../../ui/Change";
+import { Refusal } from "../../ui/Refusal";
+
+/** Makes a tenant's policies what they were after a decision. */
+export function RollBack({ tenant, revision, onClose }: { tenant: string; revision: bigint; onClose: () => void }) {
+  const present = useTransport();
+  const now = useAnswer(PolicyService.method.getPolicySet, { tenant }).data?.set;
+  const { data, error } = useQuery({
+    queryKey: ["policies", tenant, String(revision)],
+    queryFn: () => createClient(PolicyService, past(present, revision, { only: tenant })).getPolicySet({ tenant }),
+  });
+  const policies = data?.set?.policies.map(({ spec }) => ({ ...(spec && { spec }) }));
+  return (
+    <Change
+      title={`Policies of ${tenant} as of revision ${count(revision)}`}
+      method={PolicyService.method.replacePolicySet}
+      request={now && policies && { tenant, policies }}
+      ifMatch={now?.version}
+      action="Roll back policies"
+      onClose={onClose}
+    >
+      {error && <Refusal error={error} />}
+    </Change>
+  );
+}

@@ -1,0 +1,23 @@
+import { CompletionContext } from "@codemirror/autocomplete";
+import { EditorState } from "@codemirror/state";
+import { expect, test } from "vitest";
+import { complete } from "./complete";
+
+const source = complete({ tags: async () => ["span.user"], values: async (tag) => [`"of ${tag}"`] });
+
+/** What stands there once the first offer is taken. */
+async function taken(doc: string) {
+  const found = await source(new CompletionContext(EditorState.create({ doc }), doc.length, false));
+  return found && doc.slice(0, found.from) + found.options[0]?.label;
+}
+
+test.each([
+  ["{ sp", "{ span.user"],
+  ["{ status = error && ", "{ status = error && span.user"],
+  ['{ span.user = "a', '{ span.user = "of span.user"'],
+  ["{ } | ra", "{ } | rate()"],
+  ["{ } | rate() by (", "{ } | rate() by (span.user"],
+  ["{ } ", null],
+])("`%s` goes on as `%s`", async (typed, whole) => {
+  expect(await taken(typed)).toBe(whole);
+});
