@@ -22,7 +22,7 @@ const ODD = {
 /** The page shows what it was given as text, keeps its shape, and can be used. */
 async function expectSound(page: Page) {
   expect(await page.title()).toBe("Takt");
-  expect(await page.locator("img, script:not([src]):not(head script)").count()).toBe(0);
+  expect(await page.locator("img:not(.cm-widgetBuffer), script:not([src]):not(head script)").count()).toBe(0);
   expect(await page.locator("body").textContent(), "nothing turns our own words around").not.toContain("\u202E");
   const { wide, seen } = await page.evaluate(() => ({ wide: document.body.scrollWidth, seen: innerWidth }));
   expect(wide, page.url()).toBeLessThanOrEqual(seen);

@@ -117,7 +117,7 @@ test("a token is shown once, opens what its policy allows, and no more once it i
 
 test("costs follow what is used, without a reload", async ({ page, start }) => {
   const takt = await start();
-  await seed(takt.url, takt.token, 1);
+  await seed(takt.url, takt.token, 8);
   await page.goto(`${takt.console}usage`);
   const row = page.getByRole("row", { name: /Alder Bank/ });
   await expect(row).toContainText(/\d\.\d\d/);

@@ -48,7 +48,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     // Who holds one back wants to look at it.
     await invoices.getByRole("link").first().press("Enter");
     await page.getByRole("main").getByRole("link", { name: "Invoices" }).click();
-    await press(page, "Finalise 299 invoices");
+    await page.getByRole("button", { name: "Finalise 299 invoices" }).press("Enter");
     await expect(dialog).toContainText(/Left out: \w/);
     await keyboard.press("Escape");
     await invoices.getByRole("link").first().press("x");

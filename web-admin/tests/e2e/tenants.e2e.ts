@@ -85,7 +85,7 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
   expect(await faults(page)).toEqual([]);
 
   await page.getByRole("link", { name: "Earlier limits" }).click();
-  const first = page.getByRole("row", { name: /80000000|80 MB/ });
+  const first = page.getByRole("row", { name: /80,000,000 bytes per second/ });
   await first.getByRole("link").click();
   await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("As it was at revision");
   await page.getByRole("link", { name: "Limits", exact: true }).click();
@@ -206,7 +206,7 @@ test("policies go back to what they were, and the history of then ends then", as
   const [tenant, admin] = ["fickle", adminOf(takt.url, takt.token)];
   await createClient(TenantService, admin).createTenant({ tenant });
   const policies = createClient(PolicyService, admin);
-  const { outcome } = await policies.applyRecommendation({ tenant, recommendation: "errors" });
+  const { outcome } = await policies.applyRecommendation({ tenant, recommendation: "start-2000ms" });
   await policies.applyRecommendation({ tenant, recommendation: "debug" });
   const rows = page.getByRole("table", { name: "Decisions about fickle" }).getByRole("row");
   await page.goto(`tenants/fickle/history?about=sampling&at=${outcome?.revision}`);
@@ -219,5 +219,10 @@ test("policies go back to what they were, and the history of then ends then", as
   await page.keyboard.press("Enter");
   await page.getByRole("dialog").getByRole("button", { name: "Roll back policies" }).click();
   await expect(rows).toHaveCount(4);
-  expect((await policies.getPolicySet({ tenant })).set?.policies.map(({ spec }) => spec?.name)).toEqual(["errors"]);
+  expect((await policies.getPolicySet({ tenant })).set?.policies.map(({ spec }) => spec?.name)).toEqual([
+    "errors",
+    "patterns",
+    "rest",
+    "slow",
+  ]);
 });

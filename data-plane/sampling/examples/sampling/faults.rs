@@ -20,7 +20,7 @@ use takt_model::TraceId;
 use takt_sampling::Policies;
 use takt_trace::SpanColumns;
 
-use crate::{arrive, decoded, finish, others, sets, window};
+use crate::{arrive, decoded, finish, others, record, rows, sets, window};
 
 /// So many seconds before a recorded minute are filled at most.
 const FILLED: u64 = 3600;
@@ -99,7 +99,8 @@ fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize>
         let columns = &mut traces[*at].columns;
         columns.traces.id[0] = TraceId(random.random());
         sent.insert(columns.traces.id[0], *at);
-        arrive(&mut window, set, (offset, *second), columns);
+        let whole = record((offset, *second), 0..rows(columns));
+        arrive(&mut window, set, &[whole], columns);
     }
     finish(&mut window, stream.last().unwrap().0);
     let decisions = window.take_made().into_values().flatten();

@@ -14,6 +14,7 @@ mod sets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
+use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +24,12 @@ use takt_sampling::{Arrival, Decision, Learned, Policies, Settings, Stamp, Windo
 use takt_testkit::{Corpus, Replay};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::pick::pick;
+use takt_trace::pick::{Choice, pick};
 use tokio::time::Instant;
+
+/// The server's.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const CORPUS: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -33,6 +38,11 @@ const CORPUS: &str = concat!(
 /// The corpus comes once a second, so often.
 const SECONDS: u64 = 30;
 const WAIT: u64 = 10;
+/// A sampler that has all it can do reads so much at once.
+const BATCH_BYTES: usize = 8 << 20;
+const WHOLE: DecodeLimits = DecodeLimits {
+    max_attribute_bytes: 0,
+};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -98,41 +108,52 @@ fn seem_complete(corpus: &Corpus) {
     );
 }
 
+/// Spans a second, and bytes of a span that waits. As in `takt_ingest::sampler`, but for the journal: requests are decoded in batches, and
+/// gone through again for what is kept, for what is dropped, and, if they have any, for what goes ahead.
 fn cost(corpus: &Corpus, set: &Arc<Policies>) -> (f64, f64) {
     let second = |salt| {
         (0..corpus.len()).map(move |index| (salt, corpus.request(index, Replay { salt, shift: 0 })))
     };
-    let requests: Vec<_> = (1..=SECONDS).flat_map(second).collect();
-    let (mut window, began) = (window(), Instant::now());
-    for (offset, (second, request)) in (0..).zip(&requests) {
-        arrive(&mut window, set, (offset, *second), &decoded(request));
+    let requests: Vec<_> = (0..).zip((1..=SECONDS).flat_map(second)).collect();
+    let sent: usize = requests.iter().map(|(_, (_, request))| request.len()).sum();
+    let (mut window, mut ahead, began) = (window(), BTreeSet::new(), Instant::now());
+    for batch in requests.chunks(BATCH_BYTES * requests.len() / sent) {
+        let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
+        let mut records = Vec::new();
+        for (offset, (second, request)) in batch {
+            let before = rows(&columns);
+            decoder.append(&mut columns, request, &WHOLE).unwrap();
+            records.push(record((*offset, *second), before..rows(&columns)));
+        }
+        ahead.extend(arrive(&mut window, set, &records, &columns));
     }
     let bytes = window.waiting_bytes() as f64 / ((WAIT + 1) as f64 * corpus.spans() as f64);
     finish(&mut window, SECONDS);
     let decided = window.decided(&TenantId::single());
-    for (offset, (_, request)) in (0..).zip(&requests) {
-        for pass in [Decision::ahead, Decision::due, Decision::dropped] {
-            let at = UnixNano(0);
-            black_box(
-                pick(request, |trace, state| {
-                    pass(
-                        &decided.of(trace).unwrap(),
-                        Stamp {
-                            trace,
-                            state,
-                            offset,
-                            at,
-                        },
-                    )
-                })
-                .unwrap(),
-            );
+    for (offset, (_, request)) in &requests {
+        let copy = |pass: fn(&Decision, Stamp<'_>) -> Choice| {
+            let (offset, at) = (*offset, UnixNano(0));
+            let picked = pick(request, |trace, state| {
+                pass(
+                    &decided.of(trace).unwrap(),
+                    Stamp {
+                        trace,
+                        state,
+                        offset,
+                        at,
+                    },
+                )
+            });
+            black_box(picked.unwrap());
+        };
+        if ahead.contains(offset) {
+            copy(Decision::ahead);
         }
+        copy(Decision::due);
+        copy(Decision::dropped);
     }
-    (
-        SECONDS as f64 * corpus.spans() as f64 / began.elapsed().as_secs_f64(),
-        bytes,
-    )
+    let spans = SECONDS as f64 * corpus.spans() as f64;
+    (spans / began.elapsed().as_secs_f64(), bytes)
 }
 
 fn window() -> Window {
@@ -144,20 +165,28 @@ fn window() -> Window {
     Window::new(settings, Learned::new())
 }
 
-fn arrive(
-    window: &mut Window,
-    set: &Arc<Policies>,
-    (offset, second): (u64, u64),
-    columns: &SpanColumns,
-) {
-    let record = Arrival {
+fn record((offset, second): (u64, u64), rows: Range<u32>) -> Arrival {
+    Arrival {
         offset,
         received: UnixNano::from_secs(second),
         bytes: 0,
-        rows: 0..u32::try_from(columns.len()).unwrap(),
-    };
+        rows,
+    }
+}
+
+fn rows(columns: &SpanColumns) -> u32 {
+    u32::try_from(columns.len()).unwrap()
+}
+
+/// The offsets of the records with spans that go ahead.
+fn arrive(
+    window: &mut Window,
+    set: &Arc<Policies>,
+    records: &[Arrival],
+    columns: &SpanColumns,
+) -> Vec<u64> {
     let sets = window.sets(&TenantId::single(), Some(set));
-    window.arrive(&sets.probe(columns, &[record], &|| true));
+    window.arrive(&sets.probe(columns, records, &|| true))
 }
 
 fn finish(window: &mut Window, last: u64) {
@@ -165,14 +194,9 @@ fn finish(window: &mut Window, last: u64) {
 }
 
 fn decoded(request: &[u8]) -> SpanColumns {
-    let (mut columns, all) = (
-        SpanColumns::default(),
-        DecodeLimits {
-            max_attribute_bytes: 0,
-        },
-    );
+    let mut columns = SpanColumns::default();
     Decoder::default()
-        .append(&mut columns, request, &all)
+        .append(&mut columns, request, &WHOLE)
         .unwrap();
     columns
 }

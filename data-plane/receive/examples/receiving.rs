@@ -1,6 +1,6 @@
 //! What a span costs from the socket to the journal, in CPU time of the receiving process.
 //!
-//! `cargo run --release --example measure -p takt-receive [requests]`: the process starts
+//! `cargo run --release --example receiving -p takt-receive [requests]`: the process starts
 //! a copy of itself as the sender, so that the sender's work is not counted. Journal without fsync, no
 //! live store running.
 #![expect(

@@ -1,4 +1,4 @@
-//! What a span costs: `cargo run --release --example measure -- tests/golden/shop-3k/shop-3k.otlp.zst`
+//! What a span costs: `cargo run --release --example columns -- tests/golden/shop-3k/shop-3k.otlp.zst`
 //!
 //! The corpus is a file of frames, each a length (u32, little endian) and an encoded
 //! `ExportTraceServiceRequest`, compressed with zstd if its name ends in `.zst`. It is repeated with
