@@ -52,7 +52,7 @@ impl<'a> Fields<'a> {
     /// The next field's number and value; `None` at the end.
     #[expect(
         clippy::inline_always,
-        reason = "every byte that comes in passes here twice; measured, see `examples/measure.rs`"
+        reason = "every byte that comes in passes here twice; measured, see `examples/columns.rs`"
     )]
     #[inline(always)]
     pub(crate) fn next(&mut self) -> Result<Option<(u32, Field<'a>)>, Malformed> {

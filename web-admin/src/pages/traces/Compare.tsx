@@ -51,7 +51,7 @@ export function Compare() {
   return (
     <div className={page.page}>
       <header className={page.head}>
-        <h1>{said(summary)}</h1>
+        <h1 className={css.said}>{said(summary)}</h1>
         <OfTenant tenant={tenant} onLeave={look} />
       </header>
       <div className={css.sides}>
