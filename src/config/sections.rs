@@ -78,6 +78,9 @@ impl Settings {
         let query = query::read(fields, &server, &multitenancy);
         let ruler = ruler::read(fields, &server, &multitenancy);
         let canary = canary::read(fields, &server, &receivers);
+        if let Some(canary) = &canary {
+            canary.check(fields, callers.auth, &multitenancy);
+        }
         let control = Control::read(fields, &data);
         if callers.auth == takt_gateway::Auth::Required
             && !query.queriers.is_empty()

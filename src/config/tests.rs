@@ -211,6 +211,15 @@ fn what_opens_a_port_to_other_machines_is_said_twice() {
 }
 
 #[test]
+fn a_canary_that_could_never_pass_is_refused() {
+    assert!(read("").unwrap().settings.canary.is_none());
+    assert!(problems("canary: { tenant: a, stranger: b }").contains("set `multitenancy.enabled`"));
+    assert!(problems("auth: required\ncanary: { tenant: a }").contains("set `canary.token`"));
+    let config = read("auth: required\ncanary: { tenant: a, token: hunter2 }").unwrap();
+    assert!(!format!("{config:?}{}", config.to_yaml()).contains("hunter2"));
+}
+
+#[test]
 fn rules_are_evaluated_only_where_that_is_enabled() {
     assert!(read("").unwrap().settings.ruler.is_none());
     let text = "ruler: { enabled: true, alertmanager_url: 'http://am:9093', alertmanager_authorization: 'Bearer hunter2' }";

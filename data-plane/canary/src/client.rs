@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use crate::probe::{Probe, Told};
 
+const PROTOBUF: &str = "application/x-protobuf";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Queries look so many seconds before and after a trace.
 const AROUND: u64 = 120;
@@ -32,7 +33,7 @@ impl Client {
         let request = self
             .http
             .post(format!("{}/v1/traces", self.otlp))
-            .header(CONTENT_TYPE, "application/x-protobuf");
+            .header(CONTENT_TYPE, PROTOBUF);
         let answer = body(ask(request.body(spans.encode_to_vec())).await?).await?;
         let answer = ExportTraceServiceResponse::decode(&answer[..]).map_err(chain)?;
         match answer
@@ -152,16 +153,28 @@ async fn ask(request: RequestBuilder) -> Result<Response, String> {
     request.timeout(TIMEOUT).send().await.map_err(chain)
 }
 
+/// What there is for people in a `google.rpc.Status`, with which OTLP refuses.
+#[derive(prost::Message)]
+struct Refusal {
+    #[prost(string, tag = "2")]
+    message: String,
+}
+
 async fn body(answer: Response) -> Result<Vec<u8>, String> {
     let status = answer.status();
+    let is_message = answer
+        .headers()
+        .get(CONTENT_TYPE)
+        .is_some_and(|kind| kind == PROTOBUF);
     let body = answer.bytes().await.map_err(chain)?;
-    match status.is_success() {
-        true => Ok(body.into()),
-        false => Err(format!(
-            "{status} {:.300}",
-            String::from_utf8_lossy(&body).trim()
-        )),
+    if status.is_success() {
+        return Ok(body.into());
     }
+    let why = match Refusal::decode(&body[..]) {
+        Ok(refusal) if is_message => refusal.message,
+        _ => String::from_utf8_lossy(&body).into_owned(),
+    };
+    Err(format!("{status} {:.300}", why.trim()))
 }
 
 async fn json(answer: Response) -> Result<Value, String> {

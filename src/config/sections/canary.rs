@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::Url;
+use takt_gateway::Auth;
 use takt_model::TenantId;
 
-use super::{Receivers, Server, reachable};
+use super::{Multitenancy, Receivers, Server, reachable};
 use crate::config::Secret;
 use crate::config::fields::Fields;
 
@@ -48,6 +49,29 @@ pub(super) fn read(
         }
         Some(Canary { tenant: tenant?, stranger, metered, token, api_url, otlp_url, ca_file, pause, patience })
     })
+}
+
+impl Canary {
+    /// Refuses one that would fail in every round.
+    pub(super) fn check(
+        &self,
+        fields: &mut Fields<'_, '_, '_>,
+        auth: Auth,
+        multitenancy: &Multitenancy,
+    ) {
+        if self.stranger.is_some() && !multitenancy.enabled {
+            fields.refuse(
+                "canary.stranger",
+                "sees all spans as long as tenants are not told apart: set `multitenancy.enabled`",
+            );
+        }
+        if self.token.is_none() && auth == Auth::Required {
+            fields.refuse(
+                "canary.tenant",
+                "takes no spans without a token where `auth` is `required`: set `canary.token`",
+            );
+        }
+    }
 }
 
 fn own(listening: SocketAddr, has_tls: bool) -> Url {

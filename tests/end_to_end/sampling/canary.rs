@@ -76,12 +76,12 @@ async fn it_fails_where_tenants_are_not_kept_apart_or_spans_do_not_come_back() {
 #[tokio::test]
 async fn as_a_role_it_counts_what_it_finds_and_stops_with_its_server() {
     let dir = directory();
-    // Without tenants, the stranger sees everything.
-    let role = "canary: { tenant: single-tenant, stranger: other, pause: 1s }\n";
+    // The tenant has no `cost_attribution.dimensions`.
+    let role = "canary: { tenant: single-tenant, metered: true, pause: 1s }\n";
     let mut server = start(&dir, role).await;
-    let leaked = r#"takt_canary_failures_total{kind="late",check="isolation"}"#;
+    let failed = r#"takt_canary_failures_total{kind="unlikely",check="metering"}"#;
     let found = eventually(SOON, || async {
-        ensure!(metric(&server, leaked).await? > 0);
+        ensure!(metric(&server, failed).await? > 0);
         Ok(())
     });
     found.await.expect("a round is over");
@@ -89,4 +89,12 @@ async fn as_a_role_it_counts_what_it_finds_and_stops_with_its_server() {
     assert!(metric(&server, searched).await.unwrap() > 0);
     assert!(server.log().contains("a check of the canary failed"));
     assert!(server.stop().await.expect("the server stops").success());
+}
+
+#[tokio::test]
+async fn it_says_in_words_why_its_spans_are_refused() {
+    let dir = directory();
+    let (has_passed, told) = canary(&start(&dir, "auth: required\n").await, &[]);
+    assert!(!has_passed && told.contains("401 Unauthorized"), "{told}");
+    assert!(!told.contains("\\u{"), "{told}");
 }

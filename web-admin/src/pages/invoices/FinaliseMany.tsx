@@ -44,6 +44,8 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
       return { rows: wanted.filter((_, at) => sentences[at]), sentence: sentences.find(Boolean), refused };
     },
     staleTime: Number.POSITIVE_INFINITY,
+    // Once the work has begun, those that are final would count as refused.
+    enabled: made === undefined,
   });
   const { rows = wanted, sentence } = plan ?? {};
   const refused = [...(plan?.refused ?? []), ...failed];
