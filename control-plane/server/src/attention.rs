@@ -279,27 +279,27 @@ fn missing_invoices(state: &State, now: UnixNano) -> Vec<wire::Need> {
 /// A month whose invoice was taken back gets no other until somebody asks for it.
 fn taken_back(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> {
     state.ledger.books.iter().flat_map(move |(tenant, book)| {
-        book.invoices.iter().filter_map(move |(id, void)| {
+        let all = book.invoices.iter();
+        let voided = all.filter(|(_, one)| one.standing == invoice::Standing::Void);
+        voided.filter_map(move |(id, void)| {
             let (period, since) = (void.bill.period, void.settled_at?);
-            let is_last = |other: &invoice::Invoice| {
-                other.bill.period != period
-                    || other.standing == invoice::Standing::Void && other.version <= void.version
-            };
-            let is_due = now.since(since) < BILLED_ANEW_WITHIN
-                && book.invoices.values().all(|other| is_last(other));
+            let is_followed = book.invoices.values().any(|other| {
+                other.bill.period == period
+                    && (other.standing != invoice::Standing::Void || other.version > void.version)
+            });
+            if is_followed || now.since(since) >= BILLED_ANEW_WITHIN {
+                return None;
+            }
             let subject = Subject {
                 name: id.to_string(),
                 ..Subject::of_tenant(Resource::Invoice, tenant)
             };
             let what = format!("{tenant} has no invoice for {period}");
-            is_due.then(|| wire::Need {
+            let why = "It was taken back, and none was drafted anew.";
+            Some(wire::Need {
                 grave: false,
                 since: since.0,
-                ..grave(
-                    &subject,
-                    what,
-                    "It was taken back, and none was drafted anew.",
-                )
+                ..grave(&subject, what, why)
             })
         })
     })

@@ -1,6 +1,8 @@
 import { createClient } from "@connectrpc/connect";
+import { BillingService } from "../../src/api/gen/takt/admin/v1/ledger_pb";
 import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
 import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
+import { lastMonths } from "../../src/format/period";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { seed } from "./seed";
@@ -126,4 +128,23 @@ test("costs follow what is used, without a reload", async ({ page, start }) => {
   const ranges = [{ tenant: "alder-bank", dimension: "received_bytes", quantity: 9n * 10n ** 15n, usedAt, to: 1n }];
   await createClient(UsageService, adminOf(takt.url, takt.token)).postUsage({ source: "flood", epoch: 1n, ranges });
   await expect(row).toContainText("PB", { timeout: 5_000 });
+});
+
+test("terms that are being written outlast a report of usage, and not other terms", async ({ page, start }) => {
+  const takt = await start();
+  await seed(takt.url, takt.token, 8);
+  const [tenant, admin] = ["alder-bank", adminOf(takt.url, takt.token)];
+  await page.goto(`${takt.console}accounts/${tenant}`);
+  await expect(page.getByText(/^Revision/)).toBeVisible();
+  await page.getByRole("button", { name: "Set terms" }).click();
+  const form = page.getByRole("dialog");
+  const usedAt = BigInt(Date.now()) * 1_000_000n;
+  const ranges = [{ tenant, dimension: "received_bytes", quantity: 9n * 10n ** 15n, usedAt, to: 1n }];
+  await createClient(UsageService, admin).postUsage({ source: "flood", epoch: 1n, ranges });
+  await expect(page.locator("main")).toContainText("PB");
+  await form.getByLabel("Tax, %").fill("7");
+  await expect(form.getByRole("button", { name: "Set terms" })).toBeEnabled();
+  const terms = { card: "standard-eu", taxPpm: 50_000 };
+  await createClient(BillingService, admin).setTerms({ tenant, from: lastMonths(1)[0] ?? "", terms });
+  await expect(form.getByRole("alert")).toContainText("read it again");
 });

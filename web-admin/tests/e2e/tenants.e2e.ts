@@ -135,7 +135,7 @@ test("more tenants than one answer holds are found as one types, and walked from
     await expect(head).toHaveAttribute("aria-sort", way);
   }
   await expect(page).toHaveURL(/order=-name/);
-  await expect(page.getByRole("row").nth(1)).toContainText("Shipping US");
+  await expect(page.getByRole("row").nth(1)).toContainText("Shipping US 1098");
   await page.getByRole("searchbox").fill("eu 10 team=core");
   await expect(page.getByText(/^\d+ tenants$/)).toBeVisible();
   await page.getByRole("row").nth(1).getByRole("link").focus();

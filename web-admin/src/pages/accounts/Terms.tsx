@@ -1,6 +1,7 @@
+import { equals } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
-import { type Account, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Account, AccountSchema, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { micro, money, month, NO_NUMBER, plain, rate, scaled } from "../../format/money";
 import { around, holding, lastMonths } from "../../format/period";
 import { Act } from "../../ui/Act";
@@ -64,8 +65,9 @@ type Form = { account: Account; period?: string; onClose: () => void };
 /** What is not touched stays as it is in the month that is chosen. */
 export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: Form) {
   const opened = useFirst(account);
-  // Its version moves with every report of usage, too. Answers that are asked again share what has not changed.
-  const { tenant, version, terms } = account.terms === opened.terms ? account : opened;
+  // Its version moves with every report of usage, too; only other terms are to stop the form.
+  const isSame = equals(AccountSchema, opened, { ...opened, terms: account.terms });
+  const { tenant, version, terms } = isSame ? account : opened;
   const cards = useQuery(listRateCards, {}).data?.cards ?? [];
   const [from, setFrom] = useState(period);
   const last = holding(terms, from);
