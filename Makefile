@@ -10,16 +10,19 @@ BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64
 MODULES := web-admin/node_modules/.package-lock.json
 CONSOLE := $(if $(shell command -v npm),web-admin/dist/console/index.html.gz)
 CHROMIUM ?= /usr/bin/chromium
+HAPROXY ?= /usr/sbin/haproxy
 FUZZ_SECONDS ?= 60
 CRASH_SECONDS ?= 170
 OUTAGE_SECONDS ?= 600
 CLUSTER_SECONDS ?= 60
+KILLS ?= 100
+AWAY_SECONDS ?= 300
 CASES ?= 1000000
 DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -86,6 +89,14 @@ cluster: ## three voters of the control plane as processes on loopback, over ./t
 	cargo build --locked --release --workspace --bin takt
 	deploy/cluster/run $(CARGO_TARGET_DIR)/release/takt
 
+scale: $(CONSOLE) $(VERSITYGW) $(HAPROXY) ## a cluster on loopback, over ./takt-scale: three processes, an S3 server and a balancer
+	cargo build --locked --profile quick
+	deploy/scale/run $(CARGO_TARGET_DIR)/quick/takt $(VERSITYGW)
+
+scale-test: ## 3 to 6 to 2 processes under load, with KILLS kills, pauses, cuts, and a bucket that is away for AWAY_SECONDS
+	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
+
 crash-test: ## kills the server at random moments and counts what is left; CRASH_SECONDS bounds it
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-chaos server --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(CRASH_SECONDS) $(if $(SEED),--seed $(SEED))
@@ -121,11 +132,15 @@ sim: ## the control-plane cluster under faults: SEEDS of them from FIRST on; SEE
 	cargo build --locked --workspace --bin sim $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace $(TRACE)) $(if $(FLAW),--flaw $(FLAW)),--seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(SIM_SECONDS),--within $(SIM_SECONDS)))
 
+sim-journal: ## the journal in a bucket under faults: SEEDS of them from FIRST on; FLAW=NAME leaves a rule out
+	cargo build --locked --workspace --bin sim-journal $(ALSO)
+	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
+
 explore: ## every random test from a seed of the day, where the others take the same one each time; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
 	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
-	$(MAKE) crash-test cluster-test fuzz differential SEED=$(DAY)
-	$(MAKE) sim FIRST=$(DAY)
+	$(MAKE) crash-test cluster-test scale-test fuzz differential SEED=$(DAY)
+	$(MAKE) sim sim-journal FIRST=$(DAY)
 
 release-contract: $(NODE_BIN)/azurite-blob ## with each release: what later versions of the contract are held against
 	cd api/proto && $(BUF) build -o released.binpb
@@ -137,8 +152,8 @@ $(MODULES): web-admin/package.json web-admin/package-lock.json
 web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-admin/index.html $(shell find web-admin/src -type f)
 	cd web-admin && npm run --silent build -- --logLevel warn
 
-$(CHROMIUM):
-	apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends chromium
+$(CHROMIUM) $(HAPROXY):
+	apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends $(@F)
 
 tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW)
 

@@ -54,6 +54,8 @@ pub(crate) struct Surroundings<'a> {
     /// Bytes of memory this process may use; `None` if the system does not say.
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) processors: usize,
+    /// What the machine is called; `None` if the system does not say.
+    pub(crate) host: Option<String>,
 }
 
 /// Reads `path`, or takes every default when there is none.
@@ -65,6 +67,7 @@ pub(crate) fn load(path: Option<&Path>) -> Result<Config, ConfigError> {
         variable: &machine::variable,
         memory_bytes: machine::memory_bytes(),
         processors: machine::processors(),
+        host: machine::host(),
     };
     let Some(path) = path else {
         return Ok(parse("(no file)", "", &surroundings)?);

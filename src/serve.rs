@@ -1,6 +1,7 @@
 //! `takt serve`: settings -> roles wired straight-line -> run -> drain. No logic.
 
 mod auth;
+mod cluster;
 mod cors;
 mod edge;
 mod first_steps;
@@ -19,20 +20,25 @@ use prometheus_client::registry::Registry;
 use takt_cells::Cells;
 use takt_follower::{Replicas, ViewHandle};
 use takt_gateway::Gateway;
-use takt_ingest::sampler::{self, Arrivals, Sampler};
-use takt_ingest::{Distributor, Lane, Refusals, builder, lane};
-use takt_journal::{Logs as _, Topic};
+use takt_ingest::keeper::Keeper;
+use takt_ingest::pipeline::{self, Topics};
+use takt_ingest::set_aside::SetAside;
+use takt_ingest::{Distributor, IngestService, Lanes};
+use takt_journal::Local;
 use takt_kit::{Clock, SystemClock};
-use takt_log::Dial;
+use takt_log::{Credentials, Dial};
 use takt_meter::Meter;
+use takt_model::UnixNano;
 use takt_oidc::Keys;
-use takt_query::{ApiState, Frontend};
+use takt_peers::Peers;
+use takt_query::{ApiState, Frontend, LiveService, QuerierService};
 use takt_receive::Receiver;
 use takt_reconcile::budgets::Budgets;
 use takt_rules::Ruler;
 use takt_server::auth::{Guard, HttpKeys};
 use takt_store::{Catalogue, Store};
 use tokio::net::TcpListener;
+use tonic::service::Routes;
 use tonic::transport::Channel;
 
 use crate::config::{Config, LogFormat, Settings};
@@ -44,67 +50,72 @@ use shutdown::{Signals, Stages};
 /// # Errors
 /// When the process cannot start, or a role it cannot do without has failed.
 pub(crate) async fn serve(config: Config) -> Result<()> {
-    let mut signals = Signals::hear()?;
-    let telemetry = telemetry::start(&config.settings.telemetry)?;
+    let (settings, mut signals) = (&config.settings, Signals::hear()?);
+    let telemetry = telemetry::start(&settings.telemetry)?;
     // Listeners first: a port that is taken should be said before anything is opened.
-    let mut ports = edge::Ports::bind(&config.settings).await?;
-    let tls = tls::acceptor(&config.settings.server)?;
-    let mut server = Server {
-        settings: &config.settings,
-        clock: Arc::new(SystemClock),
-        stages: Stages::default(),
-        registry: Registry::default(),
+    let mut ports = edge::Ports::bind(settings).await?;
+    let tls = tls::acceptor(&settings.server)?;
+    let mut server = Server::new(settings)?;
+    let (control, mut storage) = match &settings.cluster {
+        None => server.alone().await?,
+        Some(cluster) => {
+            // It may wait for long, and nothing has been taken in yet.
+            let entered = tokio::select! {
+                entered = server.enter(cluster, &*server.dial) => entered?,
+                () = signals.heard() => return Ok(()),
+            };
+            server.among_others(cluster, entered).await?
+        }
     };
-    let control = server.control(ports.nodes.take()).await?;
-    let storage = server.storage(control.following.view().clone()).await?;
-    let (lane, dropped) = (storage.lane.clone(), storage.dropped.lane.clone());
     let gateway = server.gateway(&storage.view)?;
+    let (routing, receiving) = (settings.routing.clone(), &server.stages.receive);
     let cells = Cells::start(
-        config.settings.routing.clone(),
+        routing,
         storage.view.clone(),
-        &server.stages.receive,
+        receiving,
         &mut server.registry,
     )?;
-    let receiver = server.receiver(&storage, gateway.clone(), cells.clone())?;
-    let ready = edge::Readiness::new(
-        lane.clone(),
-        control.following.clone(),
-        Arc::clone(&server.clock),
-    );
+    let distributor = server.distributor(&storage);
+    let receiver = server.receiver(&distributor, gateway.clone(), cells.clone())?;
     match control.replicas.clone() {
         Nodes::Here(router) => server.afterwards(&storage, Replicas::new(vec![router])),
         Nodes::Elsewhere(channels) => server.afterwards(&storage, Replicas::new(channels)),
     }
-    let frontend = server.frontend(storage)?.among(cells);
+    let frontend = server.frontend(&storage, &distributor)?.among(cells);
+    server.serve_nodes(
+        ports.nodes.take(),
+        &control,
+        &storage,
+        (distributor, &frontend),
+    )?;
     let rules = server.ruler(&frontend, control.following.view())?;
-    if let Some(canary) = &config.settings.canary {
+    if let Some(canary) = &settings.canary {
         crate::canary::spawn(canary, &mut server.registry, &server.stages.receive)?;
     }
+    let membership = match storage.peers.as_ref().zip(storage.keeper.take()) {
+        Some((peers, keeper)) => Some(server.join(peers, keeper, &control.following).await),
+        None => None,
+    };
     let Server {
-        settings,
         stages,
         registry,
+        clock,
         ..
     } = server;
+    let ready = edge::Readiness::new(
+        storage.lanes.clone(),
+        control.following.clone(),
+        membership,
+        clock,
+    );
     let registry = Arc::new(Mutex::new(registry));
     let pages = Arc::new(edge::pages(&config, &stages, registry, ready.clone()));
     let api = takt_query::router(ApiState {
         frontend: frontend.clone(),
         pages,
     });
-    let cors = settings.server.cors.as_ref().map(cors::layer);
-    let api = edge::router(
-        api.merge(rules),
-        &frontend,
-        control.admin.as_ref(),
-        &gateway,
-        cors,
-        takt_console::Receivers {
-            grpc_port: settings.receivers.grpc.port(),
-            http_port: settings.receivers.http.port(),
-            tls: settings.receivers.tls.is_some(),
-        },
-    )?;
+    let (api, admin) = (api.merge(rules), control.admin.as_ref());
+    let api = edge::router(api, &frontend, admin, &gateway, settings)?;
     open(&stages, ports, receiver, api, tls);
     tracing::info!(http = %settings.server.http_listen_address, otlp_grpc = %settings.receivers.grpc, otlp_http = %settings.receivers.http, "serving");
     if settings.telemetry.log_format == LogFormat::Text {
@@ -114,8 +125,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let outcome = stages.until_asked_to_stop(&mut signals).await;
     ready.stop();
     stages.drain(settings.server.drain_budget).await;
-    lane.close().await;
-    dropped.close().await;
+    storage.lanes.close().await;
     telemetry.flush().await;
     outcome
 }
@@ -124,8 +134,14 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
 struct Server<'a> {
     settings: &'a Settings,
     clock: Arc<dyn Clock>,
+    /// Names this process among those that ran on the same disk.
+    started: UnixNano,
+    /// What it shows to other nodes, and how it reaches them.
+    credentials: Option<Credentials>,
+    dial: Arc<dyn Dial>,
     stages: Stages,
     registry: Registry,
+    journal: takt_journal::Metrics,
 }
 
 /// The control plane of this process, unless it is elsewhere, and the data plane's eye on it.
@@ -153,27 +169,94 @@ struct Admin {
 /// Where spans are.
 struct Storage {
     view: ViewHandle,
-    lane: Lane,
-    /// What sampling drops.
-    dropped: takt_compact::Dropped,
-    /// What comes in here is sampled.
-    arrivals: Arrivals,
+    lanes: Lanes,
     catalogue: Catalogue,
-    meter: Meter,
-    refusals: Refusals,
+    /// What sampling drops.
+    dropped: Catalogue,
+    /// The others of its cluster, and who keeps its logs in the bucket until that runs.
+    peers: Option<Peers>,
+    keeper: Option<Keeper>,
 }
 
-impl Server<'_> {
-    async fn control(&mut self, port: Option<TcpListener>) -> Result<Control> {
+impl Storage {
+    fn new(parts: pipeline::Parts, lanes: Lanes) -> Self {
+        Self {
+            view: parts.view,
+            lanes,
+            catalogue: parts.kept,
+            dropped: parts.dropped,
+            peers: None,
+            keeper: None,
+        }
+    }
+}
+
+impl<'a> Server<'a> {
+    fn new(settings: &'a Settings) -> Result<Self> {
+        let (clock, mut registry) = (Arc::new(SystemClock), Registry::default());
+        let credentials = nodes::credentials(&settings.control.nodes)?;
+        Ok(Self {
+            settings,
+            started: clock.now(),
+            clock,
+            dial: nodes::dial(credentials.as_ref()),
+            credentials,
+            stages: Stages::default(),
+            journal: takt_journal::Metrics::register(&mut registry),
+            registry,
+        })
+    }
+
+    /// With its journal on its own disk.
+    async fn alone(&mut self) -> Result<(Control, Storage)> {
+        let settings = self.settings;
+        let control = match settings.control.addresses.is_empty() {
+            true => self.control(settings.control.log.clone()).await?.0,
+            false => self.control_elsewhere()?,
+        };
+        let parts = self.blocks(control.following.view().clone())?;
+        let logs = Local::new(settings.journal.clone(), self.journal.clone());
+        let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
+        let topics = Topics::take(&logs, &dropped).await?;
+        let (log, usage) = (&topics.spans.log, settings.journal.dir.join("usage.json"));
+        let meter = Meter::open(&usage, log.id(), *log.watch().borrow(), &mut self.registry);
+        let lane = pipeline::start(
+            topics,
+            meter,
+            wire::pipeline(settings),
+            &parts,
+            &self.stages.pipeline,
+        );
+        Ok((control, Storage::new(parts, lane.into())))
+    }
+
+    /// With its journal in the bucket.
+    async fn among_others(
+        &mut self,
+        cluster: &crate::config::Cluster,
+        entered: cluster::Entered,
+    ) -> Result<(Control, Storage)> {
+        let (control, log) = self.control(entered.log).await?;
+        self.keep_control(entered.generation, &log);
+        let parts = self.blocks(control.following.view().clone())?;
+        let lanes = self.lanes_in(entered.bucket, cluster, &control, parts.clone());
+        let (lanes, peers, keeper) = lanes.await?;
+        let storage = Storage {
+            peers: Some(peers),
+            keeper: Some(keeper),
+            ..Storage::new(parts, lanes)
+        };
+        Ok((control, storage))
+    }
+
+    async fn control(&mut self, log: takt_log::Settings) -> Result<(Control, takt_log::Handle)> {
         let (settings, tasks) = (self.settings, &self.stages.control);
         let clock = || Arc::clone(&self.clock);
-        let credentials = nodes::credentials(&settings.control.nodes)?;
-        let mut parts = nodes::parts(clock(), credentials.as_ref());
-        if !settings.control.addresses.is_empty() {
-            return self.control_elsewhere(parts.dial.as_ref());
-        }
-        parts.archive = nodes::archive(settings.control.audit_archive.as_deref())?;
-        let log = settings.control.log.clone();
+        let parts = takt_log::Parts {
+            dial: Arc::clone(&self.dial),
+            archive: nodes::archive(settings.control.audit_archive.as_deref())?,
+            ..takt_log::Parts::new(clock())
+        };
         let log = takt_log::open(log, parts, tasks, &mut self.registry).await?;
         let registry = &mut self.registry;
         let views = takt_views::Settings::default();
@@ -193,27 +276,24 @@ impl Server<'_> {
         let keys = Arc::new(HttpKeys::new()?);
         let api = &self.stages.api;
         let guard = Guard::start(auth, keys, log.clone(), clock(), api, registry).await?;
-        let admin = takt_server::Services::new(log, views, clock(), settings.overrides.clone())
-            .checking(|query| {
-                takt_traceql::parse_search(query)
-                    .map(drop)
-                    .map_err(|error| error.to_string())
-            })
-            .checking_policies(takt_sampling::check)
-            .with_presence(presence)
-            .with_cells(
-                settings.routing.name.clone(),
-                settings.routing.others.keys().cloned(),
-            )
-            .trusting(settings.control.trust.clone())
-            .named(&settings.control.cluster_name)
-            .multitenant(settings.multitenancy.enabled)
-            .counting(registry);
-        if let Some(port) = port {
-            let voters = nodes::voters(&settings.control.nodes);
-            nodes::serve(port, &admin, credentials.as_ref(), voters, tasks)?;
-        }
-        let follower = wire::follower(settings, clock().now());
+        let admin =
+            takt_server::Services::new(log.clone(), views, clock(), settings.overrides.clone())
+                .checking(|query| {
+                    takt_traceql::parse_search(query)
+                        .map(drop)
+                        .map_err(|error| error.to_string())
+                })
+                .checking_policies(takt_sampling::check)
+                .with_presence(presence)
+                .with_cells(
+                    settings.routing.name.clone(),
+                    settings.routing.others.keys().cloned(),
+                )
+                .trusting(settings.control.trust.clone())
+                .named(&settings.control.cluster_name)
+                .multitenant(settings.multitenancy.enabled)
+                .counting(registry);
+        let follower = wire::follower(settings, self.started);
         let sources = vec![admin.control()];
         let replicas = Nodes::Here(admin.within(wire::node(settings)));
         let following = takt_follower::follow(follower, sources, clock(), tasks, registry)?;
@@ -222,20 +302,21 @@ impl Server<'_> {
             guard,
             following: following.clone(),
         });
-        Ok(Control {
+        let control = Control {
             admin,
             following,
             replicas,
-        })
+        };
+        Ok((control, log))
     }
 
     /// Follows the control plane of other processes.
-    fn control_elsewhere(&mut self, dial: &dyn Dial) -> Result<Control> {
+    fn control_elsewhere(&mut self) -> Result<Control> {
         let (settings, tasks) = (self.settings, &self.stages.control);
-        let sources = wire::replicas(&settings.control.addresses, dial)?;
+        let sources = wire::replicas(&settings.control.addresses, &*self.dial)?;
         let replicas = Nodes::Elsewhere(sources.clone());
         let clock = Arc::clone(&self.clock);
-        let follower = wire::follower(settings, clock.now());
+        let follower = wire::follower(settings, self.started);
         let registry = &mut self.registry;
         let following = takt_follower::follow(follower, sources, clock, tasks, registry)?;
         Ok(Control {
@@ -245,110 +326,98 @@ impl Server<'_> {
         })
     }
 
-    /// Opens store and journal, and starts what keeps spans.
-    async fn storage(&mut self, view: ViewHandle) -> Result<Storage> {
-        let (settings, registry) = (self.settings, &mut self.registry);
-        let metrics = takt_store::Metrics::register(registry);
-        let store = Store::open(&wire::store(settings), metrics.clone())?;
-        let catalogue = Catalogue::new(
-            store,
-            wire::catalogue(settings),
-            self.clock.clone(),
-            metrics,
-        );
-
-        let metrics = takt_journal::Metrics::register(registry);
-        let logs = takt_journal::Local::new(settings.journal.clone(), metrics.clone());
-        let taken = logs.take(Topic::SPANS).await?;
-        let usage = settings.journal.dir.join("usage.json");
-        let end = *taken.log.watch().borrow();
-        let meter = Meter::open(&usage, taken.log.id(), end, registry);
-        let dropped = wire::dropped_journal(settings);
-        let dropped = takt_journal::Local::new(dropped, metrics);
-        let dropped = dropped.take(Topic::DROPPED).await?;
-        let (sampler, arrivals) = Sampler::new(
-            wire::sampler(settings),
-            sampler::Parts {
-                arrivals: logs.take(Topic::ARRIVALS).await?,
-                decisions: logs.take(Topic::DECISIONS).await?,
-                spans: taken.clone(),
-                dropped: dropped.clone(),
-                learned: settings.journal.dir.join("sampling.json"),
-                view: view.clone(),
-                clock: Arc::clone(&self.clock),
-                meter: Some(meter.clone()),
-                metrics: sampler::Metrics::register(registry),
-            },
-        );
-        let tasks = &self.stages.sample;
-        tasks.spawn("sampler", sampler.run(tasks.clone()));
-        let parts = lane::Parts {
-            catalogue: catalogue.clone(),
-            view: view.clone(),
-            clock: Arc::clone(&self.clock),
-            live_metrics: takt_live::Metrics::register(registry),
-            builder_metrics: builder::metrics::Metrics::register(registry),
-            meter: Some(meter.clone()),
-        };
-        let stages = lane::Stages {
-            build: &self.stages.build,
-            live: &self.stages.live,
-        };
-        let (live, builder) = (wire::live(settings), wire::builder(settings));
-        let lane = Lane::start(taken, live, builder, parts, stages).behind(arrivals.clone());
-
-        let beside = Catalogue::new(
-            catalogue.store().beside("dropped"),
-            wire::catalogue(settings),
-            self.clock.clone(),
-            takt_store::Metrics::default(),
-        );
-        let registry = registry.sub_registry_with_prefix("dropped");
-        let parts = lane::Parts {
-            catalogue: beside.clone(),
-            view: view.clone(),
-            clock: Arc::clone(&self.clock),
-            live_metrics: takt_live::Metrics::register(registry),
-            builder_metrics: builder::metrics::Metrics::register(registry),
-            meter: None,
-        };
-        let (live, builder) = wire::dropped(settings);
-        let dropped = takt_compact::Dropped {
-            catalogue: beside,
-            lane: Lane::start(dropped, live, builder, parts, stages),
-        };
-
-        Ok(Storage {
+    /// Opens the object store: what lanes work with.
+    fn blocks(&mut self, view: ViewHandle) -> Result<pipeline::Parts> {
+        let metrics = takt_store::Metrics::register(&mut self.registry);
+        let store = Store::open(&wire::store(self.settings), metrics.clone())?;
+        let settings = wire::catalogue(self.settings);
+        let catalogue =
+            |store, metrics| Catalogue::new(store, settings, Arc::clone(&self.clock), metrics);
+        Ok(pipeline::Parts {
+            dropped: catalogue(store.beside("dropped"), takt_store::Metrics::default()),
+            kept: catalogue(store, metrics),
             view,
-            lane,
-            dropped,
-            arrivals,
-            catalogue,
-            meter,
-            refusals: Refusals::default(),
+            clock: Arc::clone(&self.clock),
+            metrics: pipeline::Metrics::register(&mut self.registry),
         })
     }
 
     /// Tells the control plane what was used, and looks after stored blocks where that is enabled.
     fn afterwards<S: takt_follower::Source>(&mut self, storage: &Storage, replicas: Replicas<S>) {
-        let (clock, tasks) = (Arc::clone(&self.clock), &self.stages.build);
-        let every = self.settings.report_every;
-        let meter = storage.meter.clone();
-        let reporting = meter.report(replicas.clone(), every, clock, tasks.clone());
-        tasks.spawn("usage", reporting);
+        let (clock, tasks) = (Arc::clone(&self.clock), &self.stages.pipeline.build);
+        // In a cluster each log has a meter of its own, and the keeper has those report.
+        if let Some(meter) = storage
+            .lanes
+            .own()
+            .live
+            .meter()
+            .filter(|_| storage.peers.is_none())
+        {
+            let every = self.settings.report_every;
+            tasks.spawn(
+                "usage",
+                meter
+                    .clone()
+                    .report(replicas.clone(), every, clock, tasks.clone()),
+            );
+        }
         let Some(settings) = self.settings.compaction else {
             return;
         };
+        let lanes = wire::pipeline(self.settings);
         let parts = takt_compact::Parts {
             catalogue: storage.catalogue.clone(),
             view: storage.view.clone(),
-            lane: storage.lane.clone(),
-            dropped: Some(storage.dropped.clone()),
+            lanes: storage.lanes.clone(),
+            peers: storage.peers.clone(),
+            set_aside: SetAside::in_dir(lanes.kept.builder.set_aside),
+            dropped: Some(takt_compact::Dropped {
+                catalogue: storage.dropped.clone(),
+                set_aside: SetAside::in_dir(lanes.dropped.builder.set_aside),
+            }),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
         };
         let control = takt_compact::Control::new(replicas, wire::node(self.settings));
         takt_compact::spawn(settings, parts, &control, tasks);
+    }
+
+    /// Serves the port for other nodes, if there is one: the control plane, and in a cluster spans and questions, too.
+    fn serve_nodes(
+        &self,
+        port: Option<TcpListener>,
+        control: &Control,
+        storage: &Storage,
+        (distributor, frontend): (Arc<Distributor>, &Frontend),
+    ) -> Result<()> {
+        let Some((port, admin)) = port.zip(control.admin.as_ref()) else {
+            return Ok(());
+        };
+        let more = |routes: Routes| {
+            let Some(peers) = storage.peers.clone() else {
+                return routes;
+            };
+            let receiving = self.stages.receive.clone();
+            routes
+                .add_service(
+                    IngestService {
+                        distributor,
+                        peers,
+                        receiving,
+                    }
+                    .server(),
+                )
+                .add_service(LiveService::new(frontend.clone()).server())
+                .add_service(QuerierService::new(frontend.clone()).server())
+        };
+        let voters = nodes::voters(&self.settings.control.nodes);
+        let routes = admin.services.for_nodes_with(voters, more);
+        nodes::serve(
+            port,
+            routes,
+            self.credentials.as_ref(),
+            &self.stages.control,
+        )
     }
 
     fn gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {
@@ -364,12 +433,18 @@ impl Server<'_> {
         Ok(gateway)
     }
 
-    fn receiver(&mut self, storage: &Storage, gateway: Gateway, cells: Cells) -> Result<Receiver> {
-        let Lane { intake, live, .. } = storage.lane.clone();
+    fn distributor(&mut self, storage: &Storage) -> Arc<Distributor> {
         let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
-        let distributor = Distributor::new(intake, view, live, clock, &mut self.registry);
-        let distributor = distributor.metered(storage.meter.clone(), storage.refusals.clone());
-        let distributor = distributor.sampling(Arc::clone(&storage.arrivals.intake));
+        let distributor = Distributor::new(storage.lanes.clone(), view, clock, &mut self.registry);
+        Arc::new(distributor.among(storage.peers.clone()))
+    }
+
+    fn receiver(
+        &mut self,
+        distributor: &Arc<Distributor>,
+        gateway: Gateway,
+        cells: Cells,
+    ) -> Result<Receiver> {
         let mut settings = wire::receive(self.settings);
         let tls = self.settings.receivers.tls.as_ref();
         let tls = tls.map(|tls| tls::pem(tls, "receivers.otlp.tls"));
@@ -377,30 +452,31 @@ impl Server<'_> {
         let receiver = Receiver::new(
             settings,
             gateway,
-            Arc::new(distributor),
+            Arc::clone(distributor),
             cells,
             &mut self.registry,
         )?;
         Ok(receiver)
     }
 
-    fn frontend(&mut self, storage: Storage) -> Result<Frontend> {
+    fn frontend(&mut self, storage: &Storage, distributor: &Distributor) -> Result<Frontend> {
         let frontend = Frontend::new(takt_query::Parts {
             settings: self.settings.query.clone(),
-            live: storage.lane.live,
-            catalogue: storage.catalogue,
+            lanes: storage.lanes.clone(),
+            catalogue: storage.catalogue.clone(),
             dropped: Some(takt_query::Dropped {
-                live: storage.dropped.lane.live,
-                catalogue: storage.dropped.catalogue,
-                arrivals: storage.arrivals,
-                refusals: storage.refusals,
+                catalogue: storage.dropped.clone(),
+                refusals: distributor.refusals().clone(),
             }),
-            view: storage.view,
+            view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
             metrics: takt_query::Metrics::register(&mut self.registry),
         });
         let frontend = frontend.map_err(|problem| anyhow!("`query.queriers`: {problem}"))?;
-        let tasks = &self.stages.sample;
+        let (frontend, tasks) = (
+            frontend.beside(storage.peers.clone()),
+            &self.stages.pipeline.sample,
+        );
         tasks.spawn("reviver", frontend.clone().revive(tasks.clone()));
         Ok(frontend)
     }

@@ -4,6 +4,7 @@
 
 mod auth;
 mod canary;
+mod cluster;
 mod compaction;
 mod control;
 mod cors;
@@ -23,6 +24,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use canary::Canary;
+pub(crate) use cluster::{Ack, Cluster};
 pub(crate) use control::{Auth, Control, Nodes};
 pub(crate) use cors::Cors;
 pub(crate) use ingest::Ingest;
@@ -43,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) routing: takt_cells::Settings,
     pub(crate) receivers: Receivers,
     pub(crate) journal: takt_journal::Settings,
+    /// `None` for a process that is alone.
+    pub(crate) cluster: Option<Cluster>,
     pub(crate) ingest: Ingest,
     pub(crate) storage: Storage,
     pub(crate) compaction: Option<takt_compact::Settings>,
@@ -71,8 +75,12 @@ impl Settings {
         let routing = routing::read(fields);
         let receivers = Receivers::read(fields);
         let journal = journal::read(fields, &data, receivers.max_decompressed_bytes);
-        let ingest = Ingest::read(fields, &server);
+        let cluster = Cluster::read(fields);
+        let ingest = Ingest::read(fields, &server, cluster.is_some());
         let storage = Storage::read(fields, &server, &data);
+        if let Some(cluster) = &cluster {
+            cluster.check(fields, &storage.backend);
+        }
         let compaction = compaction::read(fields, &server);
         let report_every = metering::read(fields);
         let query = query::read(fields, &server, &multitenancy);
@@ -81,7 +89,7 @@ impl Settings {
         if let Some(canary) = &canary {
             canary.check(fields, callers.auth, &multitenancy);
         }
-        let control = Control::read(fields, &data);
+        let control = Control::read(fields, &data, cluster.is_some());
         if callers.auth == takt_gateway::Auth::Required
             && !query.queriers.is_empty()
             && query.querier_token.is_none()
@@ -113,6 +121,7 @@ impl Settings {
             routing,
             receivers,
             journal,
+            cluster,
             ingest,
             storage,
             compaction,

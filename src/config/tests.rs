@@ -9,6 +9,7 @@ fn surroundings(variable: &dyn Fn(&str) -> Option<String>) -> Surroundings<'_> {
         variable,
         memory_bytes: Some(8 << 30),
         processors: 4,
+        host: Some("takt-7".to_owned()),
     }
 }
 

@@ -16,7 +16,7 @@ use prometheus_client::registry::Registry;
 use takt_cells::{FROM_CELL, FromCell};
 use takt_follower::Following;
 use takt_gateway::Gateway;
-use takt_ingest::Lane;
+use takt_ingest::Lanes;
 use takt_kit::{Clock, Tasks};
 use takt_query::{BuildInfo, Frontend, Pages, QuerierService, RemoteSampling, Streaming};
 use takt_wire::methods::AdminMethod;
@@ -25,11 +25,11 @@ use tokio::time::timeout;
 use tonic::service::Routes;
 use tower::ServiceExt as _;
 use tower_http::catch_panic::CatchPanicLayer;
-use tower_http::cors::CorsLayer;
 
 use super::Admin;
-use super::first_steps;
+use super::cluster::Membership;
 use super::shutdown::Stages;
+use super::{cors, first_steps};
 use crate::config::{Config, Settings};
 
 /// So long a decision is waited for until the data plane has heard of it.
@@ -80,8 +80,9 @@ async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
 /// acknowledged, and not while it stops.
 #[derive(Debug, Clone)]
 pub(super) struct Readiness {
-    lane: Lane,
+    lanes: Lanes,
     following: Following,
+    membership: Option<Membership>,
     clock: Arc<dyn Clock>,
     /// Once: balancers are not to lose a process that serves because it has more to read again.
     was_read: Arc<AtomicBool>,
@@ -89,10 +90,16 @@ pub(super) struct Readiness {
 }
 
 impl Readiness {
-    pub(super) fn new(lane: Lane, following: Following, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(
+        lanes: Lanes,
+        following: Following,
+        membership: Option<Membership>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         Self {
-            lane,
+            lanes,
             following,
+            membership,
             clock,
             was_read: Arc::default(),
             stopping: Arc::default(),
@@ -101,6 +108,7 @@ impl Readiness {
 
     pub(super) fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
+        self.membership.iter().for_each(Membership::leave);
     }
 
     fn check(&self) -> Result<String, String> {
@@ -108,10 +116,11 @@ impl Readiness {
             return Err("Application is stopping".to_owned());
         }
         if !self.was_read.load(Ordering::Relaxed) {
-            let read = self.lane.is_read();
+            let read = self.lanes.own().is_read();
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
             self.was_read.store(true, Ordering::Relaxed);
         }
+        self.membership.iter().try_for_each(Membership::check)?;
         self.view()
     }
 
@@ -182,8 +191,7 @@ pub(super) fn router(
     frontend: &Frontend,
     admin: Option<&Admin>,
     gateway: &Gateway,
-    cors: Option<CorsLayer>,
-    receivers: takt_console::Receivers,
+    settings: &Settings,
 ) -> Result<Router> {
     let (reporter, health) = tonic_health::server::health_reporter();
     drop(reporter);
@@ -219,10 +227,14 @@ pub(super) fn router(
         http = http.merge(admin.services.v3(&admin.guard).layer(layer));
     }
     let grpc = grpc.layer(door.clone());
-    let http = http.merge(takt_console::router(receivers));
+    let http = http.merge(takt_console::router(takt_console::Receivers {
+        grpc_port: settings.receivers.grpc.port(),
+        http_port: settings.receivers.http.port(),
+        tls: settings.receivers.tls.is_some(),
+    }));
     // Browsers ask whether they may ask, without credentials.
     let http = http.layer(door);
-    let http = match cors {
+    let http = match settings.server.cors.as_ref().map(cors::layer) {
         Some(cors) => http.layer(cors),
         None => http,
     };

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use takt_kit::{Clock, Tasks};
-use takt_log::{Archive, Credentials, Parts, TcpDial};
-use takt_server::{Services, Voters};
+use takt_kit::Tasks;
+use takt_log::{Archive, Credentials, Dial, TcpDial};
+use takt_server::Voters;
 use tokio::net::TcpListener;
+use tonic::service::Routes;
 use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig};
 
@@ -18,6 +19,10 @@ use crate::place::Place;
 
 /// What can be on its way to one node.
 const WINDOW_BYTES: u32 = 16 << 20;
+/// Spans come in pieces of hundreds of kilobytes.
+const FRAME_BYTES: u32 = 1 << 20;
+/// Of one node at once. Pieces of requests wait for the bucket, and each query holds a call as long as it runs.
+const MOST_CALLS: u32 = 10_000;
 /// How long the others may take to close their connections when this node stops. Whoever is cut off never does.
 const FAREWELL: Duration = Duration::from_secs(2);
 
@@ -53,12 +58,8 @@ pub(super) fn voters(nodes: &Nodes) -> Voters {
 }
 
 /// How this node reaches the others.
-pub(super) fn parts(clock: Arc<dyn Clock>, credentials: Option<&Credentials>) -> Parts {
-    let mut parts = Parts::new(clock);
-    if let Some(credentials) = credentials {
-        parts.dial = Arc::new(TcpDial::with_tls(credentials));
-    }
-    parts
+pub(super) fn dial(credentials: Option<&Credentials>) -> Arc<dyn Dial> {
+    Arc::new(credentials.map(TcpDial::with_tls).unwrap_or_default())
 }
 
 /// Where decisions go before they are forgotten, if anywhere.
@@ -71,13 +72,14 @@ pub(super) fn archive(place: Option<&str>) -> Result<Option<Archive>> {
 /// Serves the other nodes until `tasks` stop.
 pub(super) fn serve(
     listener: TcpListener,
-    services: &Services,
+    routes: Routes,
     credentials: Option<&Credentials>,
-    voters: Voters,
     tasks: &Tasks,
 ) -> Result<()> {
     let mut server = Server::builder()
         .initial_connection_window_size(WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES)
+        .max_concurrent_streams(MOST_CALLS)
         .initial_stream_window_size(WINDOW_BYTES);
     if let Some(credentials) = credentials {
         let identity = Identity::from_pem(&credentials.certificate, &credentials.key);
@@ -87,7 +89,6 @@ pub(super) fn serve(
         let tls = server.tls_config(tls);
         server = tls.context("the certificates of `control.tls` cannot be used")?;
     }
-    let routes = services.for_nodes(voters);
     // What a server is told of it goes for listeners of its own only.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let serving = server

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use futures::future::select_all;
+use takt_ingest::pipeline;
 use takt_kit::Tasks;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
@@ -20,51 +22,46 @@ impl Signals {
             interrupt: signal(SignalKind::interrupt())?,
         })
     }
+
+    pub(super) async fn heard(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+        }
+    }
 }
 
 /// Groups of tasks, in the order in which they stop: take no more in, sample no more, store what came in, stop
-/// reading the journal, answer no more, forget the control plane.
+/// reading the journal, answer no more, leave the cluster, forget the control plane.
 #[derive(Debug, Default)]
 pub(super) struct Stages {
     pub(super) receive: Tasks,
-    pub(super) sample: Tasks,
-    pub(super) build: Tasks,
-    pub(super) live: Tasks,
+    pub(super) pipeline: pipeline::Stages,
     pub(super) api: Tasks,
+    pub(super) cluster: Tasks,
     pub(super) control: Tasks,
 }
 
 impl Stages {
-    fn in_order(&self) -> [(&'static str, &Tasks); 6] {
+    fn in_order(&self) -> [(&'static str, &Tasks); 7] {
         [
             ("receivers", &self.receive),
-            ("sampler", &self.sample),
-            ("block_builder", &self.build),
-            ("live_store", &self.live),
+            ("sampler", &self.pipeline.sample),
+            ("block_builder", &self.pipeline.build),
+            ("live_store", &self.pipeline.live),
             ("api", &self.api),
+            ("cluster", &self.cluster),
             ("control", &self.control),
         ]
     }
 
     /// Waits for a signal, or for a stage that stopped by itself: that is a failure.
     pub(super) async fn until_asked_to_stop(&self, signals: &mut Signals) -> Result<()> {
-        let Signals {
-            terminate,
-            interrupt,
-        } = signals;
-        let failed = tokio::select! {
-            _ = terminate.recv() => None,
-            _ = interrupt.recv() => None,
-            () = self.receive.stopped() => Some("receivers"),
-            () = self.sample.stopped() => Some("sampler"),
-            () = self.build.stopped() => Some("block_builder"),
-            () = self.live.stopped() => Some("live_store"),
-            () = self.api.stopped() => Some("api"),
-            () = self.control.stopped() => Some("control"),
-        };
-        match failed {
-            None => Ok(()),
-            Some(stage) => bail!("the {stage} cannot go on; the log says why"),
+        let stages = self.in_order();
+        let stopped = select_all(stages.map(|(_, tasks)| Box::pin(tasks.stopped())));
+        tokio::select! {
+            () = signals.heard() => Ok(()),
+            ((), at, _) = stopped => bail!("the {} cannot go on; the log says why", stages[at].0),
         }
     }
 

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use takt_ingest::builder;
+use takt_ingest::pipeline::{self, LaneSettings};
+use takt_journal::bucket;
 use takt_log::Dial;
 use takt_model::UnixNano;
 use takt_store::{Azure, Backend, Gcs, S3, catalogue};
@@ -11,7 +13,7 @@ use takt_wire::takt::control::v1::{Heartbeat, NodeRole};
 use tonic::transport::Channel;
 
 use super::cors;
-use crate::config::{self, Secret, Settings};
+use crate::config::{self, Cluster, Secret, Settings};
 
 /// What the live store decodes in one go: large enough to share the work of a batch, small enough
 /// to be found within milliseconds.
@@ -22,6 +24,11 @@ const BUILDER_CHECK: Duration = Duration::from_millis(250);
 const CATALOGUE_SHARE: u64 = 16;
 /// Blocks that are being written may take one part in so many of `server.max_memory`.
 const WRITERS_SHARE: usize = 16;
+
+/// So may the entries of a log in a bucket that are kept for their readers.
+const ENTRIES_SHARE: usize = 128;
+/// So long a request for a journal is repeated by the client of the bucket.
+const JOURNAL_DEADLINE: Duration = Duration::from_secs(2);
 
 /// So may traces that wait for a sampler; what is remembered of others takes as much again.
 const SAMPLER_SHARE: usize = 64;
@@ -51,9 +58,17 @@ pub(super) fn follower(settings: &Settings, now: UnixNano) -> takt_follower::Set
             .into(),
             zone: settings.control.zone.clone(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
-            address: settings.server.grpc_listen_address.to_string(),
+            address: address(settings),
             ..Heartbeat::default()
         },
+    }
+}
+
+/// Where other nodes reach this process.
+pub(super) fn address(settings: &Settings) -> String {
+    match (&settings.cluster, &settings.control.log.address) {
+        (Some(_), Some(address)) => address.clone(),
+        _ => settings.server.grpc_listen_address.to_string(),
     }
 }
 
@@ -77,6 +92,25 @@ pub(super) fn store(settings: &Settings) -> takt_store::Settings {
         cache_bytes: storage.cache_bytes.0,
         merged_class: storage.merged_class.clone(),
         ..takt_store::Settings::local("".into())
+    }
+}
+
+/// The journal tries again by itself, and sooner than a client that backs off.
+pub(super) fn journal_store(settings: &Settings, cluster: &Cluster) -> takt_store::Settings {
+    takt_store::Settings {
+        backend: backend(&cluster.backend(&settings.storage.backend)),
+        deadline: JOURNAL_DEADLINE,
+        ..store(settings)
+    }
+}
+
+pub(super) fn bucket(settings: &Settings, cluster: &Cluster) -> bucket::Settings {
+    bucket::Settings {
+        interval: cluster.interval,
+        queue_bytes: settings.journal.queue_bytes,
+        cache_bytes: settings.server.max_memory.as_usize() / ENTRIES_SHARE,
+        max_record_bytes: settings.journal.max_record_bytes,
+        ..bucket::Settings::default()
     }
 }
 
@@ -121,7 +155,19 @@ fn text(secret: Option<&Secret>) -> Option<String> {
     secret.map(|secret| secret.reveal().to_owned())
 }
 
-pub(super) fn live(settings: &Settings) -> takt_live::Settings {
+pub(super) fn pipeline(settings: &Settings) -> pipeline::Settings {
+    pipeline::Settings {
+        kept: LaneSettings {
+            live: live(settings),
+            builder: builder(settings),
+        },
+        dropped: dropped(settings),
+        sampler: sampler(settings),
+        learned: Some(settings.journal.dir.join("sampling.json")),
+    }
+}
+
+fn live(settings: &Settings) -> takt_live::Settings {
     let ingest = &settings.ingest;
     takt_live::Settings {
         max_bytes: ingest.max_live_bytes.as_usize(),
@@ -139,7 +185,7 @@ pub(super) fn live(settings: &Settings) -> takt_live::Settings {
     }
 }
 
-pub(super) fn builder(settings: &Settings) -> builder::Settings {
+fn builder(settings: &Settings) -> builder::Settings {
     builder::Settings {
         max_block_age: settings.ingest.max_block_age,
         check_period: BUILDER_CHECK,
@@ -163,7 +209,7 @@ pub(super) fn dropped_journal(settings: &Settings) -> takt_journal::Settings {
 }
 
 /// Nobody waits for dropped traces, so their blocks are larger and come later, and take less memory meanwhile.
-pub(super) fn dropped(settings: &Settings) -> (takt_live::Settings, builder::Settings) {
+fn dropped(settings: &Settings) -> LaneSettings {
     let (live, builder) = (live(settings), builder(settings));
     let live = takt_live::Settings {
         max_bytes: live.max_bytes / 4,
@@ -177,10 +223,10 @@ pub(super) fn dropped(settings: &Settings) -> (takt_live::Settings, builder::Set
         set_aside: settings.journal.dir.join("set-aside-dropped"),
         ..builder
     };
-    (live, builder)
+    LaneSettings { live, builder }
 }
 
-pub(super) fn sampler(settings: &Settings) -> takt_sampling::Settings {
+fn sampler(settings: &Settings) -> takt_sampling::Settings {
     takt_sampling::Settings {
         wait: settings.ingest.decision_wait,
         most_bytes: settings.server.max_memory.as_usize() / SAMPLER_SHARE,

@@ -70,7 +70,7 @@ async fn restart(server: &mut Server, options: &str) {
 }
 
 /// A copy of the recorded answers with the tag names that Tempo left out.
-fn recorded(dir: &TempDir) -> PathBuf {
+pub(super) fn recorded(dir: &TempDir) -> PathBuf {
     let all =
         File::open(Path::new(GOLDEN).join("shop-3k/golden.json.gz")).expect("the recorded answers");
     let mut golden: Value =
@@ -96,7 +96,7 @@ fn complete_tag_names(row: &mut Value) {
     names.sort_by(|one, other| one.as_str().cmp(&other.as_str()));
 }
 
-fn agree(server: &Server, golden: &Path, from: &str) {
+pub(super) fn agree(server: &Server, golden: &Path, from: &str) {
     let output = Command::new("python3")
         .arg(Path::new(GOLDEN).join("oracle.py"))
         .args(["check", "--url", server.client().base(), "--golden"])

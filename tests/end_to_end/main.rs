@@ -3,6 +3,7 @@
 mod access;
 mod ask;
 mod billing;
+mod cluster;
 mod focus;
 mod golden;
 mod maintenance;

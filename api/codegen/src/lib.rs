@@ -32,8 +32,11 @@ const OTLP: [(&str, &str); 3] = [
 /// `takt_trace::encode` does it Tempo's way.
 const NO_JSON: [&str; 2] = [".tempopb.Trace", ".tempopb.TraceByIDResponse"];
 
-/// Fields that many messages share without copying.
-const SHARED: &str = ".takt.control.v1.RowChange.row";
+/// Fields that are passed on without copying.
+const SHARED: [&str; 2] = [
+    ".takt.control.v1.RowChange.row",
+    ".takt.ingest.v1.AppendRequest.spans",
+];
 
 /// What the control log keeps: the one file of takt-stored, where the domain finds it without gRPC.
 const STORED: &str = "takt.control.log.v1.rs";
@@ -58,8 +61,10 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let mut builder = tonic_prost_build::configure()
         .out_dir(out.path())
         .emit_rerun_if_changed(false)
-        .btree_map(".")
-        .bytes(SHARED);
+        .btree_map(".");
+    for field in SHARED {
+        builder = builder.bytes(field);
+    }
     for (proto, rust) in OTLP {
         builder = builder.extern_path(proto, rust);
     }

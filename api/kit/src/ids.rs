@@ -3,20 +3,16 @@
 use std::hash::{BuildHasher as _, RandomState};
 
 use takt_model::BlockId;
-use uuid::{NoContext, Timestamp, Uuid};
+use uuid::{Builder, Uuid};
 
 use crate::Clock;
 
 /// A block id nobody has used: a UUID of version 7, so blocks list in the order they were made.
 #[must_use]
 pub fn block(clock: &dyn Clock) -> BlockId {
-    let now = clock.now();
-    let nanos = u32::try_from(now.0 % 1_000_000_000).expect("less than 10^9");
-    BlockId(Uuid::new_v7(Timestamp::from_unix(
-        NoContext,
-        now.as_secs(),
-        nanos,
-    )))
+    let [random @ .., _, _, _, _, _, _] = random().into_bytes();
+    let millis = clock.now().0 / 1_000_000;
+    BlockId(Builder::from_unix_timestamp_millis(millis, &random).into_uuid())
 }
 
 /// A name that nothing else has: for commands, and for logs.
@@ -28,5 +24,9 @@ pub fn random() -> Uuid {
 /// A number nobody can foretell, to start a reproducible random sequence from. Simulations pass their own.
 #[must_use]
 pub fn seed() -> u64 {
+    #[cfg(debug_assertions)]
+    if let Some(drawn) = crate::simulation::draw() {
+        return drawn;
+    }
     RandomState::new().hash_one(())
 }

@@ -12,10 +12,12 @@ pub mod file;
 pub mod ids;
 pub mod rate;
 pub mod shares;
+#[cfg(debug_assertions)]
+pub mod simulation;
 pub mod tasks;
 pub mod tenants;
 
-pub use blocking::blocking;
+pub use blocking::{blocking, spawn_blocking};
 pub use budget::{Budget, Exhausted, Reservation};
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use code::{Code, Reject};

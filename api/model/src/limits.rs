@@ -429,6 +429,8 @@ limits! {
     retry_info_enabled = "ingestion.retry_info_enabled": Flag as bool, default true, zero Allowed;
     /// Most traces that may be live at once; while there are as many, requests are refused with a retry hint. 0 is no bound.
     max_live_traces = "ingestion.max_traces_per_user": Count as u64, default 0, zero Unbounded;
+    /// How many processes of a cluster keep the tenant's recent spans and write its blocks; few make small tenants cheap. 0 is all.
+    shard_size = "ingestion.tenant_shard_size": Count as u64, default 0, zero Unbounded;
     /// Largest trace: spans beyond are dropped and counted, and reads of a larger trace say so. 0 is no bound.
     max_bytes_per_trace = "global.max_bytes_per_trace": Bytes as ByteSize, default ByteSize(5_000_000), zero Unbounded;
     /// Most bytes of values in an answer to a tag-values query; a cut answer says so.

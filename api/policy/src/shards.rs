@@ -109,6 +109,21 @@ pub fn partition_of(shard: u32, among: &[u32]) -> Option<u32> {
         .max_by_key(|partition| (weight(u64::from(shard), *partition), Reverse(*partition)))
 }
 
+/// The number under which a process takes part where processes stand in for partitions, by its name. Never 0.
+#[must_use]
+pub fn number_of(node: &str) -> u32 {
+    let number = mix(fnv1a(node.as_bytes())) >> 32;
+    u32::try_from(number).unwrap_or(u32::MAX).max(1)
+}
+
+/// Of several numbers, the one with the highest weight for a key: a block, or whatever else one of them is to have.
+#[must_use]
+pub fn owner_of(key: &[u8], among: impl IntoIterator<Item = u32>) -> Option<u32> {
+    let key = fnv1a(key);
+    let among = among.into_iter();
+    among.max_by_key(|number| (weight(key, *number), Reverse(*number)))
+}
+
 fn wanted(size: u32) -> usize {
     match size {
         0 => usize::MAX,

@@ -41,6 +41,12 @@ pub mod takt {
             }
         }
     }
+    pub mod ingest {
+        /// What the processes of a cluster say to each other about spans on their way in.
+        pub mod v1 {
+            include!("gen/takt.ingest.v1.rs");
+        }
+    }
     pub mod query {
         /// Pieces of a query, run where the columns can be read.
         pub mod v1 {

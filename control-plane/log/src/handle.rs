@@ -217,6 +217,14 @@ impl Handle {
         async move { self.members.promote(node).await }.boxed()
     }
 
+    /// Takes the vote from a member that does not lead; it goes on receiving the log.
+    ///
+    /// # Errors
+    /// See [`MemberError`].
+    pub fn demote_member(&self, node: NodeId) -> BoxFuture<'_, Result<(), MemberError>> {
+        async move { self.members.demote(node).await }.boxed()
+    }
+
     /// Lets a member go. If it leads, another voter leads then.
     ///
     /// # Errors
@@ -236,6 +244,12 @@ impl Handle {
     /// Who belongs to the cluster, and how each of them is.
     pub fn cluster(&self) -> BoxFuture<'_, Cluster> {
         async move { self.members.survey().await }.boxed()
+    }
+
+    /// Every member but this one with its address, without asking anybody.
+    #[must_use]
+    pub fn others(&self) -> Vec<(NodeId, String)> {
+        self.members.others()
     }
 
     /// Who leads, as far as this node knows.

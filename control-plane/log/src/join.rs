@@ -12,6 +12,8 @@ use crate::members::Members;
 
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Where members come and go, some of the addresses are nobody's any more.
+const PAUSE_ELASTIC: Duration = Duration::from_secs(1);
 /// A wish to join changes the members twice, each on the disks of a majority.
 const ASK_WITHIN: Duration = Duration::from_secs(10);
 
@@ -26,6 +28,13 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
     loop {
         let known = members.others().into_iter().map(|(_, address)| address);
         let places: Vec<String> = at.iter().cloned().chain(known).collect();
+        if places.is_empty() && members.elastic {
+            // It is alone so far, and may be let go one day.
+            tokio::select! {
+                () = tasks.stopped() => return Ok(()),
+                () = tokio::time::sleep(PAUSE_MAX) => continue,
+            }
+        }
         if places.is_empty() {
             return Ok(());
         }
@@ -41,18 +50,36 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
             answer = asking => answer,
         };
         match answer {
+            // Who was away may have been let go, and nobody tells it.
+            Ok(Joined::Voter | Joined::Learner) if members.elastic => {
+                pause = PAUSE_MAX;
+                leader = Some(place);
+            }
             Ok(Joined::Voter) => {
                 tracing::info!(node = members.node.0, "this node is a voter");
                 return Ok(());
             }
-            Ok(Joined::AskAt(address)) => leader = Some(address),
+            Ok(Joined::AskAt(address)) => {
+                pause = PAUSE_MIN;
+                leader = Some(address);
+            }
             Ok(Joined::Learner) => {
                 pause = PAUSE_MIN;
                 leader = Some(place);
             }
             Err(error) => {
-                tracing::warn!(%place, %error, "cannot join yet");
-                pause = (pause * 2).min(PAUSE_MAX);
+                match members.elastic && members.leader().is_some() {
+                    true => {
+                        tracing::debug!(%place, %error, "no answer to whether this node is a member")
+                    }
+                    false => tracing::warn!(%place, %error, "cannot join yet"),
+                }
+                let longest = if members.elastic {
+                    PAUSE_ELASTIC
+                } else {
+                    PAUSE_MAX
+                };
+                pause = (pause * 2).min(longest);
             }
         }
         tokio::select! {

@@ -158,6 +158,8 @@ pub(crate) struct Members {
     pub(crate) caller: Caller,
     pub(crate) published: Arc<Published>,
     pub(crate) timeout: Duration,
+    /// See [`crate::Settings::elastic`].
+    pub(crate) elastic: bool,
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -74,6 +74,8 @@ pub struct Settings {
     /// Answer current reads on the leader while its lease lasts, without asking the others. Clocks must then run
     /// at about the same speed.
     pub lease_reads: bool,
+    /// Whoever joins stays a learner until somebody promotes it, and whoever was removed may join again.
+    pub elastic: bool,
 }
 
 /// What a node does that belongs to no cluster yet.
@@ -103,7 +105,14 @@ impl Settings {
             address: None,
             start: Start::Alone,
             lease_reads: false,
+            elastic: false,
         }
+    }
+
+    /// The file that has the log, once there is one.
+    #[must_use]
+    pub fn file(&self) -> PathBuf {
+        self.dir.join(FILE)
     }
 }
 
@@ -240,7 +249,11 @@ pub async fn open(
     tend(&handle, comparing.run(due, tasks.clone()), tasks);
     let snapshots = take_snapshots(members.raft.clone(), snapshot_due, tasks.clone());
     tasks.spawn("control_snapshots", snapshots);
-    if let Start::Wait { join } = settings.start {
+    let join = match settings.start {
+        Start::Wait { join } => Some(join),
+        Start::Alone => settings.elastic.then(Vec::new),
+    };
+    if let Some(join) = join {
         tasks.spawn("control_join", join::run(members, join, tasks.clone()));
     }
     tracing::info!(
@@ -329,6 +342,7 @@ async fn assemble(
         caller,
         published,
         timeout: settings.timeout,
+        elastic: settings.elastic,
         changing: Arc::default(),
     })
 }

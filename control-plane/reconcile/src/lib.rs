@@ -15,11 +15,13 @@
 
 pub mod budgets;
 mod driver;
+pub mod generation;
 mod heartbeat;
 mod leases;
 mod metrics;
 mod plan;
 mod presence;
+pub mod voters;
 mod waiting;
 
 pub use driver::{Reconciler, Settings, Status};

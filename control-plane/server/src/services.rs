@@ -212,10 +212,16 @@ impl Services {
     /// these report.
     #[must_use]
     pub fn for_nodes(&self, voters: Voters) -> Routes {
+        self.for_nodes_with(voters, |routes| routes)
+    }
+
+    /// The same with further services, which are for voters alone.
+    #[must_use]
+    pub fn for_nodes_with(&self, voters: Voters, more: impl FnOnce(Routes) -> Routes) -> Routes {
         let forward = Forward::new(self.shared.log.clone(), Arc::clone(&self.shared.clock));
         let layer = from_fn(move |request, next| forward.clone().receive(request, next));
         let passed_on = self.methods().into_routes().into_axum_router().layer(layer);
-        let routes = Routes::from(passed_on)
+        let routes = more(Routes::from(passed_on))
             .add_service(self.shared.log.peers())
             .add_service(self.control());
         let routes = match self.presence.clone() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_follower::ViewHandle;
-use takt_ingest::Lane;
+use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock, Tasks};
 use takt_model::{BlockId, TenantId};
 use takt_store::Catalogue;
@@ -20,7 +20,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(300);
 #[derive(Debug, Clone)]
 pub struct Dropped {
     pub catalogue: Catalogue,
-    pub lane: Lane,
+    pub set_aside: SetAside,
 }
 
 impl Dropped {

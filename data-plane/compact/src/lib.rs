@@ -21,9 +21,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_follower::{Source, ViewHandle};
-use takt_ingest::Lane;
+use takt_ingest::Lanes;
+use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock, Tasks};
 use takt_model::{BlockId, TenantId};
+use takt_peers::Peers;
 use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
 
@@ -71,7 +73,11 @@ pub struct Parts {
     pub catalogue: Catalogue,
     pub view: ViewHandle,
     /// Recent spans are brought into blocks before traces are taken out.
-    pub lane: Lane,
+    pub lanes: Lanes,
+    /// The other processes of a cluster: they have recent spans, too, and each plans for some of the tenants.
+    pub peers: Option<Peers>,
+    /// What could not be in a block.
+    pub set_aside: SetAside,
     /// Where dropped traces are, if they stay for a while.
     pub dropped: Option<Dropped>,
     pub clock: Arc<dyn Clock>,

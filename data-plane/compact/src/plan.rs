@@ -51,11 +51,8 @@ pub fn cost(meta: &Meta) -> usize {
 /// Lists of blocks that are worth being one, the newest first.
 #[must_use]
 pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
-    let unsettled = unsettled(blocks);
-    let small = |meta: &&Arc<Meta>| {
-        let is_small = meta.takt.spans < LARGE / 2 && 2 * cost(meta) <= policy.memory_bytes;
-        is_small && !unsettled.contains(&meta.block)
-    };
+    let small =
+        |meta: &&Arc<Meta>| meta.takt.spans < LARGE / 2 && 2 * cost(meta) <= policy.memory_bytes;
     let mut small: Vec<&Arc<Meta>> = blocks.iter().filter(small).collect();
     let mut merges = Vec::new();
     for (is_first, window) in [
@@ -144,9 +141,10 @@ pub fn turns(
     }
 }
 
-/// The newest blocks of each journal: if their process dies before it has noted that they are stored, it looks for them when
+/// All but the newest blocks of each journal on a disk: if their process dies before it has noted that they are stored, it looks for them when
 /// it starts again, and writes their spans anew if they are not there.
-fn unsettled(blocks: &[Arc<Meta>]) -> BTreeSet<BlockId> {
+#[must_use]
+pub fn settled(blocks: &[Arc<Meta>]) -> Vec<Arc<Meta>> {
     let ranges = || {
         let of = |meta: &Arc<Meta>| {
             let journal = meta.takt.journal?;
@@ -160,10 +158,12 @@ fn unsettled(blocks: &[Arc<Meta>]) -> BTreeSet<BlockId> {
         *newest = to.max(*newest);
     }
     let is_newest = |(log, to, _): &(Uuid, u64, BlockId)| newest.get(log) == Some(to);
-    ranges()
-        .filter(is_newest)
-        .map(|(_, _, block)| block)
-        .collect()
+    let unsettled = ranges().filter(is_newest).map(|(_, _, block)| block);
+    let unsettled: BTreeSet<BlockId> = unsettled.collect();
+    let settled = blocks
+        .iter()
+        .filter(|meta| !unsettled.contains(&meta.block));
+    settled.cloned().collect()
 }
 
 /// When the last span of a block came in.
@@ -275,7 +275,7 @@ mod tests {
             };
             let newest = blocks.last().map(|meta| meta.block);
             let mut seen = BTreeSet::new();
-            for merge in merges(&blocks, &policy) {
+            for merge in merges(&settled(&blocks), &policy) {
                 assert!(merge.iter().all(|id| seen.insert(*id)), "in one merge only");
                 assert!(
                     merge.iter().all(|id| Some(*id) != newest),

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use takt_block::Meta;
 use takt_follower::{Source, TenantState};
+use takt_journal::{LogId, Offset};
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
+use takt_peers::{Peers, Seat};
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use tokio::time::{Instant, sleep_until};
@@ -40,6 +42,8 @@ const MOST_TO_READ: usize = 10_000;
 enum Failure {
     #[error(transparent)]
     Store(#[from] takt_store::Error),
+    #[error(transparent)]
+    Journal(#[from] takt_journal::OpenError),
     #[error("the control plane takes no jobs: {0}")]
     Control(Box<Status>),
 }
@@ -135,6 +139,7 @@ impl<S: Source> Planner<S> {
                     let tenants = view.tenants.iter();
                     let deleting = tenants.filter(|(_, of)| of.state == TenantState::Deleting);
                     found.extend(deleting.map(|(tenant, _)| tenant.clone()));
+                    found.retain(|tenant| self.is_planned_here(tenant));
                     self.found(found, now);
                 }
                 Err(error) => tracing::warn!(%error, "the tenants that have blocks are not known"),
@@ -179,11 +184,38 @@ impl<S: Source> Planner<S> {
         }
     }
 
+    /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle.
+    fn is_planned_here(&self, tenant: &TenantId) -> bool {
+        let owner = |peers: &Peers| peers.owner_of(tenant.as_str().as_bytes());
+        matches!(
+            self.parts.peers.as_ref().map(owner),
+            None | Some(Seat::Here)
+        )
+    }
+
+    /// Without those that a replay may still look for: it would take a block that was merged away for one that was never stored.
+    async fn mergeable(&self, blocks: &[Arc<Meta>]) -> Result<Vec<Arc<Meta>>, Failure> {
+        let range = |meta: &Meta| {
+            let range = meta.takt.journal?;
+            Some((LogId(range.log?), Offset(range.to)))
+        };
+        let Some(peers) = &self.parts.peers else {
+            return Ok(plan::settled(blocks));
+        };
+        let mut blocks = blocks.to_vec();
+        if blocks.iter().any(|meta| range(meta).is_some()) {
+            let marks = peers.census().bucket().marks().await?;
+            blocks.retain(|meta| range(meta).is_none_or(|(log, to)| marks.have_passed(log, to)));
+        }
+        Ok(blocks)
+    }
+
     /// New tenants are looked after one after the other, not all at once; those for which this process has written blocks since, now.
     fn found(&mut self, found: Vec<TenantId>, now: Instant) {
         self.tenants.retain(|tenant, _| found.contains(tenant));
         for (tenant, known) in &mut self.tenants {
-            if self.parts.catalogue.is_untidy(tenant) {
+            // What other processes have written, this one does not know.
+            if self.parts.peers.is_some() || self.parts.catalogue.is_untidy(tenant) {
                 known.due = known.due.min(now);
             }
         }
@@ -259,7 +291,7 @@ impl<S: Source> Planner<S> {
             };
             let known = blocks.metas.iter().map(|meta| (meta.block, meta));
             let known: HashMap<BlockId, &Arc<Meta>> = known.collect();
-            for merge in plan::merges(&blocks.metas, &policy) {
+            for merge in plan::merges(&self.mergeable(&blocks.metas).await?, &policy) {
                 let metas = || merge.iter().map(|block| known[block]);
                 let bytes = metas().map(|meta| stored(meta)).sum();
                 // It waits since the last of them was there, however old the spans are.

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use takt_block::Meta;
 use takt_follower::Source;
@@ -33,8 +32,6 @@ const KINDS: [&str; 5] = [
     "tenant_purge",
     "index",
 ];
-/// How long recent spans may take on their way into blocks before traces are taken out of those.
-const FLUSHED_WITHIN: Duration = Duration::from_secs(60);
 /// So many blocks of a deleted tenant are deleted between two reports.
 const PURGED_AT_ONCE: usize = 100;
 
@@ -189,10 +186,9 @@ impl<S: Source> Worker<S> {
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.hold_restores(&tenant).await;
+                // First: what waits for the sampler may still be dropped.
+                self.flush().await?;
                 if let Some(dropped) = self.of_dropped() {
-                    // What waits for the sampler may still be dropped.
-                    self.flush().await?;
-                    dropped.flush().await?;
                     dropped.delete_rest(&tenant).await?;
                 }
                 self.purge(&tenant).await
@@ -212,25 +208,21 @@ impl<S: Source> Worker<S> {
 
     /// Meanwhile no dropped trace is brought back.
     async fn hold_restores(&self, tenant: &TenantId) -> Option<tokio::sync::OwnedMutexGuard<()>> {
-        Some(
-            self.parts
-                .lane
-                .arrivals
-                .as_ref()?
-                .restoring(tenant)
-                .lock_owned()
-                .await,
-        )
+        let restoring = self.parts.lanes.own().arrivals.as_ref()?.restoring(tenant);
+        Some(restoring.lock_owned().await)
     }
 
     /// The same worker for what was dropped.
     fn of_dropped(&self) -> Option<Self> {
-        let Dropped { catalogue, lane } = self.parts.dropped.clone()?;
+        let Dropped {
+            catalogue,
+            set_aside,
+        } = self.parts.dropped.clone()?;
         Some(Self {
             settings: self.settings,
             parts: Parts {
                 catalogue,
-                lane,
+                set_aside,
                 dropped: None,
                 ..self.parts.clone()
             },
@@ -238,9 +230,9 @@ impl<S: Source> Worker<S> {
         })
     }
 
-    /// Brings recent spans into blocks.
+    /// Brings recent spans into blocks, kept and dropped ones, of all processes.
     async fn flush(&self) -> Result<(), Failure> {
-        match self.parts.lane.flush(FLUSHED_WITHIN).await {
+        match self.parts.lanes.flush(self.parts.peers.as_ref()).await {
             true => Ok(()),
             false => Err(Failure::Later(
                 "recent spans are not in blocks yet, and would stay".to_owned(),
@@ -386,7 +378,6 @@ impl<S: Source> Worker<S> {
             _ => Failure::Control(Box::new(status)),
         };
         let name = tenant.as_str();
-        self.flush().await?;
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let mut result = log::JobResult::default();
         // At least once: a tenant that is not being deleted any more keeps everything.
@@ -414,7 +405,7 @@ impl<S: Source> Worker<S> {
     async fn delete_rest(&self, tenant: &TenantId) -> Result<(), Failure> {
         self.parts.catalogue.store().delete_tenant(tenant).await?;
         self.parts.catalogue.forget(tenant);
-        let (set_aside, of) = (self.parts.lane.set_aside.clone(), tenant.clone());
+        let (set_aside, of) = (self.parts.set_aside.clone(), tenant.clone());
         let delete = move || {
             let nothing = SpanColumns::default();
             let mut all = set_aside.of(&of)?.into_iter();

@@ -11,7 +11,7 @@ use takt_wire::takt::control::v1 as wire;
 
 use crate::access::shown;
 use crate::rows::Key;
-use crate::{Tenant, TenantState, UnknownTenants, View};
+use crate::{Member, Tenant, TenantState, UnknownTenants, View};
 
 /// The role of who takes spans in.
 const DISTRIBUTOR: &str = "distributor";
@@ -100,7 +100,7 @@ impl Held {
             }
         }
         if moved {
-            self.view.distributors = self.distributors()?;
+            self.count_nodes()?;
         }
         // Those of nobody are the defaults.
         if touched.remove("") {
@@ -173,15 +173,17 @@ impl Held {
         Ok((!values.is_empty()).then(|| readable(tenant, &values)))
     }
 
-    fn distributors(&self) -> Result<u64, UpdateError> {
-        let mut count = 0;
+    fn count_nodes(&mut self) -> Result<(), UpdateError> {
+        let (mut count, mut members) = (0, Vec::new());
         for (_, row) in self.view.rows.of(Resource::Node) {
             if let Some(Row::Node(node)) = shown(row)? {
                 let takes_spans = node.roles.iter().any(|role| role == DISTRIBUTOR);
                 count += u64::from(takes_spans && node.state() == admin::NodeState::Joined);
+                members.extend(Member::of(&node));
             }
         }
-        Ok(count)
+        (self.view.distributors, self.view.members) = (count, members.into());
+        Ok(())
     }
 
     fn row(&self, resource: Resource, tenant: &str) -> Result<Option<Row>, UpdateError> {

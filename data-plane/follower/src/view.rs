@@ -7,7 +7,7 @@ use takt_kit::rate::Rate;
 use takt_kit::{Code, Reject};
 use takt_model::{Limits, Revision, TenantId, UnixNano};
 
-use crate::{Access, Rows, Sampling};
+use crate::{Access, Member, Rows, Sampling};
 
 /// An ordered map whose clones share what they have in common, so that a new view costs what changed.
 pub type Map<K, V> = imbl::OrdMap<K, V>;
@@ -53,6 +53,8 @@ pub struct View {
     pub sampling: Sampling,
     /// Processes that take spans in and are alive, as far as the control plane knows.
     pub distributors: u64,
+    /// The processes that share their recent spans, by name; none outside a cluster.
+    pub members: Arc<[Member]>,
     /// Everything as it was told, tenants and limits too.
     pub rows: Rows,
     pub unknown: UnknownTenants,
@@ -68,6 +70,7 @@ impl Default for View {
             access: Access::default(),
             sampling: Sampling::default(),
             distributors: 0,
+            members: Arc::default(),
             rows: Rows::default(),
             unknown: UnknownTenants::Accept,
         }

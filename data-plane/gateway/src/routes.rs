@@ -95,6 +95,9 @@ fn of_method(path: &str) -> Option<Rule> {
         | DataMethod::StreamingQuerierMetricsQueryInstant => MEASURES,
         DataMethod::SamplingManagerGetSamplingStrategy => WRITES,
         DataMethod::BackendSchedulerSubmitRedaction => Rule::Guarded,
-        DataMethod::QuerierRun => Rule::Needs(Scope::ControlNode),
+        DataMethod::QuerierRun
+        | DataMethod::LiveOpen
+        | DataMethod::LiveAsk
+        | DataMethod::LiveObserve => Rule::Needs(Scope::ControlNode),
     })
 }

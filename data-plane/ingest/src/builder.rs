@@ -6,7 +6,8 @@
 //! ```
 //! A crash between any two steps leaves either a begun cut without `meta.json` (dropped, its spans are
 //! replayed) or one with it (kept, its spans are skipped): nothing is lost or stored twice. If the store does not
-//! say which, all are replayed, and the block goes when it answers again.
+//! say which, all are replayed, and the block goes when it answers again. Where the last owner of the log may still be at
+//! work, a block that is not there is made void first, and nothing is replayed before that is known.
 //!
 //! Tenants are written at the same time, within a bound on memory, and the segments of each one after the
 //! other. A step that fails is tried again until it succeeds or the process stops, and holds up no other
@@ -25,6 +26,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
 use takt_block::{JournalRange, Spec, write};
+use takt_journal::flaws::Flaw;
 use takt_journal::{AppendError, Cuts, Log, Note, Offset};
 use takt_kit::Tasks;
 use takt_live::{Live, Sealed};
@@ -129,12 +131,6 @@ impl BlockBuilder {
         Arc::clone(&self.store_away)
     }
 
-    /// The spans that could not be in a block.
-    #[must_use]
-    pub fn set_aside(&self) -> SetAside {
-        self.set_aside.clone()
-    }
-
     /// Settles what the last owner of the log left, then seals and writes until stopped; then writes what is
     /// left, as long as the process is given time.
     ///
@@ -144,6 +140,15 @@ impl BlockBuilder {
         let set_aside = self.set_aside.clone();
         if let Err(error) = takt_kit::blocking(move || set_aside.sweep()).await {
             tracing::warn!(%error, "files of spans that were set aside may be left half written");
+        }
+        let mut pause = RETRY_FIRST;
+        while self.parts.log.is_shared()
+            && let Err(error) = self.settle(&mut cuts).await
+        {
+            tracing::warn!(%error, retry_in = ?pause, "a log is not read before it is known which of its blocks are stored");
+            if !wait(&mut pause, &tasks).await {
+                return Ok(());
+            }
         }
         let settled = tokio::time::timeout(SETTLED_WITHIN, self.settle(&mut cuts));
         let unsettled = match settled.await {
@@ -155,7 +160,6 @@ impl BlockBuilder {
             cuts.apply(&Note::Dropped(tenant.clone(), *block));
         }
         self.parts.live.begin(&cuts);
-        let mut pause = RETRY_FIRST;
         while let Err(error) = self.take_back(&unsettled).await {
             self.store_away.store(true, Ordering::Relaxed);
             tracing::warn!(%error, retry_in = ?pause, "no block is written before it is known which of an earlier run are stored");
@@ -184,12 +188,18 @@ impl BlockBuilder {
     async fn settle(&self, cuts: &mut Cuts) -> Result<(), WriteError> {
         let store = self.parts.catalogue.store();
         let ask = |(tenant, block)| async move {
-            let is_stored = store.has_block(&tenant, block).await?;
+            let is_shared = self.parts.log.is_shared();
+            let is_stored = match is_shared && !Flaw::NoVoids.is_on() {
+                true => !store.void_block(&tenant, block).await?,
+                false => store.has_block(&tenant, block).await?,
+            };
             tracing::info!(%tenant, %block, is_stored, "an earlier run ended while it wrote a block");
             if is_stored {
                 return Ok(Note::Stored(tenant, block));
             }
-            store.delete_block(&tenant, block).await?;
+            if !is_shared {
+                store.delete_block(&tenant, block).await?;
+            }
             Ok::<_, takt_store::Error>(Note::Dropped(tenant, block))
         };
         let asked = stream::iter(cuts.pending()).map(ask);
@@ -230,11 +240,16 @@ impl BlockBuilder {
         let mut stopped = std::pin::pin!(tasks.stopped());
         let mut writing = FuturesUnordered::<BoxFuture<'_, TenantId>>::new();
         let mut busy = BTreeSet::new();
-        let mut forgotten = Offset(0);
         let mut check = tokio::time::interval(self.settings.check_period);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut forget = tokio::time::interval(FORGET_EVERY);
-        forget.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        // Beside the rest: a log in a bucket takes its time, and so does a meter that is kept in one.
+        let mut forgetting = std::pin::pin!(async {
+            let mut forgotten = Offset(0);
+            loop {
+                self.forget(&mut forgotten).await;
+                tokio::time::sleep(FORGET_EVERY).await;
+            }
+        });
         while !tasks.is_stopped() {
             tokio::select! {
                 () = &mut stopped => {}
@@ -248,7 +263,7 @@ impl BlockBuilder {
                         }
                     }
                 }
-                _ = forget.tick() => self.forget(&mut forgotten).await,
+                () = &mut forgetting => {}
             }
         }
         // Those that are under way make one more attempt.
@@ -309,9 +324,14 @@ impl BlockBuilder {
                 let (aside, of) = (self.set_aside.clone(), tenant.clone());
                 let segment = sealed.segment.clone();
                 let written = move || aside.write(&of, block, segment.columns());
-                let path = tokio::task::spawn_blocking(written).await??;
+                let path = takt_kit::spawn_blocking(written).await??;
                 self.parts.metrics.set_aside.inc();
                 tracing::error!(%tenant, %block, path = %path.display(), %error, "a block cannot be written; its spans are in this file, for `takt send` to bring them back");
+            }
+            // It was made void, by who has the log now; the log hears of that when it is written to.
+            Err(error @ WriteError::Put(takt_store::Error::Taken(_))) if log.is_shared() => {
+                log.note(Vec::new()).await?;
+                return Err(error);
             }
             stored => stored?,
         }
@@ -344,10 +364,13 @@ impl BlockBuilder {
             ..Spec::new(sealed.cut.block, tenant.clone())
         };
         let segment = sealed.segment.clone();
-        let encoded = tokio::task::spawn_blocking(move || write(segment.columns(), &spec));
+        let encoded = takt_kit::spawn_blocking(move || write(segment.columns(), &spec));
         let encoded = encoded.await??;
         self.asked(self.parts.catalogue.store().put_block(&encoded))
             .await?;
+        if self.parts.log.is_shared() {
+            self.parts.catalogue.announce_if_late(&encoded.meta).await?;
+        }
         let bytes = encoded.data.len() + encoded.index.len();
         let (block, carried) = (sealed.cut.block, sealed.cut.carried.len());
         tracing::info!(%tenant, %block, spans, bytes, carried, "block stored");
@@ -381,12 +404,11 @@ impl BlockBuilder {
         if low <= *forgotten {
             return;
         }
-        if let Some(meter) = self.parts.meter.clone() {
-            let saved = takt_kit::blocking(move || meter.save()).await;
-            // The journal forgets all the same: a full disk has to become emptier.
-            if let Err(error) = saved {
-                tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
-            }
+        // The journal forgets all the same: a full disk has to become emptier.
+        if let Some(meter) = &self.parts.meter
+            && let Err(error) = meter.save().await
+        {
+            tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
         }
         match self.parts.log.forget(low).await {
             Ok(()) => *forgotten = low,

@@ -4,6 +4,7 @@
 //! of its spans are refused. Tempo refuses a whole request for one bad span; here the good spans are
 //! kept and the sender is told by a partial success how many were not, and why.
 
+pub(crate) mod homes;
 mod verdict;
 
 use std::sync::Arc;
@@ -11,17 +12,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use takt_follower::{View, ViewHandle};
-use takt_journal::{AppendError, Intake};
+use takt_journal::AppendError;
 use takt_kit::rate::{Rate, RateLimiter, Refused as RateRefused};
 use takt_kit::{Clock, Code, Reject};
 use takt_live::Live;
-use takt_meter::Meter;
 use takt_model::{Limits, TenantId};
+use takt_peers::Peers;
+use takt_trace::pick::{note_size, noted_size};
 use takt_trace::scan::{Scan, room, scan};
 use tokio::time::Instant;
 
-use crate::Refusals;
 use crate::metrics::DistributorMetrics;
+use crate::{Lanes, Refusals};
+use homes::{LeftOut, Refusal};
 use verdict::Verdict;
 
 /// How long a sender is asked to wait when it may try again.
@@ -69,49 +72,50 @@ struct Examined {
 /// Takes requests in.
 #[derive(Debug)]
 pub struct Distributor {
-    intake: Arc<dyn Intake>,
-    /// Where spans of tenants go whose traces are sampled; without a sampler they go with all others.
-    arrivals: Option<Arc<dyn Intake>>,
+    lanes: Lanes,
+    /// Where else traces live, in a cluster.
+    peers: Option<Peers>,
     view: ViewHandle,
-    live: Live,
     clock: Arc<dyn Clock>,
     rates: RateLimiter<TenantId>,
     span_rates: RateLimiter<TenantId>,
     metrics: DistributorMetrics,
-    meter: Option<Meter>,
     refusals: Refusals,
 }
 
 impl Distributor {
     pub fn new(
-        intake: Arc<dyn Intake>,
+        lanes: Lanes,
         view: ViewHandle,
-        live: Live,
         clock: Arc<dyn Clock>,
         registry: &mut Registry,
     ) -> Self {
         Self {
-            intake,
-            arrivals: None,
+            lanes,
+            peers: None,
             view,
-            live,
             clock,
             rates: RateLimiter::default(),
             span_rates: RateLimiter::default(),
             metrics: DistributorMetrics::register(registry),
-            meter: None,
             refusals: Refusals::default(),
         }
     }
 
-    /// Has what is refused told to the ledger, and to those who ask.
+    /// Hands each trace to the process where it lives.
     #[must_use]
-    pub fn metered(self, meter: Meter, refusals: Refusals) -> Self {
-        Self {
-            meter: Some(meter),
-            refusals,
-            ..self
-        }
+    pub fn among(self, peers: Option<Peers>) -> Self {
+        Self { peers, ..self }
+    }
+
+    /// What was refused lately, for those who ask.
+    #[must_use]
+    pub fn refusals(&self) -> &Refusals {
+        &self.refusals
+    }
+
+    pub(crate) fn lanes(&self) -> &Lanes {
+        &self.lanes
     }
 
     /// Counts so many spans and bytes of a tenant that were refused. Of those that [`push`](Self::push) takes in without some
@@ -123,17 +127,8 @@ impl Distributor {
         self.metrics.refused(tenant, &reason, (spans.max(1), bytes));
         self.refusals
             .count(tenant, self.clock.now(), &reason, (spans.max(1), bytes));
-        if let Some(meter) = &self.meter {
+        if let Some(meter) = self.lanes.own().live.meter() {
             meter.refused(tenant, &self.view.load(), self.clock.now(), (reason, bytes));
-        }
-    }
-
-    /// Brings the spans of tenants with sampling policies to a sampler.
-    #[must_use]
-    pub fn sampling(self, arrivals: Arc<dyn Intake>) -> Self {
-        Self {
-            arrivals: Some(arrivals),
-            ..self
         }
     }
 
@@ -182,13 +177,12 @@ impl Distributor {
         }
         let traces = std::mem::take(&mut examined.verdict.traces);
         let accepted = async {
-            self.admit_traces(tenant, view.limits(tenant))?;
+            if self.peers.is_none() && self.has_too_many_traces(tenant, view.limits(tenant)) {
+                return Err(too_many_traces(tenant, &view));
+            }
             let charged = bytes.max((bytes + examined.found.overhead() as u64) / FREE_GROWTH);
             self.admit_rate(tenant, &view, (charged, spans), started)?;
-            let sampler = self.arrivals.as_ref();
-            let sampler = sampler.filter(|_| view.sampling.of(tenant).is_some());
-            self.append(&**sampler.unwrap_or(&self.intake), tenant, examined, bytes)
-                .await
+            self.append(tenant, &view, examined, bytes).await
         };
         let accepted = accepted.await;
         if !accepted
@@ -206,11 +200,12 @@ impl Distributor {
 
     /// Looks at every span. A long request is not looked at by a thread that serves connections.
     async fn examine(&self, tenant: &TenantId, request: Bytes) -> Result<Examined, Refused> {
-        let room = room(self.intake.max_record_bytes());
+        let own = self.lanes.own();
+        let room = room(own.intake.max_record_bytes());
         if request.len() <= LONG_BYTES {
-            return examine(&self.live, tenant, request, room);
+            return examine(&own.live, tenant, request, room);
         }
-        let (live, tenant) = (self.live.clone(), tenant.clone());
+        let (live, tenant) = (own.live.clone(), tenant.clone());
         let work = move || examine(&live, &tenant, request, room);
         // The task can only be lost when the runtime is going away.
         tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
@@ -230,7 +225,7 @@ impl Distributor {
         within_rate(tenant, view, (bytes, spans), |of, amount, rate| {
             let owed = match of {
                 Of::Spans => 0,
-                Of::Bytes => self.live.take_owed(tenant) / FREE_GROWTH,
+                Of::Bytes => self.lanes.own().live.take_owed(tenant) / FREE_GROWTH,
             };
             let taken = self.limiter(of).take(tenant, amount, owed, rate, now);
             if taken.is_err() && of == Of::Bytes {
@@ -247,24 +242,16 @@ impl Distributor {
         }
     }
 
-    /// Tempo drops spans of further traces after it has acknowledged them; here the request is
-    /// refused while there are too many traces, and its sender comes again.
-    fn admit_traces(&self, tenant: &TenantId, limits: &Limits) -> Result<(), Reject> {
+    fn has_too_many_traces(&self, tenant: &TenantId, limits: &Limits) -> bool {
         let limit = limits.max_live_traces;
-        if limit == 0 || (self.live.traces(tenant) as u64) < limit {
-            return Ok(());
-        }
-        let message = format!(
-            "tenant `{tenant}` has {limit} live traces, which is its limit (`ingestion.max_traces_per_user`)"
-        );
-        Err(Reject::new(Code::Exhausted, "LIVE_TRACES_EXCEEDED", message).retry_after(RETRY_AFTER))
+        limit > 0 && self.lanes.own().live.traces(tenant) as u64 >= limit
     }
 
     /// Has what is left of a request of so many bytes written down.
     async fn append(
         &self,
-        intake: &dyn Intake,
         tenant: &TenantId,
+        view: &View,
         examined: Examined,
         bytes: u64,
     ) -> Result<Accepted, Reject> {
@@ -273,16 +260,38 @@ impl Distributor {
             verdict,
             body,
         } = examined;
-        let accepted = Accepted {
-            accepted_spans: found.spans - found.refused,
-            rejected_spans: found.refused,
-            reason: verdict.reason(),
+        let (kept, body) = (body.len() as u64, at_face_value(body));
+        let left_out = match &self.peers {
+            _ if found.spans == found.refused => Ok(LeftOut::default()),
+            Some(peers) => self.deliver(peers, (tenant, view), body, Vec::new()).await,
+            None => {
+                let appended = self
+                    .lanes
+                    .append(tenant, view, self.clock.now(), body)
+                    .await;
+                appended
+                    .map(|()| LeftOut::default())
+                    .map_err(Refusal::Journal)
+            }
         };
-        let kept = body.len() as u64;
-        if accepted.accepted_spans > 0 {
-            let appended = intake.append(tenant, self.clock.now(), body).await;
-            appended.map_err(|error| journal_refused(&error))?;
-        }
+        let left_out = left_out.map_err(|refusal| match refusal {
+            Refusal::TooManyTraces => too_many_traces(tenant, view),
+            Refusal::Undecided => journal_refused(&AppendError::Failed(
+                "its bucket does not answer".to_owned(),
+            )),
+            Refusal::Journal(error) => journal_refused(&error),
+        })?;
+        let rejected_spans = found.spans.min(found.refused + left_out.spans);
+        let reasons: Vec<String> = verdict
+            .reason()
+            .into_iter()
+            .chain(left_out.reason)
+            .collect();
+        let accepted = Accepted {
+            accepted_spans: found.spans - rejected_spans,
+            rejected_spans,
+            reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
+        };
         // Only now: a sender that is told to try again brings the same spans once more.
         let counters = self.metrics.tenant(tenant);
         counters.received_bytes.inc_by(kept);
@@ -377,6 +386,27 @@ fn examine(
     })
 }
 
+/// Pieces and copies say at their end what they are billed as. A client that ends its request like that is billed for its length.
+fn at_face_value(body: Bytes) -> Bytes {
+    let length = body.len() as u64;
+    if noted_size(&body) == length {
+        return body;
+    }
+    let mut body = Vec::from(body);
+    note_size(&mut body, length);
+    body.into()
+}
+
+/// Tempo drops spans of further traces after it has acknowledged them; here the request is
+/// refused while there are too many traces, and its sender comes again.
+fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
+    let limit = view.limits(tenant).max_live_traces;
+    let message = format!(
+        "tenant `{tenant}` has {limit} live traces, which is its limit (`ingestion.max_traces_per_user`)"
+    );
+    Reject::new(Code::Exhausted, "LIVE_TRACES_EXCEEDED", message).retry_after(RETRY_AFTER)
+}
+
 /// Tempo's two texts; programs look for the prefix.
 fn rate_limited(
     refused: RateRefused,
@@ -413,7 +443,7 @@ fn journal_refused(error: &AppendError) -> Reject {
         }
         AppendError::Busy => (Code::Exhausted, "JOURNAL_BUSY"),
         AppendError::Full => (Code::Unavailable, "JOURNAL_FULL"),
-        AppendError::Failed(_) => (Code::Unavailable, "JOURNAL_FAILED"),
+        AppendError::Failed(_) | AppendError::Fenced => (Code::Unavailable, "JOURNAL_FAILED"),
         AppendError::Closed => (Code::Unavailable, "STOPPING"),
     };
     Reject::new(code, reason, error.to_string()).retry_after(RETRY_AFTER)

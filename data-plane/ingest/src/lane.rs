@@ -1,6 +1,6 @@
 //! One ordered log, the live store that follows it, and the block builder behind that.
 //!
-//! A process owns a lane; with logs that outlive processes it may own several. Everything above the log is
+//! A process owns a lane; with logs that outlive processes it may own [several](crate::Lanes). Everything above the log is
 //! the same whichever engine keeps it.
 
 use std::sync::Arc;
@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use takt_follower::ViewHandle;
-use takt_journal::{Intake, Log, Offset, Taken};
+use takt_journal::{Intake, Offset, Taken};
 use takt_kit::{Clock, Tasks};
 use takt_live::Live;
 use takt_meter::Meter;
+use takt_peers::Tenure;
 use takt_store::Catalogue;
 
 use crate::builder::{self, BlockBuilder};
 use crate::sampler::Arrivals;
-use crate::set_aside::SetAside;
 
 /// How often a flush looks whether it is done.
 const FLUSH_CHECK: Duration = Duration::from_millis(50);
@@ -27,11 +27,12 @@ pub struct Lane {
     pub live: Live,
     /// What comes in here goes through this lane.
     pub intake: Arc<dyn Intake>,
-    /// What could not be in a block.
-    pub set_aside: SetAside,
     /// Where spans wait for a sampler before they come here, if there is one.
     pub arrivals: Option<Arrivals>,
-    log: Arc<dyn Log>,
+    /// Where that sampler leaves what it drops.
+    pub dropped: Option<Arc<Lane>>,
+    /// Which log it is among those of a cluster.
+    pub tenure: Option<Tenure>,
     /// Where the log ended when this process took it.
     taken_to: Offset,
     store_away: Arc<AtomicBool>,
@@ -57,6 +58,21 @@ pub struct Parts {
 }
 
 impl Lane {
+    /// A live store and the way into its log, whoever runs it.
+    #[must_use]
+    pub fn new(live: Live, intake: Arc<dyn Intake>) -> Self {
+        let taken_to = *live.log().watch().borrow();
+        Self {
+            live,
+            intake,
+            arrivals: None,
+            dropped: None,
+            tenure: None,
+            taken_to,
+            store_away: Arc::default(),
+        }
+    }
+
     /// Starts to follow a log. Does not wait for the object store.
     #[must_use]
     pub fn start(
@@ -81,20 +97,15 @@ impl Lane {
             builder,
             builder::Parts {
                 live: live.clone(),
-                log: Arc::clone(&log),
+                log,
                 catalogue: parts.catalogue,
                 metrics: parts.builder_metrics,
                 meter: parts.meter,
             },
         );
         let this = Self {
-            live: live.clone(),
-            intake,
-            arrivals: None,
-            taken_to: *log.watch().borrow(),
-            log,
-            set_aside: builder.set_aside(),
             store_away: builder.store_away(),
+            ..Self::new(live.clone(), intake)
         };
         stages
             .live
@@ -102,15 +113,6 @@ impl Lane {
         let building = builder.run(cuts, stages.build.clone());
         stages.build.spawn("block_builder", building);
         this
-    }
-
-    /// The same lane, behind a sampler.
-    #[must_use]
-    pub fn behind(self, arrivals: Arrivals) -> Self {
-        Self {
-            arrivals: Some(arrivals),
-            ..self
-        }
     }
 
     /// Whether everything can be found again that was acknowledged before this process had the log.
@@ -137,15 +139,31 @@ impl Lane {
         {
             return false;
         }
+        let dropped = async {
+            match &self.dropped {
+                Some(dropped) => dropped.flush_log(at_most).await,
+                None => true,
+            }
+        };
+        futures::join!(self.flush_log(at_most), dropped) == (true, true)
+    }
+
+    async fn flush_log(&self, at_most: Duration) -> bool {
+        let log = self.live.log();
         let flushed = async {
-            let to = self.log.part().await?;
+            let to = log.part().await?;
             self.live.wait_for(to, at_most).await;
             while self.live.low_watermark() < to {
                 let live = self.live.clone();
                 takt_kit::blocking(move || live.seal_before(to)).await;
                 tokio::time::sleep(FLUSH_CHECK).await;
             }
-            self.log.forget(to).await
+            if let Some(meter) = self.live.meter()
+                && let Err(error) = meter.save().await
+            {
+                tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
+            }
+            log.forget(to).await
         };
         matches!(tokio::time::timeout(at_most, flushed).await, Ok(Ok(())))
     }
@@ -155,6 +173,9 @@ impl Lane {
         if let Some(arrivals) = &self.arrivals {
             arrivals.close().await;
         }
-        self.log.close().await;
+        if let Some(dropped) = &self.dropped {
+            dropped.live.log().close().await;
+        }
+        self.live.log().close().await;
     }
 }

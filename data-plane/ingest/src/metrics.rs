@@ -24,6 +24,8 @@ struct TenantReason {
 #[derive(Debug)]
 pub(crate) struct DistributorMetrics {
     pub(crate) push_duration: Histogram,
+    pub(crate) handed_bytes: Counter,
+    pub(crate) diverted: Counter,
     ingress_bytes: Family<Tenant, Counter>,
     received_bytes: Family<Tenant, Counter>,
     received_spans: Family<Tenant, Counter>,
@@ -46,6 +48,8 @@ impl DistributorMetrics {
     pub(crate) fn register(registry: &mut Registry) -> Self {
         let metrics = Self {
             push_duration: Histogram::new(exponential_buckets(0.0005, 2.0, 16)),
+            handed_bytes: Counter::default(),
+            diverted: Counter::default(),
             ingress_bytes: Family::default(),
             received_bytes: Family::default(),
             received_spans: Family::default(),
@@ -57,6 +61,16 @@ impl DistributorMetrics {
             "tempo_distributor_push_duration_seconds",
             "From a whole request to its acknowledgement",
             metrics.push_duration.clone(),
+        );
+        registry.register(
+            "takt_distributor_handed_bytes",
+            "Bytes of spans that were handed to the process where their trace lives",
+            metrics.handed_bytes.clone(),
+        );
+        registry.register(
+            "takt_distributor_diverted_pieces",
+            "Pieces of requests that their home did not take, and that went to the next seat",
+            metrics.diverted.clone(),
         );
         registry.register(
             "tempo_distributor_ingress_bytes",

@@ -26,6 +26,7 @@ use takt_meter::Meter;
 use takt_sampling::{Arrival, Window};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::pick::noted_size;
 use takt_trace::scan::room;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -58,8 +59,8 @@ pub struct Parts {
     pub spans: Taken,
     /// The same for what is dropped, which stays for a while.
     pub dropped: Taken,
-    /// The file with what policies have learned.
-    pub learned: PathBuf,
+    /// The file with what policies have learned; none for a log of another process.
+    pub learned: Option<PathBuf>,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
     /// Counts what tenants send, if somebody wants to know.
@@ -100,7 +101,8 @@ impl Sampler {
             meter.follow(arrivals.log.id(), *arrivals.log.watch().borrow());
         }
         let ahead = parts.spans.cuts.copied(ahead_of(arrivals.log.id()));
-        let window = Window::new(settings, learned::load(&parts.learned)).ahead_from(ahead.0);
+        let learned = parts.learned.as_deref().map(learned::load);
+        let window = Window::new(settings, learned.unwrap_or_default()).ahead_from(ahead.0);
         let sampler = Self {
             window: Arc::new(Mutex::new(window)),
             read: watch::Sender::new(from),
@@ -167,11 +169,10 @@ impl Sampler {
     }
 
     async fn save(&self) {
-        let (path, window, view) = (
-            self.parts.learned.clone(),
-            Arc::clone(&self.window),
-            self.parts.view.load(),
-        );
+        let Some(path) = self.parts.learned.clone() else {
+            return;
+        };
+        let (window, view) = (Arc::clone(&self.window), self.parts.view.load());
         if let Err(error) = takt_kit::blocking(move || learned::save(&path, &window, &view)).await {
             tracing::warn!(%error, "what sampling policies have learned is not saved; after a restart they would learn it again");
         }
@@ -185,7 +186,7 @@ impl Sampler {
             let batch = log.read(next, BATCH_BYTES).await?;
             let window = Arc::clone(&self.window);
             next = batch.next;
-            tokio::task::spawn_blocking(move || {
+            takt_kit::spawn_blocking(move || {
                 let mut window = window.lock();
                 for record in batch.records {
                     window.forget(record.received, record.offset.0);
@@ -213,8 +214,7 @@ impl Sampler {
             max_record_bytes: self.parts.arrivals.intake.max_record_bytes(),
         };
         let copier = self.copier();
-        let ahead =
-            tokio::task::spawn_blocking(move || copier.ahead(&arriving.take(records))).await?;
+        let ahead = takt_kit::spawn_blocking(move || copier.ahead(&arriving.take(records))).await?;
         self.read.send_replace(next);
         Ok(ahead)
     }
@@ -255,28 +255,38 @@ impl Sampler {
                 return Ok(true);
             }
             let mut bytes = 0;
-            while let Some((_, size)) = self
-                .unsettled
-                .pop_front_if(|(offset, _)| *offset < settled && bytes < BATCH_BYTES)
-            {
+            for (offset, size) in &self.unsettled {
+                if *offset >= settled || bytes >= BATCH_BYTES {
+                    break;
+                }
                 bytes += size;
             }
             let Batch { mut records, next } = log.read(from, bytes).await?;
+            let next = next.min(settled);
+            let read = self.unsettled.partition_point(|(offset, _)| *offset < next);
+            self.unsettled.drain(..read);
             records.retain(|record| record.offset < settled);
             let copier = self.copier();
-            let copies = tokio::task::spawn_blocking(move || copier.due(&records));
+            let copies = takt_kit::spawn_blocking(move || copier.due(&records));
             let Copies { kept, dropped } = copies.await?;
             self.keep_dropped(dropped).await;
             if !append(&*self.parts.spans.intake, kept, tasks).await {
                 return Ok(false);
             }
-            self.copied.send_replace(next.min(settled));
+            self.copied.send_replace(next);
         }
     }
 
     /// What is dropped holds up nothing: where there is no room for it, it is gone.
     async fn keep_dropped(&self, records: Vec<Append>) {
-        for records in records.chunks(APPENDED_AT_ONCE) {
+        // A bucket takes a few requests a second.
+        let is_shared = self.parts.dropped.log.is_shared();
+        let at_once = if is_shared {
+            usize::MAX
+        } else {
+            APPENDED_AT_ONCE
+        };
+        for records in records.chunks(at_once) {
             let intake = &self.parts.dropped.intake;
             let mut appended = intake.append_all(records.to_vec()).await;
             for _ in 0..BUSY_TRIES {
@@ -300,8 +310,8 @@ impl Sampler {
         if copied <= *self.forgotten.borrow() {
             return;
         }
-        if let Some(meter) = self.parts.meter.clone()
-            && let Err(error) = takt_kit::blocking(move || meter.save()).await
+        if let Some(meter) = &self.parts.meter
+            && let Err(error) = meter.save().await
         {
             tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
         }
@@ -360,6 +370,15 @@ impl Arriving {
                 max_attribute_bytes: view.limits(tenant).max_attribute_bytes.as_usize(),
             };
             let policies = view.sampling.of(tenant);
+            if policies.is_some() {
+                let (samplers, mut window) =
+                    (view.homes(tenant, |_| true).len(), self.window.lock());
+                window
+                    .learned()
+                    .entry(tenant.clone())
+                    .or_default()
+                    .share(samplers);
+            }
             let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
             let mut arrivals = Vec::with_capacity(records.len());
             for record in records {
@@ -377,7 +396,7 @@ impl Arriving {
                     offset: record.offset.0,
                     received: record.received,
                     rows: spans,
-                    bytes: record.body.len() as u64,
+                    bytes: noted_size(&record.body),
                 });
                 self.metrics.arrived(tenant, count);
                 if let Some((log, meter)) = &self.meter {

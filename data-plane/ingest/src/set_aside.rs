@@ -26,7 +26,8 @@ pub struct Spans {
 }
 
 impl SetAside {
-    pub(crate) fn in_dir(dir: PathBuf) -> Self {
+    #[must_use]
+    pub fn in_dir(dir: PathBuf) -> Self {
         Self { dir }
     }
 

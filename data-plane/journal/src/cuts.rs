@@ -10,6 +10,7 @@
 //! pending ones by looking for their blocks. ADR 41 draws the states.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use takt_model::{BlockId, TenantId, TraceId};
@@ -41,6 +42,8 @@ pub enum Note {
     Mark(Offset),
     /// What is to be copied of another log is here, up to and with this record of it. Each copy says it for itself.
     Copied(Origin),
+    /// How far the records are counted, and what of that is still to be billed, as whoever counts writes it. The last one stands.
+    Usage(Arc<str>),
     /// Everything that is known: each segment begins with it.
     All(Cuts),
 }
@@ -52,6 +55,7 @@ pub struct Cuts {
     mark: Offset,
     /// The last copy from each source.
     copied: Vec<Origin>,
+    usage: Option<Arc<str>>,
 }
 
 impl Cuts {
@@ -66,6 +70,17 @@ impl Cuts {
     pub fn copied(&self, log: LogId) -> Offset {
         let last = self.copied.iter().find(|origin| origin.log == log);
         last.map_or(Offset(0), |origin| Offset(origin.offset.0 + 1))
+    }
+
+    /// The last [`Note::Usage`].
+    #[must_use]
+    pub fn usage(&self) -> Option<&str> {
+        self.usage.as_deref()
+    }
+
+    /// As if nobody had said how far everything is in blocks.
+    pub(crate) fn unmark(&mut self, to: Offset) {
+        self.mark = to;
     }
 
     /// Saying something twice changes nothing.
@@ -97,6 +112,7 @@ impl Cuts {
                 self.copied.retain(|other| other.log != origin.log);
                 self.copied.push(*origin);
             }
+            Note::Usage(usage) => self.usage = Some(Arc::clone(usage)),
             Note::All(cuts) => *self = cuts.clone(),
         }
     }
@@ -170,6 +186,7 @@ enum Written {
     Dropped(WrittenBlock),
     Mark(u64),
     Copied(WrittenOrigin),
+    Usage(Arc<str>),
     All {
         mark: u64,
         cuts: Vec<WrittenCut>,
@@ -177,6 +194,8 @@ enum Written {
         copied: Option<WrittenOrigin>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         also_copied: Vec<WrittenOrigin>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        usage: Option<Arc<str>>,
     },
 }
 
@@ -219,6 +238,7 @@ impl From<Note> for Written {
             Note::Dropped(tenant, id) => Self::Dropped(block(&tenant, id)),
             Note::Mark(offset) => Self::Mark(offset.0),
             Note::Copied(origin) => Self::Copied(origin.into()),
+            Note::Usage(usage) => Self::Usage(usage),
             Note::All(cuts) => {
                 let all = cuts.tenants.iter();
                 let all = all.flat_map(|(tenant, cuts)| cuts.iter().map(move |cut| (tenant, cut)));
@@ -228,6 +248,7 @@ impl From<Note> for Written {
                     cuts: all.map(|(tenant, cut)| written(tenant, cut)).collect(),
                     copied: copied.next(),
                     also_copied: copied.collect(),
+                    usage: cuts.usage.clone(),
                 }
             }
         }
@@ -275,11 +296,13 @@ impl TryFrom<Written> for Note {
             Written::Dropped(of) => Self::Dropped(tenant(&of.tenant)?, block(&of.block)?),
             Written::Mark(offset) => Self::Mark(Offset(offset)),
             Written::Copied(origin) => Self::Copied(origin.into()),
+            Written::Usage(usage) => Self::Usage(usage),
             Written::All {
                 mark,
                 cuts,
                 copied,
                 also_copied,
+                usage,
             } => {
                 let mut tenants = BTreeMap::<_, Vec<Cut>>::new();
                 for cut in cuts {
@@ -294,6 +317,7 @@ impl TryFrom<Written> for Note {
                         .chain(also_copied)
                         .map(Origin::from)
                         .collect(),
+                    usage,
                 })
             }
         })

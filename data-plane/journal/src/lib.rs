@@ -4,14 +4,16 @@
 //! - [`Log`] is one ordered log with one owner. Readers see only what was acknowledged, by dense offsets.
 //! - What went into which block is written down in the log itself ([`Note`]), so that a restart finds
 //!   spans and [`Cuts`] in one place and in one order.
-//! - [`Logs`] is an engine. [`Local`] is the one there is: files of this machine, described byte by byte
+//! - [`Logs`] is an engine. [`Local`] has files of this machine, [`bucket`] objects that outlive it. Both are described byte by byte
 //!   in `docs/journal-format.md`.
 //!
 //! Start reading here, then at [`Cuts`], then `local`.
 
+pub mod bucket;
 mod cuts;
 mod disk;
 mod earlier;
+pub mod flaws;
 mod local;
 mod metrics;
 mod record;
@@ -60,6 +62,8 @@ impl Topic {
     pub const DROPPED: Self = Self("dropped");
     /// What a sampler said.
     pub const DECISIONS: Self = Self("decisions");
+    /// Spans that are acknowledged from a disk, on their way into a bucket.
+    pub const SPOOL: Self = Self("spool");
 }
 
 /// One record as it was appended.
@@ -127,9 +131,21 @@ pub enum OpenError {
         "journal `{0}` holds spans that an earlier build of Takt has not stored: start that build once more and stop it, so that they are in blocks"
     )]
     Earlier(PathBuf),
+    #[error("the bucket of the journal cannot be used: {0}")]
+    Store(#[from] object_store::Error),
+    #[error(
+        "the object store lets several create the same object, so two processes could both believe that a log is theirs; use one that keeps `If-None-Match: *`"
+    )]
+    Unconditional,
+    #[error(
+        "`{0}` was written by a newer version of Takt; it is left to a process of that version"
+    )]
+    Newer(String),
+    #[error("all of this log is in blocks already")]
+    Ended,
 }
 
-/// Why something was not written. Nothing of it will be read.
+/// Why something was not written. Nothing of it will be read, unless a bucket was [closed](Self::Closed) on while it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     #[error("record of {bytes} bytes is larger than the {limit} bytes the journal takes")]
@@ -142,6 +158,8 @@ pub enum AppendError {
     Failed(String),
     #[error("the journal is closed")]
     Closed,
+    #[error("another process has taken the log over")]
+    Fenced,
 }
 
 /// Why records cannot be read.
@@ -184,6 +202,11 @@ pub trait Intake: fmt::Debug + Send + Sync {
 #[async_trait]
 pub trait Log: fmt::Debug + Send + Sync {
     fn id(&self) -> LogId;
+
+    /// Whether an earlier owner may still be at work, unaware that the log is another's now.
+    fn is_shared(&self) -> bool {
+        false
+    }
 
     /// One past the last record that may be read; follows it.
     fn watch(&self) -> watch::Receiver<Offset>;

@@ -14,6 +14,10 @@ pub struct Metrics {
     pub(crate) torn: Counter,
     pub(crate) lost: Counter,
     pub(crate) held: Gauge,
+    pub(crate) waiting: Gauge,
+    pub(crate) cached: Gauge,
+    pub(crate) put_bytes: Counter,
+    pub(crate) hedges: Counter,
 }
 
 impl Metrics {
@@ -32,7 +36,7 @@ impl Metrics {
         );
         registry.register(
             "takt_journal_groups",
-            "Writes, each with one fsync where fsync is `always`",
+            "Writes: entries in a bucket, or on a disk each with one fsync where fsync is `always`",
             metrics.groups.clone(),
         );
         registry.register(
@@ -55,6 +59,32 @@ impl Metrics {
             "Bytes of the journal on disk",
             metrics.held.clone(),
         );
+        registry.register(
+            "takt_journal_waiting_bytes",
+            "Bytes of records that wait for the bucket",
+            metrics.waiting.clone(),
+        );
+        registry.register(
+            "takt_journal_cached_bytes",
+            "Bytes of records in the bucket that are kept in memory for their readers",
+            metrics.cached.clone(),
+        );
+        registry.register(
+            "takt_journal_put_bytes",
+            "Bytes of entries in the bucket, packed",
+            metrics.put_bytes.clone(),
+        );
+        registry.register(
+            "takt_journal_hedges",
+            "Entries that were sent a second time because the bucket was slow",
+            metrics.hedges.clone(),
+        );
         metrics
+    }
+
+    /// Bytes of records that wait for a bucket, and that are kept for readers of one.
+    #[must_use]
+    pub fn in_memory(&self) -> (i64, i64) {
+        (self.waiting.get(), self.cached.get())
     }
 }

@@ -64,7 +64,7 @@ impl Live {
             let batch_bytes = self.inner.settings.batch_bytes;
             let batch = self.inner.parts.log.read(next, batch_bytes).await?;
             let live = self.clone();
-            tokio::task::spawn_blocking(move || live.consume(&batch)).await?;
+            takt_kit::spawn_blocking(move || live.consume(&batch)).await?;
             if tasks.is_stopped() {
                 return Ok(());
             }

@@ -133,6 +133,12 @@ impl Live {
             .map_or_else(Vec::new, |live| live.segments())
     }
 
+    /// What it follows.
+    #[must_use]
+    pub fn log(&self) -> &Arc<dyn Log> {
+        &self.inner.parts.log
+    }
+
     /// Who counts what is used, if anybody does.
     #[must_use]
     pub fn meter(&self) -> Option<&Meter> {

@@ -44,6 +44,12 @@ impl Segment {
         Self::open(&Arc::new(piece))
     }
 
+    /// The same as a part of what is being written to a block, if to any.
+    #[must_use]
+    pub fn bound_for(self, block: Option<BlockId>) -> Self {
+        Self { block, ..self }
+    }
+
     #[must_use]
     pub fn columns(&self) -> &SpanColumns {
         &self.piece.columns

@@ -82,7 +82,7 @@ fn main() -> ExitCode {
             for record in records {
                 meter.record(log, record, 400, &view);
             }
-            meter.save().unwrap();
+            meter.save_in_file().unwrap();
         }
         let each = started
             .elapsed()

@@ -5,7 +5,7 @@
 //! counted as it happens; a crash loses what was not saved yet.
 //!
 //! A report is written down before it is sent and sent until it is answered; the ledger takes each of its ranges once
-//! (ADR 46).
+//! (ADR 46). Where a log outlives its process the count is written into it, and whoever takes the log over goes on with both.
 
 mod costs;
 mod report;
@@ -23,7 +23,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use takt_follower::View;
-use takt_journal::{LogId, Offset, Record};
+use takt_journal::{LogId, Note, Offset, Record, Taken};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::attribution::attribute;
 use takt_trace::pick::noted_size;
@@ -40,19 +40,48 @@ pub struct Meter(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    path: PathBuf,
+    place: Place,
     counts: Mutex<Counts>,
-    costs: Mutex<Costs>,
-    /// Held while the file is replaced, so that no older one comes last.
-    writing: Mutex<()>,
     metrics: Metrics,
 }
 
-#[derive(Debug, Default)]
-struct Metrics {
+/// Where the count is written down. A lock is held meanwhile, so that no older one comes last.
+#[derive(Debug)]
+enum Place {
+    File(PathBuf, Mutex<()>),
+    Log(Arc<dyn takt_journal::Log>, tokio::sync::Mutex<()>),
+}
+
+/// What the meters of a process say of themselves, and of costs.
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
     reports: Counter,
     last_report: Gauge,
     unkept: Counter,
+    costs: Arc<Mutex<Costs>>,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register(
+            "takt_meter_reports",
+            "Reports of usage that the control plane took",
+            metrics.reports.clone(),
+        );
+        registry.register(
+            "takt_meter_last_report_timestamp_seconds",
+            "When the control plane took a report of usage last",
+            metrics.last_report.clone(),
+        );
+        registry.register(
+            "takt_meter_unkept",
+            "Times that usage of a tenant that the control plane does not know was not kept, as there were too many of them",
+            metrics.unkept.clone(),
+        );
+        metrics
+    }
 }
 
 /// What is saved.
@@ -107,28 +136,10 @@ impl Meter {
         if counts.log != log.0 {
             (counts.log, counts.counted_to) = (log.0, end.0);
         }
-        let metrics = Metrics::default();
-        registry.register(
-            "takt_meter_reports",
-            "Reports of usage that the control plane took",
-            metrics.reports.clone(),
-        );
-        registry.register(
-            "takt_meter_last_report_timestamp_seconds",
-            "When the control plane took a report of usage last",
-            metrics.last_report.clone(),
-        );
-        registry.register(
-            "takt_meter_unkept",
-            "Times that usage of a tenant that the control plane does not know was not kept, as there were too many of them",
-            metrics.unkept.clone(),
-        );
         let meter = Self(Arc::new(Inner {
-            path: path.to_owned(),
+            place: Place::File(path.to_owned(), Mutex::default()),
             counts: Mutex::new(counts),
-            costs: Mutex::default(),
-            writing: Mutex::new(()),
-            metrics,
+            metrics: Metrics::register(registry),
         }));
         if is_new {
             meter.begin_log();
@@ -136,9 +147,44 @@ impl Meter {
         meter
     }
 
+    /// Goes on where a log of spans says, for that and its log of arrivals. `source` is what the ledger knows the meter by: no two may have
+    /// the same at once.
+    #[must_use]
+    pub fn within(spans: &Taken, arrivals: &Taken, source: &str, metrics: Metrics) -> Self {
+        // Nothing is reported, and nothing forgotten, before it is written down.
+        let from_the_start = |to: &dyn Fn(&Taken) -> Offset| Counts {
+            source: Uuid::new_v5(&Uuid::NAMESPACE_URL, source.as_bytes()),
+            log: spans.log.id().0,
+            counted_to: to(spans).0,
+            arrivals: Some((arrivals.log.id().0, to(arrivals).0)),
+            epoch: 0,
+            reported: Usage::default(),
+            next: Usage::default(),
+        };
+        let counts = match spans.cuts.usage().map(serde_json::from_str) {
+            None => from_the_start(&|_| Offset(0)),
+            Some(Ok(counts)) => counts,
+            Some(Err(error)) => {
+                tracing::error!(%error, "what tenants used and was not reported cannot be read, and is not billed");
+                from_the_start(&|taken| *taken.log.watch().borrow())
+            }
+        };
+        Self(Arc::new(Inner {
+            place: Place::Log(Arc::clone(&spans.log), tokio::sync::Mutex::default()),
+            counts: Mutex::new(counts),
+            metrics,
+        }))
+    }
+
+    /// Takes what another one could not report: the usage of tenants that the ledger does not know yet.
+    pub fn inherit(&self, other: &Self, now: UnixNano) {
+        let left = std::mem::take(&mut other.0.counts.lock().next);
+        self.0.counts.lock().next.take_all(left, now);
+    }
+
     /// Writes down where the count of a log begins, or what comes now would count as billed after a crash.
     fn begin_log(&self) {
-        if let Err(error) = self.save() {
+        if let Err(error) = self.save_in_file() {
             tracing::warn!(%error, "what tenants use cannot be written down");
         }
     }
@@ -162,25 +208,27 @@ impl Meter {
         }
         let tenant = &record.tenant;
         let is_arrival = self.0.counts.lock().log != log.0;
-        let kept = match (is_arrival, &record.origin) {
-            (true, _) => 0,
-            (false, None) => record.body.len() as u64,
-            (false, Some(_)) => noted_size(&record.body),
-        };
+        // A copy, or a piece of a request, says what it came as.
+        let size = noted_size(&record.body);
+        let kept = if is_arrival { 0 } else { size };
         if record.origin.is_some() {
             self.took(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
             return;
         }
         let limits = view.limits(tenant);
         let labels = limits.cost_labels.labels();
-        let parts = match labels {
+        let mut parts = match labels {
             [] => BTreeMap::new(),
             // What cannot be read has no parts: nobody acknowledges that.
             labels => costs::plain(attribute(&record.body, labels).unwrap_or_default()),
         };
+        let length = (record.body.len() as u64).max(1);
+        parts
+            .values_mut()
+            .for_each(|bytes| *bytes = bytes.saturating_mul(size) / length);
         {
             let told: u64 = parts.values().sum();
-            let rest = (record.body.len() as u64).saturating_sub(told);
+            let rest = size.saturating_sub(told);
             let parts = parts.iter().map(|(values, bytes)| {
                 let counted = Counted {
                     dimension: Dimension::ReceivedBytes,
@@ -196,7 +244,7 @@ impl Meter {
             self.took(log, record, view, used.into_iter().chain(parts));
         }
         if !parts.is_empty() {
-            let mut costs = self.0.costs.lock();
+            let mut costs = self.0.metrics.costs.lock();
             costs.add(tenant, limits, parts, record.received);
         }
     }
@@ -224,7 +272,7 @@ impl Meter {
     /// What tenants sent since the start, by the labels that they ask for, in the text form of Prometheus.
     #[must_use]
     pub fn costs(&self, now: UnixNano) -> String {
-        self.0.costs.lock().text(now)
+        self.0.metrics.costs.lock().text(now)
     }
 
     /// Counts what is in no log.
@@ -261,14 +309,32 @@ impl Meter {
         }
     }
 
-    /// Writes down what is counted. Waits for the disk.
+    /// Writes down what is counted.
     ///
     /// # Errors
-    /// When the disk refuses; what was saved before stands then.
-    pub fn save(&self) -> io::Result<()> {
-        let _writing = self.0.writing.lock();
+    /// When disk or log refuse; what was saved before stands then.
+    pub async fn save(&self) -> io::Result<()> {
+        let Place::Log(log, writing) = &self.0.place else {
+            let meter = self.clone();
+            return takt_kit::blocking(move || meter.save_in_file()).await;
+        };
+        let _writing = writing.lock().await;
+        let json = serde_json::to_string(&*self.0.counts.lock())?;
+        let noted = log.note(vec![Note::Usage(json.into())]).await;
+        noted.map_err(io::Error::other)
+    }
+
+    /// The same where the count is kept in a file. Waits for the disk.
+    ///
+    /// # Errors
+    /// When that refuses.
+    pub fn save_in_file(&self) -> io::Result<()> {
+        let Place::File(path, writing) = &self.0.place else {
+            return Ok(());
+        };
+        let _writing = writing.lock();
         let json = serde_json::to_vec(&*self.0.counts.lock())?;
-        takt_kit::file::replace(&self.0.path, |file| file.write_all(&json))
+        takt_kit::file::replace(path, |file| file.write_all(&json))
     }
 }
 
@@ -401,12 +467,12 @@ mod tests {
         };
         let meter = open(1, 0);
         assert_eq!(read(&meter, 0, 3), [30, 3, 30]);
-        meter.save().unwrap();
+        meter.save_in_file().unwrap();
         assert_eq!(read(&meter, 3, 5), [50, 5, 50]);
         // Killed: what was not saved is read again, and more.
         let meter = open(1, 5);
         assert_eq!(read(&meter, 1, 6), [60, 6, 60]);
-        meter.save().unwrap();
+        meter.save_in_file().unwrap();
         let meter = open(2, 0);
         assert_eq!(read(&meter, 0, 1), [70, 7, 70], "another log begins at 0");
         for damage in [
@@ -418,7 +484,7 @@ mod tests {
             let nothing: [u64; 0] = [];
             assert_eq!(read(&meter, 0, 4), nothing, "it may be billed already");
             assert_eq!(read(&meter, 4, 5), [10, 1, 10]);
-            meter.save().unwrap();
+            meter.save_in_file().unwrap();
         }
         assert!(dir.path().join("usage.damaged").exists());
 
@@ -444,7 +510,7 @@ mod tests {
         assert_eq!(read_of(&meter, 7, 0, 2, None), after);
         let after = vec![after[0], after[1], after[2] + 20];
         assert_eq!(read_of(&meter, 2, 5, 7, origin), after);
-        meter.save().unwrap();
+        meter.save_in_file().unwrap();
         let meter = open(2, 7);
         meter.follow(log, Offset(9));
         assert_eq!(read_of(&meter, 7, 0, 2, None), after);

@@ -9,8 +9,9 @@ use takt_kit::{Clock, Tasks};
 use takt_wire::takt::control::v1::PostUsageRequest;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
 use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
 
-use crate::Meter;
+use crate::{Meter, Place};
 
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -53,6 +54,24 @@ impl Meter {
         Ok(())
     }
 
+    /// Reports everything, for a log that is about to end. What is left then, the ledger does not take yet.
+    ///
+    /// # Errors
+    /// When the control plane cannot be told, or the log is another's.
+    pub async fn report_rest<S: Source>(
+        &self,
+        replicas: &Replicas<S>,
+        clock: &dyn Clock,
+    ) -> Result<(), Status> {
+        if !self.0.counts.lock().reported.is_empty() {
+            self.report_all(0, replicas, clock).await?;
+        }
+        if !self.0.counts.lock().next.is_empty() {
+            self.report_all(0, replicas, clock).await?;
+        }
+        Ok(())
+    }
+
     /// Sends one report to its end.
     async fn report_all<S: Source>(
         &self,
@@ -80,6 +99,7 @@ impl Meter {
             if tenants.is_empty() {
                 break;
             }
+            let request_epoch = request.epoch;
             let mut client = UsageServiceClient::new(replicas.source());
             let mut answer = client.post_usage(request.clone()).await;
             if answer
@@ -91,6 +111,9 @@ impl Meter {
                     range.used_at = range.used_at.min(clock.now().0);
                 }
                 answer = client.post_usage(request).await;
+            }
+            if answer.as_ref().is_err_and(|status| self.is_behind(status)) {
+                self.0.counts.lock().epoch = self.epoch_at(request_epoch, clock);
             }
             let answer = replicas.heard(answer)?;
             let mut counts = self.0.counts.lock();
@@ -116,14 +139,28 @@ impl Meter {
         let mut counts = self.0.counts.lock();
         if counts.reported.is_empty() {
             counts.reported = counts.next.due(number);
-            // Rises even if an old file is put back.
-            counts.epoch = clock.now().as_secs().max(counts.epoch + 1);
+            counts.epoch = self.epoch_at(counts.epoch, clock);
         }
     }
 
+    /// The epoch after another. It rises even if an old file is put back, and from one log of a source to its next.
+    fn epoch_at(&self, before: u64, clock: &dyn Clock) -> u64 {
+        let now = match self.0.place {
+            Place::File(..) => clock.now().as_secs(),
+            Place::Log(..) => clock.now().0 / 1000,
+        };
+        now.max(before + 1)
+    }
+
+    /// Whether an earlier log of this source was reported by a clock that is ahead of ours. Nothing of this report is taken then.
+    fn is_behind(&self, status: &Status) -> bool {
+        let why = status.get_details_error_info();
+        matches!(self.0.place, Place::Log(..))
+            && why.is_some_and(|why| why.reason == "USAGE_EPOCH_CLOSED")
+    }
+
     async fn write_down(&self) -> bool {
-        let meter = self.clone();
-        let saved = takt_kit::blocking(move || meter.save()).await;
+        let saved = self.save().await;
         if let Err(error) = &saved {
             tracing::warn!(%error, "what tenants used cannot be written down");
         }

@@ -182,6 +182,12 @@ impl Usage {
         }
     }
 
+    pub(crate) fn take_all(&mut self, other: Self, now: UnixNano) {
+        for (tenant, days) in other.0 {
+            self.take_back(&tenant, days, now);
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -1,17 +1,18 @@
 //! The engine room's door: every query enters here, takes a consistent picture of what is live and
 //! what is stored, and leaves as one answer. Knows nothing of HTTP.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::Extensions;
 use takt_cells::{Cells, FromCell};
 use takt_follower::{View, ViewHandle};
+use takt_ingest::Lanes;
+use takt_ingest::sampler::Arrivals;
 use takt_kit::{Clock, Credential, Shares};
-use takt_live::Live;
 use takt_meter::Dimension;
-use takt_model::{Limits, TenantId, TimeRange, TraceId, UnixNano};
+use takt_model::{Limits, TenantId, UnixNano};
+use takt_peers::Peers;
 use takt_policy::sight::Sight;
 use takt_store::{Catalogue, Store};
 use takt_traceql::{Filter, Query};
@@ -24,7 +25,6 @@ use crate::run::Dispatch;
 use crate::sampling::Dropped;
 use crate::settings::Settings;
 use crate::sight::{Seen, SeenBlocks};
-use crate::sources::Sources;
 use crate::trace_index::TraceIndexes;
 use crate::work::{Admission, Admitted, Memory, QueryContext, RunningQuery, Workers};
 
@@ -42,6 +42,8 @@ pub struct Frontend {
     /// What tells the caller from others of the tenant.
     credential: Option<Credential>,
     cells: Cells,
+    /// The other processes of its cluster.
+    peers: Option<Peers>,
     /// Another cell asks: what is elsewhere, it asks for itself.
     is_asked_by_cell: bool,
     /// Reads what was dropped, and not what was kept.
@@ -65,7 +67,7 @@ struct Inner {
 #[derive(Debug)]
 pub struct Parts {
     pub settings: Settings,
-    pub live: Live,
+    pub lanes: Lanes,
     pub catalogue: Catalogue,
     /// Where dropped traces are, if they stay for a while.
     pub dropped: Option<Dropped>,
@@ -112,6 +114,7 @@ impl Frontend {
             seen: None,
             credential: None,
             cells,
+            peers: None,
             is_asked_by_cell: false,
             is_of_dropped: false,
         })
@@ -121,6 +124,12 @@ impl Frontend {
     #[must_use]
     pub fn among(self, cells: Cells) -> Self {
         Self { cells, ..self }
+    }
+
+    /// The same one for a cluster: it asks all processes for their recent spans, and each block where its cache is.
+    #[must_use]
+    pub fn beside(self, peers: Option<Peers>) -> Self {
+        Self { peers, ..self }
     }
 
     /// The same one for a caller, who may see a part of what there is: the gateway says who and what beside their request.
@@ -190,7 +199,7 @@ impl Frontend {
     pub(crate) fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
         let parts = &self.inner.parts;
         Some(Bill {
-            meter: parts.live.meter()?.clone(),
+            meter: parts.lanes.own().live.meter()?.clone(),
             view: parts.view.clone(),
             clock: Arc::clone(&parts.clock),
             tenants: tenants.to_vec(),
@@ -199,7 +208,7 @@ impl Frontend {
 
     /// Whose the bytes are that tenants sent, in the text form of Prometheus.
     pub(crate) fn costs(&self) -> String {
-        let meter = self.inner.parts.live.meter();
+        let meter = self.lanes().own().live.meter().cloned();
         meter.map_or_else(String::new, |meter| {
             meter.costs(self.inner.parts.clock.now())
         })
@@ -232,9 +241,10 @@ impl Frontend {
         self.is_of_dropped
     }
 
-    /// What waits for the sampler, where there is one.
-    pub(crate) fn arrivals(&self) -> Option<&takt_ingest::sampler::Arrivals> {
-        Some(&self.inner.parts.dropped.as_ref()?.arrivals)
+    /// Those of this process, its own first.
+    pub(crate) fn samplers(&self) -> Vec<Arrivals> {
+        let lanes = self.lanes().all();
+        lanes.iter().filter_map(|it| it.arrivals.clone()).collect()
     }
 
     pub(crate) fn refusals(&self) -> Option<&takt_ingest::Refusals> {
@@ -245,10 +255,20 @@ impl Frontend {
         &self.inner.parts.clock
     }
 
-    pub(crate) fn live(&self) -> &Live {
-        let parts = &self.inner.parts;
-        let dropped = parts.dropped.as_ref().filter(|_| self.is_of_dropped);
-        dropped.map_or(&parts.live, |dropped| &dropped.live)
+    pub(crate) fn lanes(&self) -> &Lanes {
+        &self.inner.parts.lanes
+    }
+
+    pub(crate) fn peers(&self) -> Option<&Peers> {
+        self.peers.as_ref()
+    }
+
+    pub(crate) fn journal_wait(&self) -> Duration {
+        self.journal_wait
+    }
+
+    pub(crate) fn seen(&self) -> Option<&Seen> {
+        self.seen.as_deref()
     }
 
     pub(crate) fn catalogue(&self) -> &Catalogue {
@@ -300,50 +320,6 @@ impl Frontend {
             strictest.left_pad_trace_ids |= limits.left_pad_trace_ids;
         }
         strictest
-    }
-
-    /// What there is to read, after everything acknowledged so far has become readable, or a bounded
-    /// wait, and the query that reads it. The query knows what of `window` is missing from the start.
-    ///
-    /// # Errors
-    /// When there is no room for what a caller sees who does not see everything.
-    pub(crate) async fn sources(
-        &self,
-        tenants: &[TenantId],
-        window: TimeRange,
-        about: Option<TraceId>,
-    ) -> Result<(Sources, RunningQuery), Failure> {
-        let running = self.begin(tenants);
-        if !self.live().catch_up(self.journal_wait).await {
-            self.metrics().behind.inc();
-            running.lacks(
-                "the live store is still reading the journal, so the newest spans may be missing"
-                    .to_owned(),
-            );
-        }
-        let catalogue = self.catalogue();
-        let snapshot = async |tenants| {
-            Sources::snapshot(self.live(), catalogue, tenants, window, &running).await
-        };
-        let Some(seen) = &self.seen else {
-            let sources = snapshot(tenants).await;
-            if !sources.segments.is_empty() {
-                running.reads_recent();
-            }
-            return Ok((sources, running));
-        };
-        let mut all = Sources::default();
-        for tenant in tenants {
-            let sources = snapshot(std::slice::from_ref(tenant)).await;
-            let context = running.context();
-            let seen = seen.of(self, tenant, sources, window, about, context);
-            let mut seen = seen.await?;
-            all.segments.append(&mut seen.segments);
-            all.blocks.append(&mut seen.blocks);
-        }
-        all.blocks
-            .sort_by_key(|meta| (Reverse(meta.end), meta.block));
-        Ok((all, running))
     }
 
     /// Whether everything of all tenants may be seen.

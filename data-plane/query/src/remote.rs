@@ -19,7 +19,7 @@ use crate::run::wire;
 use crate::work::QueryContext;
 
 /// Largest message between frontend and querier, in bytes.
-const MAX_MESSAGE: usize = 256 << 20;
+pub(crate) const MAX_MESSAGE: usize = 256 << 20;
 
 /// A querier elsewhere.
 #[derive(Debug, Clone)]
@@ -58,14 +58,22 @@ impl Querier {
             .connect_timeout(Duration::from_secs(5))
             .tcp_nodelay(true);
         Ok(Self {
-            client: QuerierServiceClient::new(endpoint.connect_lazy())
+            authorization,
+            ..Self::over(endpoint.connect_lazy(), timeout)
+        })
+    }
+
+    /// One that asks nobody who calls.
+    pub(crate) fn over(channel: Channel, timeout: Duration) -> Self {
+        Self {
+            client: QuerierServiceClient::new(channel)
                 .max_decoding_message_size(MAX_MESSAGE)
                 .max_encoding_message_size(MAX_MESSAGE),
-            authorization,
+            authorization: None,
             timeout,
             under_way: Arc::default(),
             missed: Arc::default(),
-        })
+        }
     }
 
     /// How little is to be expected of it: the least is best.
@@ -81,7 +89,7 @@ impl Querier {
     pub(crate) async fn run(&self, job: Job, context: &QueryContext) -> Result<Done, Failure> {
         self.under_way.fetch_add(1, Ordering::Relaxed);
         let _under_way = UnderWay(&self.under_way);
-        let mut request = Request::new(wire::request(&job)?);
+        let mut request = Request::new(wire::request(&job));
         request.set_timeout(self.timeout);
         if let Some(shown) = &self.authorization {
             request
@@ -103,7 +111,7 @@ impl Querier {
 }
 
 /// What a refusal of a querier means for the query. That it was cancelled is not our doing: we would not hear of it.
-fn failure(status: Status) -> Failure {
+pub(crate) fn failure(status: Status) -> Failure {
     match status.code() {
         tonic::Code::InvalidArgument => crate::Invalid::rule(status.message()).into(),
         tonic::Code::ResourceExhausted => Failure::Busy(status.message().to_owned()),

@@ -33,6 +33,7 @@ use self::splits::{Place, Split, Splits, Wanted};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::Question;
+use crate::recent::{self, Recent};
 use crate::trace_index::Number;
 use crate::work::{Lease, QueryContext, RunningQuery};
 
@@ -101,7 +102,7 @@ enum Piece {
 /// A place where spans are.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
-    Live(Segment),
+    Live(Recent),
     Block(Arc<Meta>),
 }
 
@@ -151,7 +152,7 @@ impl Run {
         let (sources, running) = frontend.sources(tenants, window, None).await?;
         let (mut places, mut others) = (Vec::new(), Vec::new());
         if !question.never_matches() {
-            places.extend(sources.segments.into_iter().map(Source::Live));
+            places.extend(sources.recent.into_iter().map(Source::Live));
             for meta in sources.blocks {
                 match meta.overlaps(window) {
                     true => places.push(Source::Block(meta)),
@@ -305,6 +306,15 @@ impl Run {
 
     /// Keeps as many pieces under way as may be.
     fn top_up(&mut self) {
+        // Every process works for itself, and none of them can be left out.
+        let is_live = |place: &Source| matches!(place, Source::Live(_));
+        while self.frontend.peers().is_some()
+            && self.places[self.next..self.asked_places]
+                .first()
+                .is_some_and(is_live)
+        {
+            self.start_next();
+        }
         let at_once = self.at_once();
         while self.under_way.len() + self.gathers.len() < at_once {
             if let Some(batch) = self.to_gather.pop_front() {
@@ -334,11 +344,18 @@ impl Run {
         self.next += 1;
         let skip = Arc::new(self.skipped(at));
         match self.places[at].clone() {
-            Source::Live(segment) => {
+            Source::Live(recent) => {
                 let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
                 let context = self.context.clone();
                 let live = async move {
-                    let done = ask_segment(&frontend, &segment, question, skip, &context).await?;
+                    let done = match &recent.place {
+                        recent::Place::Here(segment) => {
+                            ask_segment(&frontend, segment, question, skip, &context).await?
+                        }
+                        recent::Place::There(remote) => {
+                            remote.run(&question, &skip, &context).await?
+                        }
+                    };
                     Ok(Step {
                         done,
                         of: Piece::Live,
@@ -492,9 +509,9 @@ impl Run {
     }
 }
 
-fn segments(places: &[Source]) -> Vec<Segment> {
+fn segments(places: &[Source]) -> Vec<Recent> {
     let live = places.iter().filter_map(|place| match place {
-        Source::Live(segment) => Some(segment.clone()),
+        Source::Live(recent) => Some(recent.clone()),
         Source::Block(_) => None,
     });
     live.collect()
@@ -538,7 +555,7 @@ fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
 }
 
 /// Asks a live segment.
-async fn ask_segment(
+pub(crate) async fn ask_segment(
     frontend: &Frontend,
     segment: &Segment,
     question: Arc<Question>,

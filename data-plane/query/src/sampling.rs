@@ -8,8 +8,6 @@ mod simulate;
 mod trial;
 
 use takt_ingest::Refusals;
-use takt_ingest::sampler::Arrivals;
-use takt_live::Live;
 use takt_model::{TenantId, TraceId};
 use takt_policy::trace_state::Told;
 use takt_store::Catalogue;
@@ -25,12 +23,10 @@ use crate::request::trace::TraceById;
 /// `with (dropped=true)` asks for what was dropped.
 const HINT: &str = "dropped";
 
-/// Where dropped traces are, those that are not decided yet, and those that were refused.
+/// Where dropped traces are stored, and those that were refused.
 #[derive(Debug, Clone)]
 pub struct Dropped {
-    pub live: Live,
     pub catalogue: Catalogue,
-    pub arrivals: Arrivals,
     pub refusals: Refusals,
 }
 

@@ -26,6 +26,7 @@ use takt_traceql::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
+use crate::recent::Recent;
 use crate::run::job::{load, with_scope};
 use crate::sources::Sources;
 use crate::work::{QueryContext, in_order};
@@ -117,7 +118,7 @@ impl Seen {
         let (all, mut held) = (context.aside(), context.lease());
         let mut looked_through = all.lease();
         let mut parts = Vec::new();
-        for segment in &sources.segments {
+        for segment in &sources.segments(frontend, &all).await? {
             let asked = Arc::clone(&rules.asked);
             let part = in_segment(frontend, segment, &all, move |columns, context| {
                 part(columns, &asked, about, context)
@@ -159,11 +160,14 @@ impl Seen {
         held.hold(bytes.sum())?;
         context.keep(held);
         let segments = segments.into_iter();
+        let segments = segments.filter(|segment| !segment.columns().is_empty());
+        let recent = |segment| Recent {
+            lane: 0,
+            place: crate::recent::Place::Here(segment),
+        };
         Ok(Sources {
-            segments: segments
-                .filter(|segment| !segment.columns().is_empty())
-                .collect(),
-            blocks: Vec::new(),
+            recent: segments.map(recent).collect(),
+            ..Sources::default()
         })
     }
 

@@ -6,56 +6,115 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use takt_block::Meta;
-use takt_live::{Live, Segment};
-use takt_model::{BlockId, TenantId, TimeRange};
-use takt_store::Catalogue;
+use takt_live::Segment;
+use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 
-use crate::work::RunningQuery;
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+use crate::recent::{Place, Recent, TraceState};
+use crate::work::{QueryContext, RunningQuery};
 
 /// A consistent picture of everything kept.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sources {
-    pub(crate) segments: Vec<Segment>,
+    pub(crate) recent: Vec<Recent>,
     /// Newest end first.
     pub(crate) blocks: Vec<Arc<Meta>>,
+    pub(crate) trace: TraceState,
 }
 
 impl Sources {
+    /// The recent spans, all in this process: those of others are fetched.
+    ///
+    /// # Errors
+    /// When there is no room for them.
+    pub(crate) async fn segments(
+        &self,
+        frontend: &Frontend,
+        context: &QueryContext,
+    ) -> Result<Vec<Segment>, Failure> {
+        let (mut segments, mut held, mut fetched) = (Vec::new(), context.lease(), 0);
+        for recent in &self.recent {
+            segments.push(match &recent.place {
+                Place::Here(segment) => segment.clone(),
+                Place::There(remote) => {
+                    let columns = remote
+                        .fetch(frontend, remote.traces.to_vec(), context)
+                        .await?;
+                    fetched += columns.memory();
+                    held.hold(fetched)?;
+                    Segment::of(columns)
+                }
+            });
+        }
+        context.keep(held);
+        Ok(segments)
+    }
+}
+
+impl Frontend {
+    /// What there is to read, after everything acknowledged so far has become readable, or a bounded
+    /// wait, and the query that reads it. The query knows what of `window` is missing from the start.
+    ///
     /// Live first, then blocks: what moves in between is then in both, and the block is left out
     /// here because its segment is still at hand. The other way round it could be in neither.
-    /// Notes in `running` what of `window` is missing from the start.
-    pub(crate) async fn snapshot(
-        live: &Live,
-        catalogue: &Catalogue,
+    ///
+    /// # Errors
+    /// When there is no room for what a caller sees who does not see everything.
+    pub(crate) async fn sources(
+        &self,
         tenants: &[TenantId],
         window: TimeRange,
-        running: &RunningQuery,
-    ) -> Self {
-        let (live, of) = (live.clone(), tenants.to_vec());
-        let segments = move || of.iter().flat_map(|tenant| live.segments(tenant)).collect();
-        let segments: Vec<Segment> = takt_kit::blocking(segments).await;
-        let at_hand: BTreeSet<BlockId> = segments.iter().filter_map(Segment::block).collect();
-        let listed = tenants.iter().map(|tenant| catalogue.blocks(tenant));
-        let mut blocks = Vec::new();
-        for listed in join_all(listed).await {
-            let listed = match listed {
-                Ok(listed) => listed,
-                Err(error) => {
-                    running.lacks(format!("no stored span is in this answer: {error}"));
-                    continue;
-                }
+        about: Option<TraceId>,
+    ) -> Result<(Sources, RunningQuery), Failure> {
+        let running = self.begin(tenants);
+        let snapshot = Box::pin(self.recent(tenants, about, &running)).await;
+        let listed = tenants.iter().zip(&snapshot.news);
+        let listed =
+            join_all(listed.map(|(tenant, news)| self.catalogue().blocks_with(tenant, news))).await;
+        let mut all = Sources {
+            trace: snapshot.trace,
+            ..Sources::default()
+        };
+        for (at, (tenant, listed)) in tenants.iter().zip(listed).enumerate() {
+            let recent = snapshot.segments.iter().filter(|(of, _)| *of == at);
+            let mut sources = Sources {
+                recent: recent.map(|(_, recent)| recent.clone()).collect(),
+                ..Sources::default()
             };
-            listed.lacks.into_iter().for_each(|why| running.lacks(why));
-            let unreadable = listed.blocks.unreadable.iter();
-            let near = unreadable.filter(|known| known.cut >= window.start);
-            near.for_each(|known| running.lacks_unlisted(known));
-            let there = listed.blocks.metas.iter();
-            let stored = there.filter(|meta| !at_hand.contains(&meta.block));
-            blocks.extend(stored.cloned());
+            match listed {
+                Ok(listed) => {
+                    listed.lacks.into_iter().for_each(|why| running.lacks(why));
+                    let unreadable = listed.blocks.unreadable.iter();
+                    let near = unreadable.filter(|known| known.cut >= window.start);
+                    near.for_each(|known| running.lacks_unlisted(known));
+                    let at_hand: BTreeSet<BlockId> =
+                        sources.recent.iter().filter_map(Recent::block).collect();
+                    let stored = listed
+                        .blocks
+                        .metas
+                        .iter()
+                        .filter(|meta| !at_hand.contains(&meta.block));
+                    sources.blocks = stored.cloned().collect();
+                }
+                Err(error) => running.lacks(format!("no stored span is in this answer: {error}")),
+            }
+            match self.seen() {
+                Some(seen) => {
+                    sources =
+                        Box::pin(seen.of(self, tenant, sources, window, about, running.context()))
+                            .await?
+                }
+                None if !sources.recent.is_empty() => running.reads_recent(),
+                None => {}
+            }
+            all.recent.append(&mut sources.recent);
+            all.blocks.append(&mut sources.blocks);
         }
         if tenants.len() > 1 {
-            blocks.sort_by_key(|meta| (Reverse(meta.end), meta.block));
+            all.blocks
+                .sort_by_key(|meta| (Reverse(meta.end), meta.block));
         }
-        Self { segments, blocks }
+        Ok((all, running))
     }
 }

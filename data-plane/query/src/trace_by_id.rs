@@ -84,20 +84,7 @@ impl Frontend {
         tenants: &[TenantId],
         request: &TraceById,
     ) -> Result<Whole, Failure> {
-        let holds_back = |tenant| {
-            self.view().sampling.of(tenant).is_some()
-                && self
-                    .arrivals()
-                    .is_some_and(|sampler| sampler.holds_back(tenant, request.id))
-        };
-        let more_follows = self.sees_all(tenants) && tenants.iter().any(holds_back);
-        let mut whole = self.whole(tenants, request).await?;
-        if more_follows && whole.is_found() {
-            whole.trace.missing.push(
-                "sampling has just kept this trace, and its earlier spans follow within seconds"
-                    .to_owned(),
-            );
-        }
+        let whole = self.whole(tenants, request).await?;
         match self.dropped().filter(|_| !whole.is_found()) {
             Some(dropped) => {
                 let mut found = dropped.whole(tenants, request).await?;
@@ -138,11 +125,16 @@ impl Frontend {
         if !is_complete {
             missing.push("blocks outside the time asked for were not looked at, and may hold more of the trace".to_owned());
         }
-        let is_oversized = |tenant| self.live().is_oversized(tenant, request.id);
         // It is by the spans that must not be seen, too.
-        let is_oversized = sees_all && tenants.iter().any(is_oversized);
+        let is_oversized = sees_all && sources.trace.is_oversized;
         if is_oversized {
             missing.push(format!("the trace has reached its limit of {limit} bytes, and spans that came later were dropped"));
+        }
+        if sees_all && sources.trace.is_held_back {
+            missing.push(
+                "sampling has just kept this trace, and its earlier spans follow within seconds"
+                    .to_owned(),
+            );
         }
         let cost = metrics(&fragments);
         self.inspected(tenants, cost.inspected_bytes);
@@ -194,7 +186,7 @@ impl Frontend {
     ) -> Result<(Vec<Fragment>, bool), Failure> {
         let (id, window) = (request.id, request.window.range());
         let mut fragments = Vec::new();
-        for segment in &sources.segments {
+        for segment in &sources.segments(self, context).await? {
             let live = move |columns: &SpanColumns, context: &QueryContext| {
                 live_fragment(columns, id, context)
             };

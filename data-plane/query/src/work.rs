@@ -163,6 +163,11 @@ impl QueryContext {
         }
     }
 
+    /// Notes why the answer may lack something.
+    pub(crate) fn lacks(&self, reason: String) {
+        self.query.missing.lock().add(reason);
+    }
+
     /// Memory that stays taken as long as the query runs.
     pub(crate) fn keep(&self, lease: Lease) {
         self.query.kept.lock().push(lease);
@@ -212,7 +217,7 @@ impl RunningQuery {
 
     /// Notes why the answer may lack something.
     pub(crate) fn lacks(&self, reason: String) {
-        self.0.query.missing.lock().add(reason);
+        self.0.lacks(reason);
     }
 
     /// Recent spans are part of the answer, whatever is stored.

@@ -124,9 +124,8 @@ fn distributor(dir: &std::path::Path, registry: &mut Registry) -> Arc<Distributo
     let live = Live::new(takt_live::Settings::default(), parts);
     let clock = Arc::new(SystemClock);
     Arc::new(Distributor::new(
-        Arc::new(journal),
+        takt_ingest::Lane::new(live, Arc::new(journal)).into(),
         view,
-        live,
         clock,
         registry,
     ))

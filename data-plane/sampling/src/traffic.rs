@@ -60,6 +60,9 @@ pub struct Traffic {
     pub(crate) operations: Operations,
     #[serde(default)]
     pub(crate) days: days::Days,
+    /// How many other samplers get as many of the tenant's traces as this one.
+    #[serde(skip)]
+    others: u32,
 }
 
 impl Slot {
@@ -98,6 +101,11 @@ impl Unit {
 }
 
 impl Traffic {
+    /// From now on the tenant's traces are spread evenly over so many samplers, and each has its part of budgets, rates and examples.
+    pub fn share(&mut self, samplers: usize) {
+        self.others = u32::try_from(samplers.saturating_sub(1)).unwrap_or_default();
+    }
+
     /// The traces of this second are next, and these rules are all that there are.
     pub(crate) fn turn_to(&mut self, second: u64, slots: &BTreeSet<Slot>) {
         self.budgets.retain(|slot, _| slots.contains(slot));
@@ -121,18 +129,21 @@ impl Traffic {
         candidates: &mut Vec<Candidate<'_>>,
     ) {
         let (now, sharing) = (self.second, self.rates.len() + self.kinds.len());
-        let most_keys = MOST_KEYS / sharing.max(1);
+        let (most_keys, samplers) = (MOST_KEYS / sharing.max(1), self.others + 1);
         match rule {
             Adaptive::Budget(budget) => {
-                budget.narrow(self.budgets.entry(slot).or_default(), now, candidates);
+                let allowance = self.budgets.entry(slot).or_default();
+                budget
+                    .shared_by(samplers)
+                    .narrow(allowance, now, candidates);
             }
             Adaptive::Rates(rates) => {
                 let volumes = self.rates.entry(slot).or_default();
-                rates.narrow(volumes, now, most_keys, candidates);
+                rates.narrow(volumes, now, (most_keys, samplers), candidates);
             }
             Adaptive::Diversity(diversity) => {
                 let kinds = self.kinds.entry(slot).or_default();
-                diversity.narrow(kinds, now, most_keys, candidates);
+                diversity.narrow(kinds, now, (most_keys, samplers), candidates);
             }
             Adaptive::Anomaly(detector) => {
                 let sharing = self.baselines.len().max(1);

@@ -10,12 +10,13 @@
 mod stored;
 mod tenant;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use moka::sync::Cache;
+use parking_lot::Mutex;
 use takt_block::{Encoded, Meta};
 use takt_kit::Clock;
 use takt_model::{BlockId, TenantId, UnixNano};
@@ -50,6 +51,8 @@ impl Default for Settings {
 const IDLE: Duration = Duration::from_secs(3600);
 /// How long a look may take when there is an earlier one to answer from.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// A look that takes longer has failed.
+const LONGEST_LOOK: Duration = Duration::from_secs(120);
 /// After a look that failed nobody tries again for so long.
 const REST: Duration = Duration::from_secs(10);
 
@@ -86,6 +89,23 @@ pub struct Catalogue {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     tenants: Cache<TenantId, Arc<Entry>>,
+    lately: Arc<Mutex<Lately>>,
+}
+
+#[derive(Debug, Default)]
+struct Lately {
+    /// What this process stored since others last had to look, the oldest first.
+    stored: VecDeque<(Instant, TenantId, BlockId)>,
+    /// How often it was [outdated](Catalogue::outdate).
+    outdated: u64,
+}
+
+/// What another process may not know yet of a tenant's blocks.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct News {
+    pub blocks: Vec<BlockId>,
+    /// How many changes there are, at least.
+    pub changes: u64,
 }
 
 impl Catalogue {
@@ -98,6 +118,7 @@ impl Catalogue {
                 .time_to_idle(IDLE)
                 .weigher(weigher)
                 .build(),
+            lately: Arc::default(),
             store,
             settings,
             clock,
@@ -115,18 +136,34 @@ impl Catalogue {
     /// # Errors
     /// When the store cannot be asked and no earlier look can answer.
     pub async fn blocks(&self, tenant: &TenantId) -> Result<Listed, Error> {
-        let entry = self.entry(tenant);
+        self.blocks_with(tenant, &News::default()).await
+    }
+
+    /// The same, with everything that others have told of.
+    ///
+    /// # Errors
+    /// As [`blocks`](Self::blocks).
+    pub async fn blocks_with(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
+        let (entry, outdated) = (self.entry(tenant), self.lately.lock().outdated);
         // One looks; the others wait for what it finds.
         let mut looks = entry.looks.lock().await;
         let now = Instant::now();
         let fresh = |at: Option<Instant>, long| at.is_some_and(|at| now < at + long);
-        if fresh(looks.succeeded, self.settings.poll) {
+        let is_current = fresh(looks.succeeded, self.settings.poll)
+            && looks.outdated >= outdated
+            && looks.changes.max(entry.next_change()) >= news.changes;
+        if is_current && entry.unknown(&news.blocks).is_empty() {
             return Ok(entry.listed(None));
         }
         if looks.succeeded.is_some() && fresh(looks.failed, REST) {
             return Ok(entry.listed(Some(&looks.why)));
         }
-        let look = self.look(tenant, &entry);
+        let look = async {
+            if !is_current {
+                self.look(tenant, &entry).await?;
+            }
+            entry.learn(&self.store, tenant, &news.blocks).await
+        };
         let found = match looks.succeeded {
             None => look.await,
             Some(_) => match tokio::time::timeout(PATIENCE, look).await {
@@ -135,8 +172,10 @@ impl Catalogue {
             },
         };
         match found {
+            Ok(()) if is_current => Ok(entry.listed(None)),
             Ok(()) => {
-                looks.succeeded = Some(now);
+                (looks.succeeded, looks.outdated, looks.changes) =
+                    (Some(now), outdated, news.changes);
                 Ok(entry.listed(None))
             }
             Err(error) if looks.succeeded.is_some() => {
@@ -174,6 +213,49 @@ impl Catalogue {
         looked
     }
 
+    /// What this process knows of a tenant's blocks that a look of up to [`Settings::poll`] ago may not have found.
+    #[must_use]
+    pub fn news(&self, tenant: &TenantId) -> News {
+        let changes = self.tenants.get(tenant).map_or(0, |it| it.next_change());
+        let lately = self.lately.lock();
+        let stored = lately.stored.iter();
+        let stored = stored.filter(|(at, of, _)| of == tenant && at.elapsed() < self.news_for());
+        News {
+            blocks: stored.map(|(_, _, block)| *block).collect(),
+            changes,
+        }
+    }
+
+    fn news_for(&self) -> Duration {
+        self.settings.poll.saturating_add(LONGEST_LOOK)
+    }
+
+    /// Blocks may have come that nobody will tell of: each tenant is looked at again when it is next asked for.
+    pub fn outdate(&self) {
+        self.lately.lock().outdated += 1;
+    }
+
+    /// Makes a block that was stored long after it was cut known to all: looks go by what ids say of the time.
+    ///
+    /// # Errors
+    /// When the store cannot be asked.
+    pub async fn announce_if_late(&self, meta: &Meta) -> Result<(), Error> {
+        let now = self.clock.now();
+        if now.since(cut(meta.block)) < tenant::MARGIN / 2 {
+            return Ok(());
+        }
+        let change = Change {
+            at: now,
+            adds: vec![meta.clone()],
+            removes: Vec::new(),
+            damaged: BTreeMap::new(),
+        };
+        match self.make(&meta.tenant, change).await {
+            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
+            Err(CommitError::Store(error)) => Err(error),
+        }
+    }
+
     /// Forgets what was read of a tenant: it is read again when somebody asks.
     pub fn forget(&self, tenant: &TenantId) {
         self.tenants.invalidate(tenant);
@@ -181,6 +263,12 @@ impl Catalogue {
 
     /// Lists a block that was stored just now.
     pub fn add(&self, meta: Meta) {
+        {
+            let stored = &mut self.lately.lock().stored;
+            let is_old = |(at, ..): &mut (Instant, _, _)| at.elapsed() >= self.news_for();
+            while stored.pop_front_if(is_old).is_some() {}
+            stored.push_back((Instant::now(), meta.tenant.clone(), meta.block));
+        }
         // Whoever asks for another tenant's blocks later finds it in the store.
         if let Some(entry) = self.tenants.get(&meta.tenant) {
             entry.add(Arc::new(meta));
@@ -334,7 +422,9 @@ impl Catalogue {
             false => (now.minus(grace), KEPT),
         };
         let mut tidied = Tidied::default();
-        for (block, is_over) in entry.leftovers(&found, removed, now.minus(silent)) {
+        for (block, is_over) in
+            entry.leftovers(&found, removed, now.minus(silent), now.minus(VOIDS_KEPT))
+        {
             if is_over {
                 self.store.delete_block(tenant, block).await?;
                 tidied.deleted += 1;
@@ -367,6 +457,9 @@ impl Catalogue {
 /// Changes that an index contains are kept for so long: a reader may have begun with the index before it. So are blocks
 /// that nobody finished: whoever writes one may be slow.
 const KEPT: Duration = Duration::from_secs(24 * 3600);
+
+/// As long as the fences of a journal: whoever sleeps longer could finish a block whose spans are in another.
+const VOIDS_KEPT: Duration = Duration::from_hours(30 * 24);
 
 /// So many damaged blocks are read again at once.
 const MENDED_AT_ONCE: usize = 3;

@@ -27,9 +27,9 @@ use takt_block::{Encoded, Fetched, Meta, Opened};
 use takt_model::{BlockId, TenantId};
 use takt_trace::{Projection, SpanColumns, reorder};
 
-pub use catalogue::{Blocks, Catalogue, Unreadable};
+pub use catalogue::{Blocks, Catalogue, News, Unreadable};
 pub use metrics::Metrics;
-pub use open::{Azure, Backend, Gcs, S3, Settings};
+pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
 
 use cache::Caches;
 use objects::persist;
@@ -106,6 +106,8 @@ pub(crate) enum StoredMeta {
     Unreadable(String),
     /// Not there: the block is being written or deleted.
     Absent,
+    /// The block was never finished, and never will be: see [`Store::void_block`].
+    Void,
 }
 
 impl Store {
@@ -168,10 +170,32 @@ impl Store {
         self.put(path, block.index.clone(), Attributes::default())
             .await?;
         let path = self.path(&meta.tenant, meta.block, META);
-        match self.create(path, meta.to_json()).await? {
-            true => Ok(()),
-            false => Err(Error::Taken(meta.block)),
+        if self.create(path, meta.to_json()).await? {
+            return Ok(());
         }
+        if matches!(self.meta(&meta.tenant, meta.block).await?, StoredMeta::Void) {
+            self.delete_spans(&meta.tenant, meta.block).await?;
+        }
+        Err(Error::Taken(meta.block))
+    }
+
+    /// Sees to it that a block which does not exist now never will, whoever is still writing it: a *void* takes the place of its meta.
+    /// False when the block exists.
+    ///
+    /// # Errors
+    /// When the store does not say; asking again comes to the same.
+    pub async fn void_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
+        let path = self.path(tenant, block, META);
+        let is_void = self.create(path, void(tenant, block)).await?;
+        if is_void {
+            self.delete_spans(tenant, block).await?;
+        }
+        Ok(is_void)
+    }
+
+    async fn delete_spans(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
+        self.delete(&self.path(tenant, block, INDEX)).await?;
+        self.delete(&self.path(tenant, block, DATA)).await
     }
 
     fn ensure_there(&self) -> Result<(), Error> {
@@ -196,10 +220,8 @@ impl Store {
     /// # Errors
     /// When an object cannot be deleted; deleting again goes on.
     pub async fn delete_block(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
-        for object in [META, INDEX, DATA] {
-            self.delete(&self.path(tenant, block, object)).await?;
-        }
-        Ok(())
+        self.delete(&self.path(tenant, block, META)).await?;
+        self.delete_spans(tenant, block).await
     }
 
     /// The tenants that have objects. Names that are no tenant's are left out.
@@ -234,6 +256,7 @@ impl Store {
             Err(source) => return Err(failed(&path, source)),
         };
         Ok(match Meta::from_json(&bytes) {
+            Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
             Ok(meta) => StoredMeta::Block(Arc::new(meta)),
             Err(error) => StoredMeta::Unreadable(error.to_string()),
         })
@@ -365,8 +388,7 @@ impl Store {
         self.metrics.opens.inc();
         self.metrics.read(index.len() + footer.len());
         let (meta, block) = (meta.clone(), meta.block);
-        let opened =
-            tokio::task::spawn_blocking(move || Opened::parse(meta, &index, &footer)).await?;
+        let opened = takt_kit::spawn_blocking(move || Opened::parse(meta, &index, &footer)).await?;
         opened
             .map(Arc::new)
             .map_err(|source| Error::Block { block, source })
@@ -432,7 +454,7 @@ impl Store {
         let fetched = Fetched::new(&ranges, bytes);
         let (opened, projection) = (Arc::clone(opened), projection.clone());
         let begin = turn.await;
-        let decoded = tokio::task::spawn_blocking(move || {
+        let decoded = takt_kit::spawn_blocking(move || {
             let _working = begin();
             opened.decode(group, &projection, rows, &fetched)
         });
@@ -481,6 +503,13 @@ impl Store {
             .join(block.to_string())
             .join(object)
     }
+}
+
+/// Reads as a meta of Tempo's without traces at time 0, so that a Tempo on the same bucket neither opens it nor stumbles.
+fn void(tenant: &TenantId, block: BlockId) -> Vec<u8> {
+    let (format, time) = (takt_block::FORMAT, "1970-01-01T00:00:00Z");
+    let tenant = serde_json::Value::from(tenant.as_str());
+    format!(r#"{{"format":"{format}","blockID":"{block}","tenantID":{tenant},"startTime":"{time}","endTime":"{time}","totalObjects":0,"size":0,"void":true}}"#).into_bytes()
 }
 
 fn failed(path: &Path, source: object_store::Error) -> Error {

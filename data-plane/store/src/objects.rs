@@ -151,8 +151,16 @@ impl Store {
             match stored.await {
                 Ok(_) => Ok(true),
                 Err(object_store::Error::AlreadyExists { .. }) => {
-                    let found = self.objects.get(&path).await?;
-                    Ok(found.bytes().await? == bytes)
+                    match self.objects.get(&path).await {
+                        // S3 says the same of a conflict in which nothing was stored.
+                        Err(absent @ object_store::Error::NotFound { .. }) => {
+                            Err(object_store::Error::Generic {
+                                store: "conditional put",
+                                source: absent.into(),
+                            })
+                        }
+                        found => Ok(found?.bytes().await? == bytes),
+                    }
                 }
                 Err(error) => Err(error),
             }

@@ -106,7 +106,11 @@ impl fmt::Debug for Azure {
     }
 }
 
-pub(crate) fn open(settings: &Settings) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+/// A client of the backend, and the prefix below which everything is.
+///
+/// # Errors
+/// When the settings do not make one.
+pub fn open(settings: &Settings) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
     match &settings.backend {
         Backend::Local { path } => local(path),
         Backend::S3(s3) => Ok((

@@ -21,6 +21,7 @@ pub mod pick;
 pub mod projection;
 pub mod reorder;
 pub mod scan;
+pub mod split;
 pub mod stamp;
 mod wire;
 

@@ -35,8 +35,9 @@ pub struct Picked {
 impl Picked {
     /// Which part of a request of so many bytes was picked. What stands around spans is shared among them by their size.
     #[must_use]
-    pub fn part_of(&self, bytes: usize) -> usize {
-        bytes.saturating_mul(self.kept_bytes) / (self.kept_bytes + self.left_out_bytes).max(1)
+    pub fn part_of(&self, bytes: u64) -> u64 {
+        let (kept, left_out) = (self.kept_bytes as u64, self.left_out_bytes as u64);
+        bytes.saturating_mul(kept) / (kept + left_out).max(1)
     }
 }
 
@@ -64,8 +65,8 @@ pub fn pick(
 const CAME_AS: u32 = 15_000;
 
 /// Writes behind a request how many bytes it had before its spans were changed.
-pub fn note_size(request: &mut Vec<u8>, bytes: usize) {
-    put_bytes(request, CAME_AS, &(bytes as u64).to_le_bytes());
+pub fn note_size(request: &mut Vec<u8>, bytes: u64) {
+    put_bytes(request, CAME_AS, &bytes.to_le_bytes());
 }
 
 /// How many bytes a request had that was changed; its own length if nobody noted it.

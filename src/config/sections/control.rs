@@ -13,6 +13,7 @@ use takt_domain::nodes::{NodeName, Zone};
 use takt_http::CertificateRule;
 use takt_log::Start;
 use takt_model::NodeId;
+use takt_policy::shards::number_of;
 use takt_reconcile::{Waits, budgets};
 use takt_server::auth::Role;
 
@@ -133,11 +134,11 @@ impl Given for ClientId {
 }
 
 impl Control {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, is_cluster: bool) -> Self {
         fields.section("control", "The control plane: tenants, overrides and who changed them.", |fields| {
             let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Where the control log and the last view are.");
-            let listen: Option<SocketAddr> = fields.optional("listen_address", "none: this node is alone", "Where other nodes of the control plane reach this one, for Raft and for changes they pass on. With it, the node waits for `takt ctl cluster bootstrap` or to be taken in. Whoever reaches it is believed, so set `tls` or keep it private.");
-            let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`", "What the others call it, when that is another address: `host:port`.");
+            let listen: Option<SocketAddr> = fields.optional("listen_address", "none: this node is alone", "Where other nodes of the control plane reach this one, for Raft and for changes they pass on. With it, the node waits for `takt ctl cluster bootstrap` or to be taken in, unless `cluster.enabled`: then the processes find each other, and hand spans and questions on by this port, too. Whoever reaches it is believed, so set `tls` or keep it private.");
+            let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`; in a cluster, the name of the machine for `0.0.0.0`", "What the others call it, when that is another address: `host:port`.");
             let join: Option<Vec<String>> = fields.optional("join", "none", "Nodes of the cluster to ask to be taken in, such as `control-1:9096,control-2:9096`. Asked until this node is a voter, after its disk was lost, too.");
             let join = join.unwrap_or_default();
             if listen.is_none() && (advertise.is_some() || !join.is_empty()) {
@@ -149,7 +150,15 @@ impl Control {
             if listen.is_some() && !addresses.is_empty() {
                 fields.refuse("addresses", "says that the control plane is elsewhere, and `control.listen_address` that it is here; keep one");
             }
-            let node: Option<String> = fields.optional("node", "none", "What this node calls itself to the control plane, for as long as it keeps its disk. Without a name it is given no partitions and no leases, and is not counted among those that share rates.");
+            let node: Option<String> = fields.optional("node", "none; in a cluster, the name of the machine", "What this node calls itself to the control plane, for as long as it keeps its disk. Without a name it is given no partitions and no leases, and is not counted among those that share rates.");
+            let host = fields.surroundings().host.clone().filter(|_| is_cluster);
+            let node = node.or_else(|| host.clone());
+            let everywhere = listen.filter(|listen| listen.ip().is_unspecified());
+            let advertise = advertise.or_else(|| Some(format!("{}:{}", host?, everywhere?.port())));
+            if is_cluster {
+                in_cluster(fields, listen, node.as_deref(), [("join", &join), ("addresses", &addresses)]);
+            }
+            let number = node.as_deref().filter(|_| is_cluster).map_or(1, number_of);
             let zone: String = fields.value("zone", "default", "Where this node stands. Two zones do not fail together.");
             if let Err(error) = node.as_deref().map_or(Ok(()), |node| NodeName::new(node).map(drop)) {
                 fields.refuse("node", error.to_string());
@@ -159,7 +168,7 @@ impl Control {
             }
             let log = takt_log::Settings {
                 dir: dir.clone(),
-                node: NodeId(fields.value("node_id", "1", "This node's number among the voters; it must never change.")),
+                node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster it follows from `node`", "This node's number among the voters; it must never change.")),
                 queue: fields.value("queue", "256", "Commands that may wait for their turn; further ones are refused with a retry hint."),
                 timeout: fields.value("timeout", "5s", "How long a command may take until it is decided and on disk."),
                 snapshot_every: fields.value("snapshot_every", "1000", "Decisions before which the state is not written down again; a large state waits until the decisions since are as large as it."),
@@ -169,6 +178,7 @@ impl Control {
                 election_timeout: fields.value("election_timeout", "300ms", "How long nobody leads before an election; a single voter waits this long at its start."),
                 lease_reads: fields.value("lease_reads", "false", "Whether the leader answers current reads while its lease lasts, without asking a majority. Faster; right only while the clocks of all voters run at about the same speed."),
                 digest_every: fields.value("digest_every", "10000", "Events after which the voters compare what they have come to; whoever is alone with its answer stops. 0: never."),
+                elastic: is_cluster,
                 address: advertise.or_else(|| listen.map(|listen| listen.to_string())),
                 start: match listen {
                     None => Start::Alone,
@@ -197,6 +207,30 @@ impl Control {
             let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "What this installation is called in the admin API v3, where tenants and realms may name their cluster; that of your scripts, if they have one.");
             Self { cluster_name, log, audit_archive, reconciler, budgets, nodes, view_dir: dir.join("view"), addresses, node, zone, trust, auth }
         })
+    }
+}
+
+/// What a process of a cluster needs, and what is of no use to it.
+fn in_cluster(
+    fields: &mut Fields<'_, '_, '_>,
+    listen: Option<SocketAddr>,
+    node: Option<&str>,
+    lists: [(&'static str, &[String]); 2],
+) {
+    if listen.is_none_or(|listen| listen.port() == 0) {
+        fields.refuse("listen_address", "is where the other processes of a cluster reach this one; give it, such as `0.0.0.0:9096`");
+    }
+    if node.is_none_or(|node| node.contains('/')) {
+        fields.refuse(
+            "node",
+            "names the journals of this process in a cluster; give one without `/`",
+        );
+    }
+    for (name, _) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+        fields.refuse(
+            name,
+            "is of no use in a cluster, whose processes find each other in the bucket; take it out",
+        );
     }
 }
 

@@ -18,12 +18,13 @@ pub(crate) struct Ingest {
 }
 
 impl Ingest {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, is_cluster: bool) -> Self {
         fields.section("ingest", "When recent spans become a block.", |fields| {
             let ingest = Self {
-                max_block_age: fields.value(
+                max_block_age: fields.value_or(
                     "max_block_age",
-                    "30s",
+                    Duration::from_secs(if is_cluster { 300 } else { 30 }),
+                    "`30s`; `5m` in a cluster, where every process writes blocks",
                     "A block is cut when its oldest span has waited this long; larger blocks compress and prune better.",
                 ),
                 trace_idle: fields.value(

@@ -60,7 +60,7 @@ impl World {
                 multitenancy_enabled: true,
                 ..takt_query::Settings::default()
             },
-            live,
+            lanes: takt_ingest::Lane::new(live, taken.intake).into(),
             catalogue: catalogue.clone(),
             dropped: None,
             view: ViewHandle::default(),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -39,8 +39,11 @@ struct Objects {
     objects: Mutex<BTreeMap<String, Bytes>>,
     requests: AtomicUsize,
     is_away: AtomicBool,
+    /// Takes "if absent" and does not keep it.
+    is_careless: AtomicBool,
+    delay_millis: AtomicU64,
     /// One of so many requests fails; 0 is none.
-    fails: usize,
+    fails: AtomicUsize,
     /// The address of the server that has the objects, if they are not here.
     behind: Option<(reqwest::Client, String)>,
 }
@@ -72,8 +75,10 @@ impl Bucket {
         let state = Arc::new(Objects {
             objects: Mutex::default(),
             requests: AtomicUsize::new(0),
-            fails,
+            fails: fails.into(),
             behind,
+            is_careless: AtomicBool::default(),
+            delay_millis: AtomicU64::default(),
             is_away: AtomicBool::default(),
         });
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -99,6 +104,26 @@ impl Bucket {
     /// From now on every request is refused, or none any more.
     pub fn go_away(&self, away: bool) {
         self.state.is_away.store(away, Ordering::SeqCst);
+    }
+
+    /// From now on one of so many requests fails; 0 is none.
+    pub fn fail(&self, one_of: usize) {
+        self.state.fails.store(one_of, Ordering::SeqCst);
+    }
+
+    /// From now on every request takes so many milliseconds longer.
+    pub fn delay(&self, millis: u64) {
+        self.state.delay_millis.store(millis, Ordering::SeqCst);
+    }
+
+    /// From now on it overwrites what was to be created only if absent.
+    pub fn ignore_conditions(&self) {
+        self.state.is_careless.store(true, Ordering::SeqCst);
+    }
+
+    /// The names of all objects.
+    pub async fn names(&self) -> Vec<String> {
+        self.state.objects.lock().await.keys().cloned().collect()
     }
 
     /// The objects whose names end so.
@@ -130,8 +155,12 @@ async fn answer(
     if state.is_away.load(Ordering::SeqCst) {
         return said(StatusCode::SERVICE_UNAVAILABLE, "");
     }
-    let fails = state.fails > 0 && number % state.fails == 0;
-    let kind = number / state.fails.max(1) % 5;
+    if let delay @ 1.. = state.delay_millis.load(Ordering::SeqCst) {
+        tokio::time::sleep(Duration::from_millis(delay)).await;
+    }
+    let one_of = state.fails.load(Ordering::SeqCst);
+    let fails = one_of > 0 && number % one_of == 0;
+    let kind = number / one_of.max(1) % 5;
     match (fails, kind) {
         (true, 0) => {
             return said(
@@ -223,7 +252,7 @@ impl Objects {
                 .get("x-goog-if-generation-match")
                 .is_some_and(|value| value == "0");
         let mut objects = self.objects.lock().await;
-        if if_absent && objects.contains_key(&key) {
+        if if_absent && objects.contains_key(&key) && !self.is_careless.load(Ordering::SeqCst) {
             return said(
                 StatusCode::PRECONDITION_FAILED,
                 "<Error><Code>PreconditionFailed</Code></Error>",

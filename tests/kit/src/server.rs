@@ -204,6 +204,12 @@ impl Server {
         Ok(())
     }
 
+    /// Of the process, while it runs.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Child::id)
+    }
+
     /// What the running process has used so far.
     ///
     /// # Errors

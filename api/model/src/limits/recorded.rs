@@ -89,13 +89,6 @@ pub(crate) const RECORDED: &[Recorded] = &[
     )
     .zero_is_unbounded(),
     of(
-        "ingestion.tenant_shard_size",
-        COUNT,
-        number,
-        "How many partitions take the tenant's spans; 0 is all.",
-    )
-    .zero_is_unbounded(),
-    of(
         "ingestion.artificial_delay",
         TIME,
         duration,

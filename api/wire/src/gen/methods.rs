@@ -3,6 +3,9 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DataMethod {
     SamplingManagerGetSamplingStrategy,
+    LiveAsk,
+    LiveObserve,
+    LiveOpen,
     QuerierRun,
     BackendSchedulerSubmitRedaction,
     StreamingQuerierMetricsQueryInstant,
@@ -17,6 +20,9 @@ pub enum DataMethod {
 impl DataMethod {
     pub const ALL: &'static [Self] = &[
         Self::SamplingManagerGetSamplingStrategy,
+        Self::LiveAsk,
+        Self::LiveObserve,
+        Self::LiveOpen,
         Self::QuerierRun,
         Self::BackendSchedulerSubmitRedaction,
         Self::StreamingQuerierMetricsQueryInstant,
@@ -32,6 +38,9 @@ impl DataMethod {
     pub const fn path(self) -> &'static str {
         match self {
             Self::SamplingManagerGetSamplingStrategy => "/jaeger.api_v2.SamplingManager/GetSamplingStrategy",
+            Self::LiveAsk => "/takt.query.v1.LiveService/Ask",
+            Self::LiveObserve => "/takt.query.v1.LiveService/Observe",
+            Self::LiveOpen => "/takt.query.v1.LiveService/Open",
             Self::QuerierRun => "/takt.query.v1.QuerierService/Run",
             Self::BackendSchedulerSubmitRedaction => "/tempopb.BackendScheduler/SubmitRedaction",
             Self::StreamingQuerierMetricsQueryInstant => "/tempopb.StreamingQuerier/MetricsQueryInstant",
@@ -48,6 +57,9 @@ impl DataMethod {
     pub fn of_path(path: &str) -> Option<Self> {
         Some(match path {
             "/jaeger.api_v2.SamplingManager/GetSamplingStrategy" => Self::SamplingManagerGetSamplingStrategy,
+            "/takt.query.v1.LiveService/Ask" => Self::LiveAsk,
+            "/takt.query.v1.LiveService/Observe" => Self::LiveObserve,
+            "/takt.query.v1.LiveService/Open" => Self::LiveOpen,
             "/takt.query.v1.QuerierService/Run" => Self::QuerierRun,
             "/tempopb.BackendScheduler/SubmitRedaction" => Self::BackendSchedulerSubmitRedaction,
             "/tempopb.StreamingQuerier/MetricsQueryInstant" => Self::StreamingQuerierMetricsQueryInstant,

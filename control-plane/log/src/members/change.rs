@@ -45,7 +45,7 @@ impl Members {
         let known = self.address_of(node);
         match known {
             Some(known) if !blank && known == address => return self.promote_if_close(node).await,
-            None if !blank => return Err(MemberError::Removed(node)),
+            None if !blank && !self.elastic => return Err(MemberError::Removed(node)),
             Some(_) if blank => self.forget(node).await?,
             Some(_) | None => {}
         }
@@ -77,6 +77,16 @@ impl Members {
             .await
     }
 
+    /// A voter becomes a learner.
+    pub(crate) async fn demote(&self, node: NodeId) -> Result<(), MemberError> {
+        self.lead().await?;
+        if !self.voters().contains(&node) {
+            return Err(MemberError::NotVoter(node));
+        }
+        let demoted = ChangeMembers::RemoveVoters(BTreeSet::from([node.0]));
+        self.change_retaining(demoted, true).await
+    }
+
     pub(crate) async fn remove(&self, node: NodeId) -> Result<(), MemberError> {
         self.lead().await?;
         if self.address_of(node).is_none() {
@@ -100,10 +110,8 @@ impl Members {
         if self.voters().contains(&node) {
             return Ok(Role::Voter);
         }
-        if self
-            .behind(node)
-            .is_none_or(|entries| entries > CLOSE_ENTRIES)
-        {
+        let behind = self.behind(node);
+        if self.elastic || behind.is_none_or(|entries| entries > CLOSE_ENTRIES) {
             return Ok(Role::Learner);
         }
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node.0])))
@@ -181,9 +189,17 @@ impl Members {
         self.change(ChangeMembers::SetNodes(node)).await
     }
 
+    async fn change(&self, change: ChangeMembers<u64, BasicNode>) -> Result<(), MemberError> {
+        self.change_retaining(change, false).await
+    }
+
     /// One change at a time. What somebody who led before, or gave up waiting, left half done is finished
     /// first: begun anew from between, a leader that is being let go would write on as one that is no voter.
-    async fn change(&self, change: ChangeMembers<u64, BasicNode>) -> Result<(), MemberError> {
+    async fn change_retaining(
+        &self,
+        change: ChangeMembers<u64, BasicNode>,
+        retain: bool,
+    ) -> Result<(), MemberError> {
         let deadline = Instant::now() + self.timeout;
         let alone = tokio::time::timeout_at(deadline, self.changing.lock()).await;
         let _alone = alone.map_err(|_elapsed| MemberError::Busy)?;
@@ -197,7 +213,7 @@ impl Members {
             } else {
                 change.clone()
             };
-            let changed = self.raft.change_membership(next, false);
+            let changed = self.raft.change_membership(next, retain);
             let error = match tokio::time::timeout_at(deadline, changed).await {
                 Err(_elapsed) => return Err(MemberError::Timeout),
                 Ok(Ok(_)) if between => continue,

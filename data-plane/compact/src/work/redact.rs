@@ -42,9 +42,7 @@ impl<S: Source> Worker<S> {
         // A trace may lie in part among the kept ones, and in part among the dropped.
         let dropped = self.of_dropped();
         let places: Vec<&Self> = [self].into_iter().chain(&dropped).collect();
-        for place in &places {
-            place.flush().await?;
-        }
+        self.flush().await?;
         self.ensure_is_known(tenant, only).await?;
         let ids = job
             .trace_ids
@@ -190,7 +188,7 @@ impl<S: Source> Worker<S> {
         only: Option<BlockId>,
         work: impl Fn(&Spans, SpanColumns) -> io::Result<T> + Send + 'static,
     ) -> Result<Vec<T>, Failure> {
-        let (set_aside, tenant) = (self.parts.lane.set_aside.clone(), tenant.clone());
+        let (set_aside, tenant) = (self.parts.set_aside.clone(), tenant.clone());
         let work = move || {
             let mut all = set_aside.of(&tenant)?;
             all.retain(|spans| only.is_none_or(|only| only == spans.block));

@@ -54,9 +54,8 @@ fn world_with_live_bytes(max_bytes: usize) -> World {
     live.begin(&cuts);
     tasks.spawn("live", live.clone().run(tasks.clone()));
     let distributor = Distributor::new(
-        Arc::new(journal.clone()),
+        crate::Lane::new(live.clone(), Arc::new(journal.clone())).into(),
         view.clone(),
-        live.clone(),
         Arc::new(clock.clone()),
         &mut registry,
     );

@@ -8,7 +8,7 @@ use takt_journal::{Append, LogId, Offset, Origin, Record};
 use takt_model::UnixNano;
 use takt_sampling::{Decided, Decision, Stamp, Window};
 use takt_trace::decode::Malformed;
-use takt_trace::pick::{Choice, Picked, note_size, pick};
+use takt_trace::pick::{Choice, Picked, note_size, noted_size, pick};
 use uuid::Uuid;
 
 use super::Metrics;
@@ -102,7 +102,7 @@ impl Copier {
 
     /// With what it is billed as.
     fn kept(&self, of: &Record, log: LogId, mut picked: Picked) -> Option<Append> {
-        let billed = picked.part_of(of.body.len());
+        let billed = picked.part_of(noted_size(&of.body));
         note_size(&mut picked.request, billed);
         (picked.kept > 0).then(|| self.copy(of, log, picked.request))
     }

@@ -38,7 +38,7 @@ pub(super) fn router() -> Router<ApiState> {
 async fn anomalies(query: Query) -> Response {
     query
         .answer(Op::Metadata, async |asked: QueryRequest| {
-            let anomalies = asked.state.frontend.anomalies(&asked.tenants)?;
+            let anomalies = asked.state.frontend.anomalies(&asked.tenants).await?;
             document(&asked, &json!({ "anomalies": anomalies })).await
         })
         .await
@@ -92,7 +92,7 @@ async fn restore_many(query: Query) -> Response {
 async fn days(query: Query) -> Response {
     query
         .answer(Op::Metadata, async |asked: QueryRequest| {
-            let days = asked.state.frontend.days(&asked.tenants)?;
+            let days = asked.state.frontend.traffic(&asked.tenants).await?.days;
             document(&asked, &json!({ "days": days })).await
         })
         .await
@@ -102,7 +102,7 @@ async fn refusals(query: Query) -> Response {
     query.answer(Op::Metadata, async |asked: QueryRequest| {
         let frontend = &asked.state.frontend;
         let tenant = frontend.one(&asked.tenants)?;
-        let sums = frontend.refusals().map(|all| all.last_hour(tenant, frontend.now())).unwrap_or_default();
+        let sums = frontend.observed(tenant, None).await.refusals;
         let sums: Vec<_> = sums.into_iter().map(|(reason, (spans, bytes))| json!({ "reason": reason, "spans": spans, "bytes": bytes })).collect();
         document(&asked, &json!({ "refusals": sums })).await
     }).await

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::future::{Either, select};
 use moka::future::Cache;
 use takt_model::BlockId;
+use takt_peers::Seat;
 
 use super::job::{Done, Job};
 use crate::failure::Failure;
@@ -97,6 +98,12 @@ impl Dispatch {
         // What was dropped is where other queriers do not look.
         let is_here = frontend.is_of_dropped();
         let mut at = self.least_burdened(None).filter(|_| !is_here);
+        if at.is_none()
+            && !is_here
+            && let Some(done) = Box::pin(self.at_owner(frontend, job, context)).await
+        {
+            return Ok(done);
+        }
         loop {
             left -= 1;
             let done = match at {
@@ -115,6 +122,37 @@ impl Dispatch {
                 result => return result,
             }
         }
+    }
+
+    /// In a cluster each block is asked by the one process that has it in its caches, so that N of them hold N times as much. Nothing
+    /// if that is this one, or it has failed or takes long: then the job runs here.
+    async fn at_owner(
+        &self,
+        frontend: &Frontend,
+        job: &Job,
+        context: &QueryContext,
+    ) -> Option<Done> {
+        let Seat::At(peer, _) = frontend.peers()?.owner_of(job.meta.block.0.as_bytes()) else {
+            return None;
+        };
+        let settings = frontend.settings();
+        let querier = Querier::over(peer.channel.clone(), settings.querier_timeout);
+        let there = peer.call(async { Ok(querier.run(job.clone(), context).await.ok()) });
+        self.hedges.earn();
+        let late = async {
+            tokio::time::sleep(settings.hedge_jobs_at).await;
+            if settings.hedge_jobs_at.is_zero() || !self.hedges.spend() {
+                std::future::pending::<()>().await;
+            }
+        };
+        let (done, count) = tokio::select! {
+            done = there => (done.ok().flatten(), &self.metrics.job_retries),
+            () = late => (None, &self.metrics.job_hedges),
+        };
+        if done.is_none() {
+            count.inc();
+        }
+        done
     }
 
     /// Gives a job that takes long to a second querier as well; the first answer counts.

@@ -13,6 +13,7 @@ use super::splits::{Place, Split, Splits};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::{Metrics, Question};
+use crate::recent::{self, Recent};
 use crate::trace_index::Number;
 use crate::work::{Lease, QueryContext};
 
@@ -151,7 +152,18 @@ async fn parts(
     for (place, mut traces) in by_place {
         traces.sort_unstable();
         match &places[place as usize] {
-            Source::Live(segment) => {
+            Source::Live(Recent {
+                place: recent::Place::There(remote),
+                ..
+            }) => {
+                parts
+                    .fragments
+                    .push(remote.fetch(frontend, traces, context).await?);
+            }
+            Source::Live(Recent {
+                place: recent::Place::Here(segment),
+                ..
+            }) => {
                 let projected = in_segment(frontend, segment, context, move |columns, _| {
                     Ok(reorder::select(columns, &ordinals(columns, &traces)))
                 });

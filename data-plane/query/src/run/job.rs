@@ -201,7 +201,7 @@ fn skipped(columns: &SpanColumns, traces: &[Number]) -> Option<Bitmap> {
 }
 
 /// Which traces of some columns are among `traces`, which are in order.
-pub(super) fn ordinals(columns: &SpanColumns, traces: &[Number]) -> Vec<u32> {
+pub(crate) fn ordinals(columns: &SpanColumns, traces: &[Number]) -> Vec<u32> {
     if traces.is_empty() {
         return Vec::new();
     }

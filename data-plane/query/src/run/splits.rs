@@ -3,11 +3,10 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use takt_block::TraceFilter;
-use takt_live::Segment;
 use takt_model::BlockId;
 
 use super::Source;
+use crate::recent::Recent;
 use crate::trace_index::{Number, Table, TraceIndex};
 
 /// The place of a source in the order in which a run looks at them.
@@ -54,7 +53,7 @@ impl Splits {
     }
 
     /// Looks for the traces of live segments, which come first among the places. It takes a while.
-    pub(super) fn of_live(&self, segments: Vec<Segment>) -> impl FnOnce() -> Vec<Split> + use<> {
+    pub(super) fn of_live(&self, segments: Vec<Recent>) -> impl FnOnce() -> Vec<Split> + use<> {
         let (wanted, index) = (self.wanted, Arc::clone(&self.index));
         let places = Arc::clone(&self.places);
         move || of_live(&segments, &index.read(), &places, wanted)
@@ -133,29 +132,34 @@ fn places_of(
 }
 
 fn of_live(
-    segments: &[Segment],
+    segments: &[Recent],
     table: &Table,
     places: &HashMap<BlockId, Place>,
     wanted: Wanted,
 ) -> Vec<Split> {
+    let mut all: Vec<(Number, Place)> = Vec::new();
+    for (place, segment) in (0..).zip(segments) {
+        all.extend(segment.traces().into_iter().map(|trace| (trace, place)));
+    }
+    if segments.len() > 1 {
+        all.sort_unstable();
+        all.dedup();
+    }
     let mut splits = Vec::new();
-    for (at, segment) in segments.iter().enumerate() {
-        for trace in &segment.columns().traces.id {
-            let has = |segment: &Segment| segment.columns().traces.find(*trace).is_some();
-            if segments[..at].iter().any(has) {
-                continue;
-            }
-            let also = (0..).zip(segments).skip(at).filter(|(_, other)| has(other));
-            let live: Vec<(Place, &Segment)> = also.collect();
-            let number = TraceFilter::number(*trace);
-            let stored: Vec<Place> = places_of(number, table, places).collect();
-            // A copy is not let into the open segment, however many pieces that has.
-            let may_be_copied =
-                !stored.is_empty() || live.iter().any(|(_, segment)| segment.block().is_some());
-            if live.len() + stored.len() > 1 && (wanted == Wanted::All || may_be_copied) {
-                let live = live.into_iter().map(|(place, _)| place);
-                splits.push((number, live.chain(stored).collect()));
-            }
+    for live in all.chunk_by(|one, next| one.0 == next.0) {
+        let (trace, first) = (live[0].0, &segments[live[0].1 as usize]);
+        let stored: Vec<Place> = places_of(trace, table, places).collect();
+        if live.len() + stored.len() < 2 {
+            continue;
+        }
+        // A copy is not let into the open segment of a lane, however many pieces that has.
+        let live = live.iter().map(|(_, place)| *place);
+        let is_apart = |segment: &Recent| segment.block().is_some() || segment.lane != first.lane;
+        if wanted == Wanted::All
+            || !stored.is_empty()
+            || live.clone().any(|at| is_apart(&segments[at as usize]))
+        {
+            splits.push((trace, live.chain(stored).collect()));
         }
     }
     splits

@@ -22,10 +22,20 @@ use crate::frontend::{Cost, Frontend};
 use crate::params::Invalid;
 use crate::question::{self, Question};
 use crate::tags::{List, Of};
+use crate::trace_index::Number;
 
 /// A job as a message.
-pub(crate) fn request(job: &Job) -> Result<proto::RunRequest, Failure> {
-    let question = match &*job.question {
+pub(crate) fn request(job: &Job) -> proto::RunRequest {
+    let mut request = request_of(&job.question, &job.skip);
+    let part = request.part.get_or_insert_default();
+    part.meta = job.meta.without_filter().to_json();
+    (part.first_group, part.groups) = (small(job.groups.start), small(job.groups.len()));
+    request
+}
+
+/// A question as a message, with the traces that are left out.
+pub(crate) fn request_of(question: &Question, skip: &[Number]) -> proto::RunRequest {
+    let question = match question {
         Question::Search(search) => run_request::Question::Search(proto::SearchQuestion {
             query: search.text.clone(),
             start: search.window.start.0,
@@ -70,48 +80,53 @@ pub(crate) fn request(job: &Job) -> Result<proto::RunRequest, Failure> {
             bytes: list.bounds.bytes as u64,
         }),
     };
-    let meta = job.meta.without_filter().to_json();
-    Ok(proto::RunRequest {
+    proto::RunRequest {
         part: Some(proto::Part {
-            meta,
-            first_group: small(job.groups.start),
-            groups: small(job.groups.len()),
-            skip_traces: job
-                .skip
-                .iter()
-                .flat_map(|trace| trace.to_be_bytes())
-                .collect(),
+            skip_traces: skip.iter().flat_map(|trace| trace.to_be_bytes()).collect(),
+            ..proto::Part::default()
         }),
         question: Some(question),
-    })
+    }
 }
 
 /// The job of a message.
 pub(crate) fn job(request: proto::RunRequest, frontend: &Frontend) -> Result<Job, Failure> {
-    let missing = |what: &str| Invalid::rule(format!("a job needs its {what}"));
-    let part = request.part.ok_or_else(|| missing("part"))?;
+    let part = request.part.as_ref().ok_or_else(|| missing("part"))?;
     let meta = Meta::from_json(&part.meta)
         .map_err(|error| Invalid::rule(format!("the block's meta cannot be read: {error}")))?;
+    let first = part.first_group as usize;
+    let groups = first..first.saturating_add(part.groups as usize);
+    let (question, skip) = question(request, frontend)?;
+    Ok(Job {
+        question,
+        meta: Arc::new(meta),
+        groups,
+        skip,
+    })
+}
+
+/// The question of a message, and the traces that are left out.
+pub(crate) fn question(
+    request: proto::RunRequest,
+    frontend: &Frontend,
+) -> Result<(Arc<Question>, Arc<Vec<Number>>), Failure> {
     let question = match request.question.ok_or_else(|| missing("question"))? {
         run_request::Question::Search(search) => search_question(&search, frontend)?,
         run_request::Question::Metrics(metrics) => metrics_question(&metrics, frontend)?,
         run_request::Question::Tags(tags) => tag_question(tags),
         run_request::Question::List(list) => list_question(list)?,
     };
-    let first = part.first_group as usize;
-    Ok(Job {
-        question: Arc::new(question),
-        meta: Arc::new(meta),
-        groups: first..first.saturating_add(part.groups as usize),
-        skip: Arc::new(
-            part.skip_traces
-                .as_chunks()
-                .0
-                .iter()
-                .map(|bytes| u64::from_be_bytes(*bytes))
-                .collect(),
-        ),
-    })
+    let skip = request.part.unwrap_or_default().skip_traces;
+    let skip = skip
+        .as_chunks()
+        .0
+        .iter()
+        .map(|bytes| u64::from_be_bytes(*bytes));
+    Ok((Arc::new(question), Arc::new(skip.collect())))
+}
+
+fn missing(what: &str) -> Invalid {
+    Invalid::rule(format!("a job needs its {what}"))
 }
 
 fn search_question(
@@ -530,7 +545,7 @@ fn from_candidate(message: proto::Candidate) -> Candidate {
 }
 
 /// Ids of a wrong length become the id of zeros, which no trace has.
-fn trace_id(bytes: &[u8]) -> TraceId {
+pub(crate) fn trace_id(bytes: &[u8]) -> TraceId {
     TraceId(bytes.try_into().unwrap_or_default())
 }
 
@@ -542,6 +557,6 @@ fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-fn small(number: usize) -> u32 {
+pub(crate) fn small(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -6,12 +6,13 @@ use serde::Serialize;
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold, Vote};
 use takt_policy::trace_state::Back;
-use takt_sampling::{Anomaly, Day, Policies, Traffic};
+use takt_sampling::{Anomaly, Policies};
 use takt_trace::SpanColumns;
 
 use super::told;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::recent::{Observed, Standing};
 use crate::work::QueryContext;
 
 /// What became of a trace.
@@ -126,34 +127,26 @@ impl Frontend {
     ) -> Result<Explained, Failure> {
         let (tenant, view) = (self.one(tenants)?, self.view());
         let policies = view.sampling.of(tenant).map(AsRef::as_ref);
-        let refused = self.refusals().and_then(|all| all.of(tenant, id));
+        // Samplers first: what leaves one meanwhile is found where it went.
+        let observed = self.observed(tenant, Some(id)).await;
         let mut explained = Explained {
             trace_id: id.to_string(),
-            refused: refused.map(|(at, reason)| Refused {
-                at: at.as_secs(),
-                reason,
-            }),
+            refused: observed.refused.map(|(at, reason)| Refused { at, reason }),
+            missing: observed.missing,
             ..Explained::default()
         };
-        // The sampler first: what leaves it meanwhile is found where it went.
-        if let Some(arrivals) = self.arrivals() {
-            if policies.is_some() && !arrivals.catch_up(self.settings().journal_wait).await {
-                explained
-                    .missing
-                    .push("the sampler is still reading the journal".to_owned());
+        match observed.standing {
+            Some(Standing::Dropped {
+                by,
+                threshold,
+                version,
+            }) => {
+                let threshold = Threshold::new(threshold).unwrap_or(Threshold::NEVER);
+                explained.decided(policies, by.map(PolicyId), threshold, version);
+                explained.outcome = Outcome::Dropped;
             }
-            let stays = !view.limits(tenant).dropped_retention.is_zero();
-            explained.outcome = match arrivals.about(tenant, id) {
-                (_, Some(decision))
-                    if !decision.is_kept && (!stays || arrivals.has_copied(&decision)) =>
-                {
-                    explained.decided(policies, decision.by, decision.threshold, decision.version);
-                    Outcome::Dropped
-                }
-                (_, Some(decision)) if !arrivals.has_copied(&decision) => Outcome::Waiting,
-                (true, _) => Outcome::Waiting,
-                (false, _) => Outcome::Unknown,
-            };
+            Some(Standing::Waiting) => explained.outcome = Outcome::Waiting,
+            None => {}
         }
         for (place, outcome) in [
             (Some(self.clone()), Outcome::Kept),
@@ -190,38 +183,27 @@ impl Frontend {
         Ok(explained)
     }
 
-    /// What became of the traces of today and yesterday.
+    /// What the samplers and the distributors remember of a tenant's traffic.
     ///
     /// # Errors
-    /// When the caller sees a part of the spans only.
-    pub(crate) fn days(&self, tenants: &[TenantId]) -> Result<Vec<Day>, Failure> {
-        self.of_traffic(tenants, |traffic| traffic.days(self.now().as_secs()))
-    }
-
-    fn of_traffic<T: Default>(
-        &self,
-        tenants: &[TenantId],
-        look: impl FnOnce(&Traffic) -> T,
-    ) -> Result<T, Failure> {
+    /// When the caller sees a part of the spans only, or the tenant has spans in another cell.
+    pub(crate) async fn traffic(&self, tenants: &[TenantId]) -> Result<Observed, Failure> {
         let tenant = self.one(tenants)?;
         self.all_here(tenants)?;
-        Ok(self
-            .arrivals()
-            .and_then(|arrivals| arrivals.traffic(tenant, look))
-            .unwrap_or_default())
+        Ok(self.observed(tenant, None).await)
     }
 
     /// What the policies that a tenant has found to be unusual, the newest first.
     ///
     /// # Errors
-    /// When the caller sees a part of the spans only.
-    pub(crate) fn anomalies(&self, tenants: &[TenantId]) -> Result<Vec<Found>, Failure> {
+    /// As [`traffic`](Self::traffic).
+    pub(crate) async fn anomalies(&self, tenants: &[TenantId]) -> Result<Vec<Found>, Failure> {
         let (tenant, view) = (self.one(tenants)?, self.view());
-        let found = self.of_traffic(tenants, Traffic::anomalies)?.into_iter();
+        let found = self.traffic(tenants).await?.anomalies.into_iter();
         let found = found.filter_map(|(id, anomaly)| {
-            let name = Some(view.sampling.of(tenant)?.name(id)?.to_owned());
+            let name = Some(view.sampling.of(tenant)?.name(PolicyId(id))?.to_owned());
             Some(Found {
-                policy: Named { id: id.0, name },
+                policy: Named { id, name },
                 anomaly,
             })
         });

@@ -44,7 +44,8 @@ impl Frontend {
         let mut traces: Vec<_> = ids.iter().map(|id| (*id, None)).collect();
         traces.sort_by_key(|(id, _)| *id);
         traces.dedup();
-        let (tenant, Some(arrivals)) = (self.one(tenants)?, self.arrivals()) else {
+        let (tenant, Some(arrivals)) = (self.one(tenants)?, self.lanes().own().arrivals.clone())
+        else {
             return Ok(Restored::default());
         };
         let _alone = arrivals.restoring(tenant).lock_owned().await;
@@ -61,22 +62,20 @@ impl Frontend {
     /// # Errors
     /// Never: the sampler remembers what is not done, and it is tried again.
     pub async fn revive(self, tasks: Tasks) -> Result<(), Infallible> {
-        while let Some(arrivals) = self.arrivals() {
+        loop {
             let round = async {
                 tokio::time::sleep(REVIVE_EVERY).await;
-                let tenants = futures::stream::iter(arrivals.reviving());
-                tenants
-                    .for_each_concurrent(REVIVED_AT_ONCE, |(tenant, traces)| {
-                        self.revive_of(arrivals, tenant, traces)
-                    })
-                    .await;
+                for sampler in self.samplers() {
+                    let revive = |(tenant, traces)| self.revive_of(&sampler, tenant, traces);
+                    let tenants = futures::stream::iter(sampler.reviving());
+                    tenants.for_each_concurrent(REVIVED_AT_ONCE, revive).await;
+                }
             };
             tokio::select! {
-                () = tasks.stopped() => break,
+                () = tasks.stopped() => return Ok(()),
                 () = round => {}
             }
         }
-        Ok(())
     }
 
     async fn revive_of(

@@ -77,7 +77,7 @@ impl Frontend {
         let context = pictures[0].2.context();
         let (mut held, mut passed_over) = (context.lease(), 0);
         for (place, sources, running) in &pictures {
-            for segment in &sources.segments {
+            for segment in &sources.segments(place, running.context()).await? {
                 let gather = move |columns: &SpanColumns, context: &QueryContext| {
                     Ok(trial.with(columns, context))
                 };

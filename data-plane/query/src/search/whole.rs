@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
-use takt_block::Meta;
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::{Meta, TraceFilter};
 use takt_engine::TraceHit;
 use takt_model::{TimeRange, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
 use crate::failure::Failure;
 use crate::frontend::{Frontend, in_segment};
+use crate::recent::{Place, Recent};
 use crate::run::Source;
 use crate::work::{QueryContext, in_order};
 
@@ -35,7 +36,17 @@ pub(crate) async fn complete(
     let mut stored = Vec::new();
     for place in places {
         match place {
-            Source::Live(segment) => {
+            Source::Live(Recent {
+                place: Place::There(remote),
+                ..
+            }) => {
+                let numbers = ids.iter().map(|id| TraceFilter::number(*id));
+                stored.push(remote.summarize(numbers.collect(), context).boxed());
+            }
+            Source::Live(Recent {
+                place: Place::Here(segment),
+                ..
+            }) => {
                 let ids = Arc::clone(&ids);
                 let known = in_segment(frontend, segment, context, move |columns, _| {
                     let ordinals = ids.iter().filter_map(|id| columns.traces.find(*id));

@@ -28,7 +28,9 @@ impl Missing {
     }
 
     pub(super) fn add(&mut self, reason: String) {
-        self.reasons.push(reason);
+        if !self.reasons.contains(&reason) {
+            self.reasons.push(reason);
+        }
     }
 
     pub(super) fn unlisted(&mut self, block: BlockId, reason: &str) {

@@ -21,6 +21,7 @@ use prost::Message as _;
 use serde_json::Value;
 use takt_block::Spec;
 use takt_follower::{Tenant, TenantState, View, ViewHandle};
+use takt_ingest::Lane;
 use takt_journal::{Intake as _, Journal, Log as _, Offset};
 use takt_kit::{Clock, SystemClock, Tasks};
 use takt_live::{Live, Segment};
@@ -320,7 +321,7 @@ impl Fixture {
         let catalogue = catalogue(dir.path(), store_cache_bytes);
         let parts = Parts {
             settings,
-            live: live.clone(),
+            lanes: Lane::new(live.clone(), Arc::new(journal.clone())).into(),
             catalogue: catalogue.clone(),
             dropped: None,
             view: view.clone(),
@@ -349,7 +350,7 @@ impl Fixture {
     pub(crate) fn another(&self, settings: Settings) -> Frontend {
         let parts = Parts {
             settings,
-            live: self.live.clone(),
+            lanes: Lane::new(self.live.clone(), Arc::new(self.journal.clone())).into(),
             catalogue: self.catalogue.clone(),
             dropped: None,
             view: self.view.clone(),
@@ -361,7 +362,7 @@ impl Fixture {
 
     /// What the ledger will be told that the only tenant used.
     pub(crate) fn used(&self, dimension: &str) -> u64 {
-        self.live.meter().unwrap().save().unwrap();
+        self.live.meter().unwrap().save_in_file().unwrap();
         let saved = std::fs::read(self.dir.path().join("usage.json")).unwrap();
         let saved: Value = serde_json::from_slice(&saved).unwrap();
         // At midnight there may be two.

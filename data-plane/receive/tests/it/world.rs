@@ -83,9 +83,8 @@ impl World {
         )
         .unwrap();
         let distributor = Arc::new(Distributor::new(
-            Arc::new(journal.clone()),
+            takt_ingest::Lane::new(live, Arc::new(journal.clone())).into(),
             view.clone(),
-            live,
             clock,
             &mut registry,
         ));

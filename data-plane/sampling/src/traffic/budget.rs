@@ -38,6 +38,14 @@ impl Budget {
         }
     }
 
+    pub(super) fn shared_by(&self, samplers: u32) -> Self {
+        Self {
+            unit: self.unit,
+            per_second: self.per_second / f64::from(samplers),
+            burst: self.burst / f64::from(samplers),
+        }
+    }
+
     pub(super) fn narrow(&self, saved: &mut Allowance, now: u64, candidates: &mut [Candidate<'_>]) {
         let earned = self.per_second * now.abs_diff(saved.second) as f64;
         let allowed = (saved.left + earned).clamp(self.per_second * LEAST_PART, self.burst);

@@ -53,6 +53,13 @@ impl Days {
 }
 
 impl Day {
+    /// Counts what another sampler saw of the same day.
+    pub fn join(&mut self, other: Self) {
+        self.traces += other.traces;
+        self.kept += other.kept;
+        other.policies.into_iter().for_each(|more| self.add(more));
+    }
+
     pub(crate) fn add(&mut self, more: OfPolicy) {
         match self
             .policies

@@ -32,7 +32,7 @@ impl Diversity {
         &self,
         kinds: &mut Kinds,
         now: u64,
-        room: usize,
+        (room, samplers): (usize, u32),
         candidates: &mut Vec<Candidate<'_>>,
     ) {
         let window = now / self.window_seconds;
@@ -46,7 +46,7 @@ impl Diversity {
             }
             let taken = kinds.taken.entry(kind).or_default();
             *taken = taken.saturating_add(1);
-            *taken <= self.per_window
+            *taken <= self.per_window.div_ceil(samplers)
         });
     }
 

@@ -72,7 +72,7 @@ impl Rates {
         &self,
         volumes: &mut Volumes,
         now: u64,
-        room: usize,
+        (room, samplers): (usize, u32),
         candidates: &mut [Candidate<'_>],
     ) {
         volumes.fade(now, self.horizon);
@@ -85,7 +85,7 @@ impl Rates {
             *volumes.by_key.entry(key).or_default() += candidate.expected(self.unit);
             keys.push(key);
         }
-        let level = self.level(volumes);
+        let level = self.level(volumes, samplers);
         for (candidate, key) in candidates.iter_mut().zip(keys) {
             let volume = volumes.by_key[&key];
             candidate.thin(level * self.split.weight(volume) / volume);
@@ -93,13 +93,13 @@ impl Rates {
     }
 
     /// What a key of weight 1 may keep, by water-filling: what one key does not need goes to the others.
-    fn level(&self, volumes: &Volumes) -> f64 {
+    fn level(&self, volumes: &Volumes, samplers: u32) -> f64 {
         let mut ascending: Vec<f64> = volumes.by_key.values().copied().collect();
         ascending.sort_by(f64::total_cmp);
         let mut left = match self.goal {
             Goal::Share(share) if share >= 1.0 => return f64::INFINITY,
             Goal::Share(share) => share * ascending.iter().sum::<f64>(),
-            Goal::PerSecond(rate) => rate * volumes.seconds,
+            Goal::PerSecond(rate) => rate * volumes.seconds / f64::from(samplers),
         };
         let mut weights: f64 = ascending
             .iter()

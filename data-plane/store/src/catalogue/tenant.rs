@@ -24,7 +24,7 @@ const UNTIDY: usize = 10;
 const AT_ONCE: usize = 32;
 /// Clocks may differ by this, and a block may be stored so long after its id was made, and still be found by what
 /// is newer than the index. Later ones are found when the index is written anew.
-const MARGIN: Duration = Duration::from_secs(900);
+pub(super) const MARGIN: Duration = Duration::from_secs(900);
 
 /// The blocks of a tenant at one moment.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +59,9 @@ pub(super) struct Looks {
     pub(super) succeeded: Option<Instant>,
     pub(super) failed: Option<Instant>,
     pub(super) why: String,
+    /// What the last one that succeeded was asked to be newer than.
+    pub(super) outdated: u64,
+    pub(super) changes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -77,12 +80,16 @@ struct State {
     /// Since the index.
     changes: BTreeMap<u64, Arc<Change>>,
     next_change: u64,
-    /// Blocks of this process that no look has met yet.
-    own: BTreeMap<BlockId, Arc<Meta>>,
+    /// Blocks that this process stored or heard of and no look has met yet, and since when.
+    own: BTreeMap<BlockId, (Arc<Meta>, Instant)>,
+    voids: BTreeSet<BlockId>,
+    /// Others told of them, and they are not there any more.
+    absent: BTreeSet<BlockId>,
 }
 
 /// What a look found, before it is put together.
 struct Found {
+    began: Instant,
     index: Option<(String, Arc<Index>)>,
     /// Metas that the index does not have.
     newer: BTreeMap<BlockId, StoredMeta>,
@@ -128,10 +135,49 @@ impl Entry {
     pub(super) fn add(&self, meta: Arc<Meta>) {
         let mut state = self.state.lock();
         if !state.removed.contains_key(&meta.block) {
-            state.own.insert(meta.block, Arc::clone(&meta));
+            state
+                .own
+                .insert(meta.block, (Arc::clone(&meta), Instant::now()));
             state.metas.insert(meta.block, meta);
             self.publish(&state);
         }
+    }
+
+    /// Those of some blocks of which nothing is known.
+    pub(super) fn unknown(&self, blocks: &[BlockId]) -> Vec<BlockId> {
+        let state = self.state.lock();
+        let is_known = |block: &BlockId| {
+            state.metas.contains_key(block)
+                || state.removed.contains_key(block)
+                || state.unreadable.contains_key(block)
+                || state.absent.contains(block)
+        };
+        blocks.iter().copied().filter(|it| !is_known(it)).collect()
+    }
+
+    /// Reads the metas of blocks that others told of.
+    pub(super) async fn learn(
+        &self,
+        store: &Store,
+        tenant: &TenantId,
+        blocks: &[BlockId],
+    ) -> Result<(), Error> {
+        let read = |block| async move { (block, store.meta(tenant, block).await) };
+        let mut metas = stream::iter(self.unknown(blocks))
+            .map(read)
+            .buffer_unordered(AT_ONCE);
+        while let Some((block, meta)) = metas.next().await {
+            match meta? {
+                StoredMeta::Block(meta) => self.add(meta),
+                StoredMeta::Absent | StoredMeta::Void => _ = self.state.lock().absent.insert(block),
+                StoredMeta::Unreadable(reason) => {
+                    let mut state = self.state.lock();
+                    state.unreadable.insert(block, reason);
+                    self.publish(&state);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Blocks that were found to be damaged, and those whose metas cannot be read.
@@ -201,14 +247,14 @@ impl Entry {
 
     /// Reads what is newer than the index.
     pub(super) async fn look(&self, store: &Store, tenant: &TenantId) -> Result<(), Error> {
-        let known = self.state.lock().index.clone();
+        let (known, began) = (self.state.lock().index.clone(), Instant::now());
         let index = match known {
             Some(known) => Some(known),
             None => store.index(tenant).await?,
         };
         let from = index.as_ref().map(|(_, index)| index.listed);
         let names = store.names(tenant, from).await?;
-        let found = self.read(store, tenant, index, &names).await?;
+        let found = self.read(store, tenant, index, &names, began).await?;
         self.join(found, None);
         Ok(())
     }
@@ -219,9 +265,10 @@ impl Entry {
         store: &Store,
         tenant: &TenantId,
     ) -> Result<Names, Error> {
+        let began = Instant::now();
         let names = store.names(tenant, None).await?;
         let index = self.state.lock().index.clone();
-        let found = self.read(store, tenant, index, &names).await?;
+        let found = self.read(store, tenant, index, &names, began).await?;
         self.join(found, Some(&names));
         Ok(names)
     }
@@ -233,6 +280,7 @@ impl Entry {
         tenant: &TenantId,
         mut index: Option<(String, Arc<Index>)>,
         names: &Names,
+        began: Instant,
     ) -> Result<Found, Error> {
         if names.index.as_ref() != index.as_ref().map(|(version, _)| version) {
             index = store.index(tenant).await?;
@@ -244,6 +292,7 @@ impl Entry {
             unreadable.retain(|block, _| !state.refused.contains(block));
             (state.changes.clone(), state.metas.clone(), unreadable)
         };
+        let voids = self.state.lock().voids.clone();
         changes.retain(|number, _| *number >= next);
         for change in &names.changes {
             if change.number >= next && !changes.contains_key(&change.number) {
@@ -255,7 +304,7 @@ impl Entry {
             let known = match (metas.get(&block), unreadable.get(&block)) {
                 (Some(meta), _) => Some(StoredMeta::Block(Arc::clone(meta))),
                 (_, Some(reason)) => Some(StoredMeta::Unreadable(reason.clone())),
-                (None, None) => None,
+                (None, None) => voids.contains(&block).then_some(StoredMeta::Void),
             };
             async move {
                 let meta = match known {
@@ -285,6 +334,7 @@ impl Entry {
             .await;
         let refused = newer.iter().filter(|(_, _, refused)| *refused);
         Ok(Found {
+            began,
             index,
             refused: refused.map(|(block, ..)| *block).collect(),
             newer: newer
@@ -299,6 +349,7 @@ impl Entry {
     /// has none is gone.
     fn join(&self, found: Found, all: Option<&Names>) {
         let Found {
+            began,
             index,
             newer,
             refused,
@@ -326,6 +377,7 @@ impl Entry {
                     state.metas.insert(block, meta);
                 }
                 StoredMeta::Block(_) | StoredMeta::Absent => {}
+                StoredMeta::Void => _ = state.voids.insert(block),
                 StoredMeta::Unreadable(reason) => {
                     if !before.unreadable.contains_key(&block) {
                         tracing::warn!(%block, reason, "answers lack a block: its meta cannot be read");
@@ -367,29 +419,27 @@ impl Entry {
                 .removed
                 .retain(|block, _| all.objects.contains_key(block));
         }
-        // Stored by this process while the others were looked for.
-        for (block, meta) in before.own {
-            if !state.removed.contains_key(&block) && !state.metas.contains_key(&block) {
-                state.metas.insert(block, Arc::clone(&meta));
-                state.own.insert(block, meta);
-            }
-        }
+        state.keep_own(before.own, began, all.is_some());
         self.publish(&state);
     }
 
     /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted before `removed`,
-    /// or last written to before `begun` and never finished.
+    /// last written to before `begun` and never finished, or a void from before `voided`.
     pub(super) fn leftovers(
         &self,
         all: &Names,
         removed: UnixNano,
         begun: UnixNano,
+        voided: UnixNano,
     ) -> Vec<(BlockId, bool)> {
         let state = self.state.lock();
         let left = |(block, modified): (&BlockId, &UnixNano)| {
             let counts = state.metas.contains_key(block) || state.unreadable.contains_key(block);
             match state.removed.get(block) {
                 Some(at) => Some((*block, *at <= removed)),
+                None if state.voids.contains(block) => {
+                    (*modified <= voided).then_some((*block, true))
+                }
                 None => (!counts).then(|| (*block, *modified <= begun)),
             }
         };
@@ -445,6 +495,24 @@ impl Drop for Entry {
 }
 
 impl State {
+    /// Keeps the blocks that a look which `began` then cannot have met. Others that it did not meet are gone: somebody merged them.
+    fn keep_own(
+        &mut self,
+        own: BTreeMap<BlockId, (Arc<Meta>, Instant)>,
+        began: Instant,
+        saw_all: bool,
+    ) {
+        let listed = self.index.as_ref().map(|(_, index)| index.listed);
+        for (block, (meta, since)) in own {
+            let is_hidden = !saw_all && listed.is_some_and(|listed| block < listed);
+            let is_unmet = since >= began || is_hidden && since.elapsed() < MARGIN;
+            if is_unmet && !self.removed.contains_key(&block) && !self.metas.contains_key(&block) {
+                self.metas.insert(block, Arc::clone(&meta));
+                self.own.insert(block, (meta, since));
+            }
+        }
+    }
+
     fn apply(&mut self, number: u64, change: &Change) {
         for meta in &change.adds {
             if !self.removed.contains_key(&meta.block) {

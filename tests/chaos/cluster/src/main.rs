@@ -1,12 +1,14 @@
 //! What the real server does when it is killed, stopped, starved and cut off.
 //!
 //! `server` is about one process and the spans it acknowledged, `outage` about a data plane that is left alone, `store`
-//! about an object store that is away, `cluster` about the several nodes of a control plane and the commands they acknowledged.
+//! about an object store that is away, `cluster` about the several nodes of a control plane and the commands they acknowledged,
+//! `scale` about many processes over one bucket and the spans they acknowledged.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
 mod outage;
 mod random;
+mod scale;
 mod server;
 mod store;
 
@@ -22,6 +24,8 @@ enum Program {
     Store(store::Arguments),
     /// Runs the cluster of a control plane under faults of process, network and disk.
     Cluster(cluster::Arguments),
+    /// Runs many processes over one bucket while they come, go, die and sleep, and the bucket fails.
+    Scale(scale::Arguments),
 }
 
 #[tokio::main]
@@ -30,6 +34,7 @@ async fn main() -> anyhow::Result<()> {
         Program::Server(arguments) => server::run(arguments).await,
         Program::Outage(arguments) => outage::run(arguments).await,
         Program::Store(arguments) => store::run(arguments).await,
+        Program::Scale(arguments) => scale::run(arguments).await,
         Program::Cluster(arguments) => cluster::run(arguments).await,
     }
 }

@@ -5,9 +5,9 @@
 //! what was stored twice would be seen twice.
 
 mod disk;
-mod ledger;
+pub(crate) mod ledger;
 mod trial;
-mod writer;
+pub(crate) mod writer;
 
 use std::path::PathBuf;
 use std::time::Duration;

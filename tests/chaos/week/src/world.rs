@@ -20,6 +20,7 @@ use rand::rngs::SmallRng;
 use takt_block::Spec;
 use takt_compact::Control;
 use takt_follower::{Replicas, Tenant, TenantState, View, ViewHandle};
+use takt_ingest::set_aside::SetAside;
 use takt_ingest::{Lane, builder, lane};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_kit::{Clock as _, ManualClock, Tasks};
@@ -49,7 +50,7 @@ pub(crate) struct World {
     /// How many steps there were.
     steps: u64,
     tasks: Tasks,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 #[derive(Debug, Default)]
@@ -119,7 +120,7 @@ impl World {
             late: Vec::new(),
             steps: 0,
             tasks,
-            _dir: dir,
+            dir,
         })
     }
 
@@ -141,7 +142,9 @@ impl World {
         let parts = takt_compact::Parts {
             catalogue: catalogue_over(&self.shim, &self.clock),
             view: self.view.clone(),
-            lane: self.lane.clone(),
+            lanes: self.lane.clone().into(),
+            peers: None,
+            set_aside: SetAside::in_dir(self.dir.path().join("set-aside")),
             dropped: None,
             clock: Arc::new(self.clock.clone()),
             metrics: takt_compact::Metrics::default(),

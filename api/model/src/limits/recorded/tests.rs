@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn legal_values_become_canonical() {
     let cases = [
-        ("ingestion.tenant_shard_size", " 007 ", "7"),
+        ("ingestion.max_global_traces_per_user", " 007 ", "7"),
         ("metrics_generator.collection_interval", "60s", "1m"),
         (
             "metrics_generator.processors",
@@ -47,7 +47,7 @@ fn legal_values_become_canonical() {
 fn illegal_values_are_refused_with_the_reason() {
     let cases = [
         (
-            "ingestion.tenant_shard_size",
+            "ingestion.max_global_traces_per_user",
             "-1".to_owned(),
             "whole number",
         ),

@@ -1,0 +1,27 @@
+//! What a simulation needs so that its seed decides everything: ids that follow from it, and no other threads.
+//!
+//! Only a build with debug assertions has it.
+
+use std::cell::Cell;
+
+thread_local! {
+    static STATE: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// From now on the [ids](crate::ids) of this thread follow from a seed, and its [blocking](crate::blocking()) work stays on it.
+pub fn begin(seed: u64) {
+    STATE.set(Some(seed));
+}
+
+pub(crate) fn is_on() -> bool {
+    STATE.get().is_some()
+}
+
+/// The next number of splitmix64.
+pub(crate) fn draw() -> Option<u64> {
+    let state = STATE.get()?.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    STATE.set(Some(state));
+    let number = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    Some(number ^ (number >> 31))
+}

@@ -1,0 +1,345 @@
+//! How processes that share nothing but a bucket come to be one control plane, and how that outlives all their disks (ADR 57).
+//!
+//! ```text
+//! <generation>/founder   created once: who did founds this generation
+//! <generation>/voters    where the voters are; the leader writes it anew every few seconds
+//! <generation>/backup    the control log, as `takt ctl log backup` writes it
+//! ```
+//! A process without a log joins the newest generation. If that shows no life for long and none of its voters has a log, it founds the next
+//! one from the newest backup. Whoever has the log of an earlier generation puts it aside.
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::buffered::BufWriter;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
+use serde::{Deserialize, Serialize};
+use takt_kit::Tasks;
+use takt_log::{Dial, Handle, Leader, RestoreError, Settings, Start};
+use takt_wire::takt::control::raft::v1::DescribeRequest;
+use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::io::{StreamReader, SyncIoBridge};
+
+const FOUNDER: &str = "founder";
+const VOTERS: &str = "voters";
+const BACKUP: &str = "backup";
+/// In the directory of the log: which generation it is of.
+const FILE: &str = "generation";
+
+const TICK: Duration = Duration::from_millis(500);
+/// How often the leader shows that it lives. [`Place::restore_after`] is several times that.
+pub const BEACON_EVERY: Duration = Duration::from_secs(10);
+/// The shortest time between two backups; a long one is followed by a pause of twenty times its length.
+const BACKUP_EVERY: Duration = Duration::from_secs(30);
+const ASK_WITHIN: Duration = Duration::from_secs(1);
+const LAST_BACKUP_WITHIN: Duration = Duration::from_secs(5);
+
+/// Where the generations are.
+#[derive(Debug, Clone)]
+pub struct Place {
+    pub store: Arc<dyn ObjectStore>,
+    pub dir: Path,
+    /// So long a generation must have shown no life before another is founded.
+    pub restore_after: Duration,
+}
+
+/// Why this process is no part of the control plane.
+#[derive(Debug, thiserror::Error)]
+pub enum GenerationError {
+    #[error("the bucket does not say where the control plane is: {0}")]
+    Store(#[from] object_store::Error),
+    #[error("the directory of the control log cannot be used: {0}")]
+    Disk(#[from] io::Error),
+    #[error("the control plane cannot be restored from the bucket: {0}")]
+    Restore(#[from] RestoreError),
+    #[error(
+        "`{0}` is the log of another control plane than that of this bucket; move it away to join, or give this cluster a `cluster.prefix` of its own"
+    )]
+    Foreign(PathBuf),
+    #[error(
+        "the control plane was restored as generation {0} while this process had an earlier one; it joins when it is started again"
+    )]
+    Superseded(u64),
+}
+
+/// The one that this process belongs to.
+#[derive(Debug)]
+pub struct Generation {
+    place: Place,
+    number: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Beacon {
+    voters: Vec<String>,
+    /// Another one each time.
+    nonce: u64,
+}
+
+impl Place {
+    /// Finds the control plane, founds it or restores it, and tells `settings` how to start. Waits as long as that is undecided.
+    ///
+    /// # Errors
+    /// When bucket or disk cannot be used, or the disk has the log of another cluster.
+    pub async fn enter(
+        self,
+        settings: &mut Settings,
+        dial: &dyn Dial,
+    ) -> Result<Generation, GenerationError> {
+        let own = own_generation(settings)?;
+        let mut watched: Option<(u64, Option<Beacon>, Instant)> = None;
+        let (number, start) = loop {
+            let newest = self.newest().await?.max(own.unwrap_or(0));
+            let beacon = self.beacon(newest).await?;
+            // Nobody joins before there is a beacon, so a founder that was killed can go on alone.
+            if beacon.is_none() && self.claim(newest.max(1), settings, newest == 0).await? {
+                break (newest.max(1), Start::Alone);
+            }
+            if own.is_none() && settings.file().exists() {
+                return Err(GenerationError::Foreign(settings.file()));
+            }
+            let join = beacon.clone().unwrap_or_default().voters;
+            let since = match watched.take() {
+                Some((known, seen, since)) if known == newest && seen == beacon => since,
+                Some((known, Some(_), _)) if known == newest => {
+                    break (newest, Start::Wait { join });
+                }
+                _ => Instant::now(),
+            };
+            let has_log = own == Some(newest) && settings.file().exists();
+            if has_log || any_has_a_log(&join, dial).await {
+                break (newest, Start::Wait { join });
+            }
+            if since.elapsed() >= self.restore_after
+                && self.claim(newest + 1, settings, true).await?
+            {
+                break (newest + 1, Start::Alone);
+            }
+            if since.elapsed() < TICK && !join.is_empty() {
+                tracing::warn!(generation = newest, voters = ?join, restore_after = ?self.restore_after, "no voter answers; if none does, the control plane is restored from its backup");
+            }
+            watched = Some((newest, beacon, since));
+            sleep(TICK).await;
+        };
+        if own != Some(number) {
+            self.change(own, number, settings, start == Start::Alone)
+                .await?;
+        }
+        settings.start = start;
+        Ok(Generation {
+            place: self,
+            number,
+        })
+    }
+
+    /// Makes the disk that of another generation. Cut short, it can be done again.
+    async fn change(
+        &self,
+        from: Option<u64>,
+        to: u64,
+        settings: &Settings,
+        founds: bool,
+    ) -> Result<(), GenerationError> {
+        let file = settings.file();
+        if let Some(earlier) = from.filter(|_| file.exists()) {
+            let aside = file.with_extension(format!("generation-{earlier}"));
+            tracing::warn!(aside = %aside.display(), generation = to, "the control plane was restored meanwhile; this log is put aside");
+            takt_kit::file::rename(&file, &aside)?;
+        }
+        if founds && !file.exists() {
+            self.restore(to, settings.clone()).await?;
+        }
+        std::fs::create_dir_all(&settings.dir)?;
+        let write = |file: &mut std::fs::File| writeln!(file, "{to}");
+        Ok(takt_kit::file::replace(&settings.dir.join(FILE), write)?)
+    }
+
+    /// From the newest backup before a generation, if there is one.
+    async fn restore(&self, before: u64, settings: Settings) -> Result<(), GenerationError> {
+        for generation in (1..before).rev() {
+            let found = match self.store.get(&self.path(generation, BACKUP)).await {
+                Err(object_store::Error::NotFound { .. }) => continue,
+                found => found?,
+            };
+            let bytes = found.into_stream().map_err(io::Error::other);
+            let bytes = SyncIoBridge::new(StreamReader::new(bytes));
+            let restored = takt_kit::blocking(move || settings.restore(bytes)).await?;
+            tracing::warn!(
+                generation,
+                revision = restored.newest.0,
+                "the control plane is restored from its backup; what was decided after that is lost"
+            );
+            break;
+        }
+        Ok(())
+    }
+
+    /// Whether this process founds a generation; it tries to be the one if it `may`.
+    async fn claim(
+        &self,
+        generation: u64,
+        settings: &Settings,
+        may: bool,
+    ) -> Result<bool, object_store::Error> {
+        let (path, own) = (self.path(generation, FOUNDER), settings.node.to_string());
+        if may {
+            let mode = PutMode::Create.into();
+            match self.store.put_opts(&path, own.clone().into(), mode).await {
+                Ok(_) | Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(self.read(&path).await? == Some(own.into_bytes()))
+    }
+
+    /// 0 if there is none.
+    async fn newest(&self) -> Result<u64, object_store::Error> {
+        let listed = self.store.list_with_delimiter(Some(&self.dir)).await?;
+        let names = listed.common_prefixes.iter();
+        let numbers = names.filter_map(|path| path.filename()?.parse().ok());
+        Ok(numbers.max().unwrap_or(0))
+    }
+
+    async fn beacon(&self, generation: u64) -> Result<Option<Beacon>, object_store::Error> {
+        let read = self.read(&self.path(generation, VOTERS)).await?;
+        Ok(read.map(|json| serde_json::from_slice(&json).unwrap_or_default()))
+    }
+
+    async fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, object_store::Error> {
+        match self.store.get(path).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            found => Ok(Some(found?.bytes().await?.into())),
+        }
+    }
+
+    fn path(&self, generation: u64, object: &'static str) -> Path {
+        self.dir.clone().join(generation.to_string()).join(object)
+    }
+}
+
+fn own_generation(settings: &Settings) -> io::Result<Option<u64>> {
+    match std::fs::read_to_string(settings.dir.join(FILE)) {
+        Ok(text) => text.trim().parse().map(Some).map_err(io::Error::other),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn any_has_a_log(voters: &[String], dial: &dyn Dial) -> bool {
+    let ask = |address: &String| {
+        let channel = dial.dial(address);
+        async move {
+            let mut client = PeerServiceClient::new(channel.ok()?);
+            let said = timeout(ASK_WITHIN, client.describe(DescribeRequest {})).await;
+            Some(!said.ok()?.ok()?.into_inner().cluster.is_empty())
+        }
+    };
+    let said = futures::future::join_all(voters.iter().map(ask)).await;
+    said.contains(&Some(true))
+}
+
+impl Generation {
+    /// While this node leads, tells the bucket where the voters are and keeps the backup there fresh. `address` is its own.
+    ///
+    /// # Errors
+    /// When a later generation was founded: this one must not go on beside it.
+    pub async fn keep(
+        self,
+        log: Handle,
+        address: String,
+        tasks: Tasks,
+    ) -> Result<(), GenerationError> {
+        let mut saved = None;
+        tokio::select! {
+            later = self.announce(&log, &address) => return Err(GenerationError::Superseded(later)),
+            () = self.keep_backup(&log, &mut saved) => {}
+            () = tasks.stopped() => {}
+        }
+        // All may be stopping, and their disks going with them. The leader is about to hand over, so every voter does it.
+        let status = log.status();
+        if status.voters.contains(&status.node) && status.leader.is_some() {
+            let _late = timeout(LAST_BACKUP_WITHIN, self.back_up(&log, &mut saved)).await;
+        }
+        Ok(())
+    }
+
+    /// Ends with a later generation.
+    async fn announce(&self, log: &Handle, address: &str) -> u64 {
+        let (mut told, mut due) = (Vec::new(), Instant::now());
+        loop {
+            let (status, leader) = (log.status(), log.leader());
+            let others = log.others().into_iter();
+            let others = others.filter(|(node, _)| status.voters.contains(node));
+            let mut voters = vec![address.to_owned()];
+            voters.extend(others.map(|(_, address)| address));
+            let leads = leader == Leader::Here;
+            if (leads && voters != told)
+                || (due <= Instant::now() && (leads || leader == Leader::Unknown))
+            {
+                due = Instant::now() + BEACON_EVERY;
+                told.clone_from(&voters);
+                if leads && let Err(error) = self.show(voters).await {
+                    tracing::warn!(%error, "the bucket is not told where the voters are");
+                }
+                match self.place.newest().await {
+                    Ok(newest) if newest > self.number => return newest,
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    async fn show(&self, voters: Vec<String>) -> Result<(), object_store::Error> {
+        let nonce = takt_kit::ids::seed();
+        let json = serde_json::to_vec(&Beacon { voters, nonce });
+        let json = json.expect("texts and numbers serialise");
+        let path = self.place.path(self.number, VOTERS);
+        self.place.store.put(&path, json.into()).await.map(drop)
+    }
+
+    async fn keep_backup(&self, log: &Handle, saved: &mut Option<u64>) {
+        loop {
+            let began = Instant::now();
+            let pause = match log.leader() == Leader::Here && self.back_up(log, saved).await {
+                true => BACKUP_EVERY.max(began.elapsed() * 20),
+                false => TICK,
+            };
+            sleep(pause).await;
+        }
+    }
+
+    /// Whether there was anything to do.
+    async fn back_up(&self, log: &Handle, saved: &mut Option<u64>) -> bool {
+        let revision = log.status().revision.0;
+        if *saved == Some(revision) {
+            return false;
+        }
+        let path = self.place.path(self.number, BACKUP);
+        let mut object = BufWriter::new(Arc::clone(&self.place.store), path);
+        let mut pieces = std::pin::pin!(log.backup());
+        let written = async {
+            while let Some(piece) = pieces.try_next().await? {
+                if let Err(error) = object.put(piece).await {
+                    // What made it fail says more than a failed clean-up would.
+                    let _aborted = object.abort().await;
+                    return Err(io::Error::other(error));
+                }
+            }
+            object.shutdown().await
+        };
+        match written.await {
+            Ok(()) => *saved = Some(revision),
+            Err(error) => {
+                tracing::warn!(%error, "the control log has no fresh backup in the bucket")
+            }
+        }
+        true
+    }
+}

@@ -1,0 +1,467 @@
+//! Sees to it that this process has a log in the bucket, and that those of processes which are gone come into blocks (ADR 55).
+//!
+//! ```text
+//! own:    begun ──fenced by another──► dropped, and another begun
+//!           └────the process stops───► flushed ► billed ► ended
+//! other:  nobody answers ► lease ► fenced ► replayed and answered for ► flushed ► billed ► ended
+//! ```
+//! Whatever is cut short leaves the log open, and somebody begins at "nobody answers" again.
+
+mod control;
+mod metrics;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::{join_all, select_all};
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use takt_journal::bucket::{Held, Name};
+use takt_journal::{AppendError, OpenError};
+use takt_kit::Tasks;
+use takt_meter::Meter;
+use takt_peers::{Census, Tenure};
+use tokio::time::sleep;
+
+pub use self::control::{Control, ControlPlane};
+pub use self::metrics::Metrics;
+use crate::pipeline::{self, LaneSettings, Stages, Topics};
+use crate::{Lane, Lanes};
+
+const TICK: Duration = Duration::from_millis(500);
+/// A log that nobody has answered for so long is taken, if its lease can be had: that ends with its holder.
+pub const UNANSWERED_FOR: Duration = Duration::from_secs(5);
+/// Between two attempts at what the bucket or the control plane did not do.
+const RETRY: Duration = Duration::from_secs(1);
+/// A log that could not be finished here is left to others for so long.
+const LEAVE_FOR: Duration = Duration::from_secs(10);
+const FLUSH_TURN: Duration = Duration::from_secs(60);
+const SWEEP_EVERY: Duration = Duration::from_hours(12);
+
+/// What a keeper is told at start.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub node: String,
+    /// So many logs of others are read at once; together they may take as much memory as the own one.
+    pub max_lanes: usize,
+    pub pipeline: pipeline::Settings,
+}
+
+/// What it works with.
+#[derive(Debug)]
+pub struct Parts {
+    pub census: Census,
+    pub control: Arc<dyn Control>,
+    pub pipeline: pipeline::Parts,
+    pub meters: takt_meter::Metrics,
+    pub metrics: Metrics,
+}
+
+/// One for each process.
+#[derive(Debug)]
+pub struct Keeper {
+    shared: Shared,
+    own: Running,
+    lanes: Lanes,
+}
+
+/// Why a process cannot go on.
+#[derive(Debug, thiserror::Error)]
+#[error("the lane of log `{0}` has failed; the log says why")]
+pub struct LaneFailed(Name);
+
+#[derive(Debug)]
+struct Shared {
+    settings: Settings,
+    parts: Parts,
+    /// The logs that are being taken over, or about to be.
+    taking: Mutex<BTreeSet<Name>>,
+}
+
+/// A pipeline over logs in the bucket. It stops when it is dropped.
+#[derive(Debug)]
+struct Running {
+    held: Held,
+    lane: Arc<Lane>,
+    meter: Meter,
+    groups: Groups,
+}
+
+#[derive(Debug, Default)]
+struct Groups {
+    stages: Stages,
+    logs: Tasks,
+}
+
+impl Drop for Groups {
+    fn drop(&mut self) {
+        let Stages {
+            sample,
+            build,
+            live,
+        } = &self.stages;
+        [sample, build, live, &self.logs]
+            .into_iter()
+            .for_each(Tasks::stop);
+    }
+}
+
+/// Why a log has not ended here.
+#[derive(Debug, thiserror::Error)]
+enum Unfinished {
+    #[error(transparent)]
+    Take(#[from] OpenError),
+    #[error(transparent)]
+    End(#[from] AppendError),
+    #[error("its lane has failed")]
+    Failed,
+    #[error("the control plane does not take what was used")]
+    Unbilled,
+}
+
+impl Keeper {
+    /// Begins the log of this process.
+    ///
+    /// # Errors
+    /// When the bucket cannot be asked.
+    pub async fn start(settings: Settings, parts: Parts) -> Result<(Self, Lanes), OpenError> {
+        let shared = Shared {
+            settings,
+            parts,
+            taking: Mutex::default(),
+        };
+        let own = shared.begin().await?;
+        let lanes = Lanes::from(Lane::clone(&own.lane));
+        Ok((
+            Self {
+                shared,
+                own,
+                lanes: lanes.clone(),
+            },
+            lanes,
+        ))
+    }
+
+    /// Keeps until stopped. Then brings everything into blocks and ends its logs, as long as the process is given time.
+    ///
+    /// # Errors
+    /// When the own lane has failed, though its log is still its own.
+    pub async fn run(self, tasks: Tasks) -> Result<(), LaneFailed> {
+        let Self { shared, own, lanes } = self;
+        let keep = async {
+            let kept = shared.keep_own(own, &lanes, &tasks).await;
+            tasks.stop();
+            kept
+        };
+        let both = async { futures::join!(keep, shared.adopt(&lanes, &tasks)).0 };
+        tokio::select! {
+            biased;
+            kept = both => kept,
+            () = shared.tend() => Ok(()),
+        }
+    }
+}
+
+impl Shared {
+    async fn begin(&self) -> Result<Running, OpenError> {
+        let (groups, now) = (Groups::default(), self.parts.pipeline.clock.now());
+        let held = self
+            .parts
+            .census
+            .bucket()
+            .begin(&self.settings.node, now, &groups.logs)
+            .await?;
+        let topics = Topics::take(&held, &held).await?;
+        let own = self.follow(
+            held,
+            topics,
+            groups,
+            self.settings.pipeline.clone(),
+            &self.parts.pipeline,
+        );
+        self.parts
+            .control
+            .report(own.meter.clone(), &own.groups.stages.build);
+        tracing::info!(log = %own.held.name(), "a log is begun");
+        Ok(own)
+    }
+
+    fn follow(
+        &self,
+        held: Held,
+        topics: Topics,
+        groups: Groups,
+        settings: pipeline::Settings,
+        parts: &pipeline::Parts,
+    ) -> Running {
+        let log = held.name().clone();
+        // The ledger keeps something of each source for good, so the next log in this slot is the same one.
+        let source = format!("{}/{}", log.node, log.slot);
+        let meter = Meter::within(
+            &topics.spans,
+            &topics.arrivals,
+            &source,
+            self.parts.meters.clone(),
+        );
+        let mut lane = pipeline::start(topics, meter.clone(), settings, parts, &groups.stages);
+        self.parts.census.hold(&log);
+        lane.tenure = Some(Tenure {
+            log,
+            term: held.term(),
+        });
+        Running {
+            held,
+            lane: Arc::new(lane),
+            meter,
+            groups,
+        }
+    }
+
+    async fn keep_own(
+        &self,
+        mut own: Running,
+        lanes: &Lanes,
+        tasks: &Tasks,
+    ) -> Result<(), LaneFailed> {
+        let census = &self.parts.census;
+        loop {
+            let log = own.held.name().clone();
+            // Who writes nothing is refused nothing.
+            let ended = async {
+                while census.is_open(&log) {
+                    sleep(TICK).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = own.held.lost() => {}
+                () = ended => {}
+                () = own.groups.failed() => return Err(LaneFailed(log)),
+                () = tasks.stopped() => {
+                    match self.finish(&own, tasks).await {
+                        Ok(()) => tracing::info!(%log, "the log has ended"),
+                        Err(why) => tracing::warn!(%log, %why, "the log is left to whoever takes it over"),
+                    }
+                    census.let_go(&log);
+                    return Ok(());
+                }
+            }
+            tracing::warn!(%log, "another process has taken this one's log over; a new one is begun");
+            self.parts.metrics.fenced.inc();
+            census.let_go(&log);
+            let next = loop {
+                match self.begin().await {
+                    Ok(next) => break next,
+                    Err(_) if tasks.is_stopped() => return Ok(()),
+                    Err(error) => tracing::warn!(%error, "no log can be begun; it is tried again"),
+                }
+                sleep(RETRY).await;
+            };
+            self.parts.control.announce().await;
+            lanes.replace_own(Arc::clone(&next.lane));
+            // Requests whose entry is under way hear what became of it: in the next log they might be a second time.
+            let _settled = tokio::time::timeout(LEAVE_FOR, own.held.stop_intake()).await;
+            own = next;
+        }
+    }
+
+    /// Takes over what nobody answers for, until stopped; then finishes those.
+    async fn adopt(&self, lanes: &Lanes, tasks: &Tasks) {
+        let (mut busy, mut adopting) = (BTreeSet::new(), FuturesUnordered::new());
+        let own = lanes.own().tenure.clone().map(|tenure| tenure.log);
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                biased;
+                () = tasks.stopped() => break,
+                Some(log) = adopting.next() => {
+                    busy.remove(&log);
+                    continue;
+                }
+                _ = tick.tick() => {}
+            }
+            let elsewhere = self.parts.census.elsewhere();
+            let unanswered = elsewhere
+                .iter()
+                .filter(|(_, silent)| *silent >= UNANSWERED_FOR);
+            self.parts
+                .metrics
+                .unanswered
+                .set(i64::try_from(unanswered.count()).unwrap_or(0));
+            for (log, silent) in elsewhere {
+                // Of an earlier process of this node: that one is gone for sure, and no control plane is needed to say so.
+                let is_earlier = own
+                    .as_ref()
+                    .is_some_and(|own| log.node == own.node && log.began < own.began)
+                    && !self.parts.census.was_answered(&log);
+                let is_due =
+                    is_earlier || silent >= UNANSWERED_FOR && self.parts.control.is_free(&log);
+                if is_due && busy.len() < self.settings.max_lanes && busy.insert(log.clone()) {
+                    self.taking.lock().insert(log.clone());
+                    adopting.push(async move {
+                        if is_earlier || self.parts.control.acquire(&log).await {
+                            self.take_over(&log, lanes, tasks).await;
+                        }
+                        self.taking.lock().remove(&log);
+                        log
+                    });
+                }
+            }
+        }
+        adopting.count().await;
+    }
+
+    async fn take_over(&self, log: &Name, lanes: &Lanes, tasks: &Tasks) {
+        tracing::info!(%log, "taking a log over");
+        self.parts.metrics.lanes.inc();
+        // At once, or another could begin the same meanwhile.
+        self.parts.census.hold(log);
+        self.parts.control.announce().await;
+        let taken = self.replay(log, lanes, tasks).await;
+        self.parts.metrics.lanes.dec();
+        self.parts.census.let_go(log);
+        self.taking.lock().remove(log);
+        match taken {
+            Ok(()) => {
+                self.parts.metrics.takeovers.inc();
+                tracing::info!(%log, "a log that was taken over has ended");
+            }
+            Err(why) => {
+                tracing::warn!(%log, %why, "a log that was taken over is left open");
+                // For a lane that has failed here will fail again, and two are not to take it from each other in turns.
+                let pause = match why {
+                    Unfinished::Take(OpenError::Store(_))
+                    | Unfinished::End(AppendError::Failed(_)) => RETRY,
+                    _ => LEAVE_FOR,
+                };
+                let _over = tokio::time::timeout(pause, tasks.stopped()).await;
+            }
+        }
+    }
+
+    async fn replay(&self, log: &Name, lanes: &Lanes, tasks: &Tasks) -> Result<(), Unfinished> {
+        let groups = Groups::default();
+        let held =
+            self.parts
+                .census
+                .bucket()
+                .take_over(log.clone(), &self.settings.node, &groups.logs);
+        let topics = match Topics::take(&held, &held).await {
+            Err(OpenError::Ended) => return Ok(held.end().await?),
+            topics => topics?,
+        };
+        let (own, share) = (&self.settings.pipeline, self.settings.max_lanes);
+        let settings = pipeline::Settings {
+            kept: own.kept.share(share),
+            dropped: own.dropped.share(share),
+            learned: None,
+            ..own.clone()
+        };
+        let parts = pipeline::Parts {
+            metrics: self.parts.pipeline.metrics.beside(),
+            ..self.parts.pipeline.clone()
+        };
+        let running = self.follow(held, topics, groups, settings, &parts);
+        lanes.add(Arc::clone(&running.lane));
+        let finished = self.finish(&running, tasks).await;
+        lanes.remove(&running.lane);
+        if finished.is_ok()
+            && let Some(meter) = lanes.own().live.meter()
+        {
+            meter.inherit(&running.meter, parts.clock.now());
+        }
+        finished
+    }
+
+    /// Brings all of a log into blocks and into the ledger, and ends it.
+    async fn finish(&self, running: &Running, tasks: &Tasks) -> Result<(), Unfinished> {
+        let Running {
+            held,
+            lane,
+            meter,
+            groups,
+        } = running;
+        let flushed = async {
+            held.stop_intake().await;
+            while !lane.flush(FLUSH_TURN).await {
+                sleep(RETRY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = held.lost() => return Err(AppendError::Fenced.into()),
+            () = groups.failed() => return Err(Unfinished::Failed),
+            () = flushed => {}
+        }
+        for stage in [&groups.stages.sample, &groups.stages.build] {
+            stage.stop();
+            stage.drain(FLUSH_TURN).await;
+        }
+        while !self.parts.control.report_rest(meter).await {
+            tokio::select! {
+                biased;
+                () = held.lost() => return Err(AppendError::Fenced.into()),
+                () = tasks.stopped() => return Err(Unfinished::Unbilled),
+                () = sleep(RETRY) => {}
+            }
+        }
+        Ok(held.end().await?)
+    }
+
+    /// Holds the leases of what this process answers for, and deletes fences whose time is over. Never ends.
+    async fn tend(&self) {
+        let Parts {
+            census, control, ..
+        } = &self.parts;
+        let leases = async {
+            loop {
+                let held = census.held();
+                join_all(
+                    held.iter()
+                        .filter(|log| control.is_free(log))
+                        .map(|log| control.acquire(log)),
+                )
+                .await;
+                let mut kept = self.taking.lock().clone();
+                kept.extend(census.held());
+                control.release_others(&kept).await;
+                sleep(RETRY).await;
+            }
+        };
+        let sweep = async {
+            loop {
+                sleep(SWEEP_EVERY).await;
+                if let Err(error) = census.bucket().sweep(self.parts.pipeline.clock.now()).await {
+                    tracing::warn!(%error, "what is left of old logs is not deleted");
+                }
+            }
+        };
+        futures::join!(leases, sweep);
+    }
+}
+
+impl Groups {
+    /// Completes when a task has failed; nobody else stops one before the lane is flushed.
+    async fn failed(&self) {
+        let Stages {
+            sample,
+            build,
+            live,
+        } = &self.stages;
+        select_all([sample, build, live, &self.logs].map(|group| Box::pin(group.stopped()))).await;
+    }
+}
+
+impl LaneSettings {
+    /// For one of so many lanes that share this one's memory. A segment has to fit.
+    fn share(&self, lanes: usize) -> Self {
+        let mut share = self.clone();
+        share.live.max_bytes /= lanes;
+        share.live.max_segment_bytes = share.live.max_segment_bytes.min(share.live.max_bytes / 2);
+        share.builder.write_bytes /= lanes;
+        share
+    }
+}

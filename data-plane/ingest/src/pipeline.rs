@@ -1,0 +1,172 @@
+//! All that follows the logs of one process: a sampler, the lane behind it, and the lane of what it drops.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use prometheus_client::registry::Registry;
+use takt_follower::ViewHandle;
+use takt_journal::{Logs, OpenError, Taken, Topic};
+use takt_kit::{Clock, Tasks};
+use takt_meter::Meter;
+use takt_store::Catalogue;
+
+use crate::{Lane, Sampler, builder, lane, sampler};
+
+/// What one lane is told at start.
+#[derive(Debug, Clone)]
+pub struct LaneSettings {
+    pub live: takt_live::Settings,
+    pub builder: builder::Settings,
+}
+
+/// What a pipeline is told at start.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub kept: LaneSettings,
+    pub dropped: LaneSettings,
+    pub sampler: takt_sampling::Settings,
+    /// The file with what sampling policies have learned.
+    pub learned: Option<PathBuf>,
+}
+
+/// What it works with, besides its logs.
+#[derive(Debug, Clone)]
+pub struct Parts {
+    pub kept: Catalogue,
+    pub dropped: Catalogue,
+    pub view: ViewHandle,
+    pub clock: Arc<dyn Clock>,
+    pub metrics: Metrics,
+}
+
+/// What its parts say of themselves.
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    sampler: sampler::Metrics,
+    kept: (takt_live::Metrics, builder::metrics::Metrics),
+    dropped: (takt_live::Metrics, builder::metrics::Metrics),
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let of_lane = |registry: &mut Registry| {
+            let live = takt_live::Metrics::register(registry);
+            (live, builder::metrics::Metrics::register(registry))
+        };
+        Self {
+            sampler: sampler::Metrics::register(registry),
+            kept: of_lane(registry),
+            dropped: of_lane(registry.sub_registry_with_prefix("dropped")),
+        }
+    }
+
+    /// For a log of another process: its blocks count with all others, and gauges are of the own log alone.
+    pub(crate) fn beside(&self) -> Self {
+        Self {
+            sampler: sampler::Metrics::default(),
+            kept: (takt_live::Metrics::default(), self.kept.1.clone()),
+            dropped: (takt_live::Metrics::default(), self.dropped.1.clone()),
+        }
+    }
+}
+
+/// The logs of one process.
+#[derive(Debug)]
+pub struct Topics {
+    pub spans: Taken,
+    pub arrivals: Taken,
+    pub decisions: Taken,
+    pub dropped: Taken,
+}
+
+impl Topics {
+    /// `dropped` is the engine for what nobody waits for.
+    ///
+    /// # Errors
+    /// When one of them cannot be taken.
+    pub async fn take(logs: &dyn Logs, dropped: &dyn Logs) -> Result<Self, OpenError> {
+        // First: who has this one has them all.
+        let spans = logs.take(Topic::SPANS).await?;
+        let (arrivals, decisions, dropped) = futures::try_join!(
+            logs.take(Topic::ARRIVALS),
+            logs.take(Topic::DECISIONS),
+            dropped.take(Topic::DROPPED),
+        )?;
+        Ok(Self {
+            spans,
+            arrivals,
+            decisions,
+            dropped,
+        })
+    }
+}
+
+/// When the parts stop, in this order: each still needs those after it.
+#[derive(Debug, Clone, Default)]
+pub struct Stages {
+    pub sample: Tasks,
+    pub build: Tasks,
+    pub live: Tasks,
+}
+
+/// Starts to follow the logs. Does not wait for the object store.
+#[must_use]
+pub fn start(
+    topics: Topics,
+    meter: Meter,
+    settings: Settings,
+    parts: &Parts,
+    stages: &Stages,
+) -> Lane {
+    let (sampler, arrivals) = Sampler::new(
+        settings.sampler,
+        sampler::Parts {
+            arrivals: topics.arrivals,
+            decisions: topics.decisions,
+            spans: topics.spans.clone(),
+            dropped: topics.dropped.clone(),
+            learned: settings.learned,
+            view: parts.view.clone(),
+            clock: Arc::clone(&parts.clock),
+            meter: Some(meter.clone()),
+            metrics: parts.metrics.sampler.clone(),
+        },
+    );
+    stages
+        .sample
+        .spawn("sampler", sampler.run(stages.sample.clone()));
+    let lane = |taken,
+                settings: LaneSettings,
+                catalogue: &Catalogue,
+                (live_metrics, builder_metrics),
+                meter| {
+        let parts = lane::Parts {
+            catalogue: catalogue.clone(),
+            view: parts.view.clone(),
+            clock: Arc::clone(&parts.clock),
+            live_metrics,
+            builder_metrics,
+            meter,
+        };
+        let (build, live) = (&stages.build, &stages.live);
+        Lane::start(
+            taken,
+            settings.live,
+            settings.builder,
+            parts,
+            lane::Stages { build, live },
+        )
+    };
+    let Metrics { kept, dropped, .. } = parts.metrics.clone();
+    let dropped = lane(
+        topics.dropped,
+        settings.dropped,
+        &parts.dropped,
+        dropped,
+        None,
+    );
+    let mut lane = lane(topics.spans, settings.kept, &parts.kept, kept, Some(meter));
+    (lane.arrivals, lane.dropped) = (Some(arrivals), Some(Arc::new(dropped)));
+    lane
+}

@@ -1,0 +1,469 @@
+//! One log in a bucket, as those see it who write to it and read from it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use takt_model::{TenantId, UnixNano};
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, sleep};
+
+use super::Settings;
+use super::entry::Head;
+use super::objects::{Found, Objects};
+use super::take::Left;
+use crate::flaws::Flaw;
+use crate::{Append, AppendError, Batch, Intake, Log, LogId, Note, Offset, ReadError, Record};
+
+/// When an entry takes longer, clients are refused instead of being made to wait behind it.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
+/// So many entries are fetched at once.
+const READ_AHEAD: usize = 16;
+const READ_AGAIN: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(super) struct Chain {
+    id: LogId,
+    /// How many fences it has.
+    pub(super) term: u64,
+    fences: Vec<u64>,
+    pub(super) objects: Objects,
+    pub(super) settings: Settings,
+    state: Mutex<State>,
+    /// Something was put into the queue.
+    wake: Notify,
+    end: watch::Sender<Offset>,
+    lost: watch::Sender<bool>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queue: VecDeque<Waiting>,
+    /// Bytes of records in the queue, and in the entry that is under way.
+    queued: usize,
+    sent: usize,
+    /// Since when an entry is under way, and what the store said last.
+    under_way: Option<(Instant, Option<String>)>,
+    takes_no_requests: bool,
+    shut: Option<AppendError>,
+    /// The entries with records from the mark on, in order.
+    stored: VecDeque<Stored>,
+    cached: usize,
+    mark: Offset,
+    /// Entries from the first to the second are there, and needed no more.
+    deletable: (u64, u64),
+}
+
+/// Something for the next entry.
+#[derive(Debug, Default)]
+pub(super) struct Waiting {
+    pub(super) records: Vec<Append>,
+    pub(super) notes: Vec<Note>,
+    pub(super) ends: bool,
+    bytes: usize,
+    done: Option<oneshot::Sender<Result<(), AppendError>>>,
+}
+
+impl Waiting {
+    pub(super) fn answer(&mut self, answer: Result<(), AppendError>) {
+        if let Some(done) = self.done.take() {
+            let _nobody_waits = done.send(answer);
+        }
+    }
+}
+
+/// An entry with records.
+#[derive(Debug, Clone)]
+pub(super) struct Stored {
+    number: u64,
+    pub(super) first: u64,
+    end: u64,
+    bytes: usize,
+    /// As long as they are kept in memory.
+    records: Option<Arc<[Record]>>,
+}
+
+impl Stored {
+    pub(super) fn of(number: u64, head: &Head) -> Option<Self> {
+        (head.records > 0).then_some(Self {
+            number,
+            first: head.first,
+            end: head.first + head.records,
+            bytes: head.bytes,
+            records: None,
+        })
+    }
+}
+
+fn gauged(bytes: usize) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}
+
+impl Chain {
+    pub(super) fn new(
+        id: LogId,
+        objects: Objects,
+        settings: Settings,
+        left: &Left,
+        lost: watch::Sender<bool>,
+    ) -> Self {
+        let head = &left.tail.head;
+        let state = State {
+            stored: left.stored.iter().cloned().collect(),
+            mark: left.tail.cuts.mark(),
+            deletable: (left.oldest, left.oldest),
+            ..State::default()
+        };
+        Self {
+            id,
+            term: head.fences.len() as u64,
+            fences: head.fences.clone(),
+            objects,
+            settings,
+            state: Mutex::new(state),
+            wake: Notify::new(),
+            end: watch::Sender::new(Offset(head.first + head.records)),
+            lost,
+        }
+    }
+
+    /// Has something written, and waits for that. Records are held against the bound of the queue; a client's are refused for more reasons.
+    async fn write(&self, mut waiting: Waiting, is_request: bool) -> Result<(), AppendError> {
+        let (done, answer) = oneshot::channel();
+        waiting.bytes = waiting.records.iter().map(|record| record.body.len()).sum();
+        waiting.done = Some(done);
+        {
+            let mut state = self.state.lock();
+            state.shut.clone().map_or(Ok(()), Err)?;
+            if is_request {
+                state.admit()?;
+            }
+            let held = state.queued + state.sent;
+            if waiting.bytes > 0 && held > 0 && held + waiting.bytes > self.settings.queue_bytes {
+                return Err(AppendError::Busy);
+            }
+            state.queued += waiting.bytes;
+            self.objects.metrics.waiting.inc_by(gauged(waiting.bytes));
+            state.queue.push_back(waiting);
+        }
+        self.wake.notify_one();
+        answer.await.unwrap_or(Err(AppendError::Closed))
+    }
+
+    /// Completes when something waits, with so many bytes of records if more than one is asked for.
+    pub(super) async fn waits(&self, bytes: usize) {
+        let is_enough = |state: &State| !state.queue.is_empty() && state.queued.max(1) >= bytes;
+        while !is_enough(&self.state.lock()) {
+            self.wake.notified().await;
+        }
+    }
+
+    /// What goes into the next entry. Requests that nobody waits for any more are sent again, and need not be here twice.
+    pub(super) fn next_batch(&self) -> Vec<Waiting> {
+        let (mut state, mut batch) = (self.state.lock(), Vec::new());
+        while state.sent < self.settings.entry_bytes
+            && let Some(waiting) = state.queue.pop_front()
+        {
+            state.queued -= waiting.bytes;
+            if waiting.bytes > 0 && waiting.done.as_ref().is_none_or(oneshot::Sender::is_closed) {
+                self.objects.metrics.waiting.dec_by(gauged(waiting.bytes));
+                continue;
+            }
+            state.sent += waiting.bytes;
+            batch.push(waiting);
+        }
+        state.under_way = (!batch.is_empty()).then(|| (Instant::now(), None));
+        batch
+    }
+
+    /// An attempt to store an entry has failed; another follows.
+    pub(super) fn failed(&self, error: String) {
+        self.objects.metrics.failures.inc();
+        if let Some((_, said)) = &mut self.state.lock().under_way {
+            if said.is_none() {
+                tracing::warn!(log = %self.objects.dir, error, "an entry is not stored; it is tried until it is");
+            }
+            *said = Some(error);
+        }
+    }
+
+    /// An entry of so many bytes is stored: its records can be read.
+    pub(super) fn publish(&self, number: u64, head: &Head, records: Vec<Append>, packed: usize) {
+        let (mut state, metrics) = (self.state.lock(), &self.objects.metrics);
+        metrics.groups.inc();
+        metrics.records.inc_by(head.records);
+        metrics.bytes.inc_by(head.bytes as u64);
+        metrics.put_bytes.inc_by(packed as u64);
+        metrics
+            .waiting
+            .dec_by(gauged(std::mem::take(&mut state.sent)));
+        let cached = state.cached;
+        if let Some(stored) = Stored::of(number, head) {
+            let records = (head.first..).zip(records).map(|(offset, append)| Record {
+                offset: Offset(offset),
+                tenant: append.tenant,
+                received: append.received,
+                origin: append.origin,
+                body: append.body,
+            });
+            state.cached += stored.bytes;
+            let records = Some(records.collect());
+            state.stored.push_back(Stored { records, ..stored });
+        }
+        (state.under_way, state.mark) = (None, Offset(head.mark));
+        state.deletable.1 = head.needed;
+        state.trim(self.settings.cache_bytes);
+        metrics.cached.inc_by(gauged(state.cached) - gauged(cached));
+        self.end.send_replace(Offset(head.first + head.records));
+    }
+
+    /// Nothing is written any more.
+    pub(super) fn shut(&self, why: AppendError) {
+        let (mut state, metrics) = (self.state.lock(), &self.objects.metrics);
+        metrics.waiting.dec_by(gauged(state.queued + state.sent));
+        metrics.cached.dec_by(gauged(state.cached));
+        state.trim(0);
+        (state.queued, state.sent) = (0, 0);
+        for mut waiting in state.queue.drain(..) {
+            waiting.answer(Err(why.clone()));
+        }
+        if why == AppendError::Fenced {
+            self.lost.send_replace(true);
+        }
+        state.shut = Some(why);
+    }
+
+    /// The first entry with a record from this one on.
+    pub(super) fn entry_of(&self, offset: Offset) -> Option<u64> {
+        let state = self.state.lock();
+        let at = state
+            .stored
+            .partition_point(|stored| stored.end <= offset.0);
+        state.stored.get(at).map(|stored| stored.number)
+    }
+
+    pub(super) async fn stop_intake(&self) {
+        let is_busy = {
+            let mut state = self.state.lock();
+            state.takes_no_requests = true;
+            state.queued + state.sent > 0
+        };
+        if is_busy {
+            // Behind them in the queue. Why it fails, if it does, is heard by who ends the log.
+            let _written = self.note(Vec::new()).await;
+        }
+    }
+
+    /// Whether every record is in a block.
+    pub(super) fn is_stored(&self) -> bool {
+        let state = self.state.lock();
+        state.mark >= *self.end.borrow() && state.queued + state.sent == 0
+    }
+
+    pub(super) async fn end(&self) -> Result<(), AppendError> {
+        let end = Waiting {
+            ends: true,
+            ..Waiting::default()
+        };
+        self.write(end, false).await
+    }
+
+    /// The records of an entry; none of one that is lost.
+    async fn fetch(&self, stored: &Stored) -> Result<Arc<[Record]>, ReadError> {
+        if let Some(records) = &stored.records {
+            return Ok(Arc::clone(records));
+        }
+        let gone = || ReadError::Gone(Offset(stored.first));
+        let found = loop {
+            match self.objects.whole(stored.number).await {
+                Ok(found) => break found,
+                Err(_) if self.state.lock().shut.is_some() => return Err(gone()),
+                Err(error) => {
+                    tracing::debug!(%error, "an entry is not read; it is tried until it is")
+                }
+            }
+            sleep(READ_AGAIN).await;
+        };
+        if let Found::Entry(entry) = found
+            && entry.head.first == stored.first
+            && entry.head.first + entry.head.records == stored.end
+            && let Some(records) = takt_kit::blocking(move || entry.records()).await
+        {
+            return Ok(records.into());
+        }
+        // Whoever has taken the log over may have deleted it.
+        self.note(Vec::new()).await.map_err(|_| gone())?;
+        self.objects.metrics.lost.inc();
+        tracing::error!(entry = %self.objects.path(stored.number), "an entry of the journal is missing or damaged: its spans are lost");
+        Ok(Arc::default())
+    }
+}
+
+impl State {
+    /// Whether a client's request is taken.
+    fn admit(&self) -> Result<(), AppendError> {
+        match &self.under_way {
+            _ if self.takes_no_requests => Err(AppendError::Closed),
+            Some((since, said)) if since.elapsed() >= STALLED_AFTER => {
+                // What the store said names buckets and hosts, which are no business of clients.
+                let how = if said.is_some() {
+                    "refuses"
+                } else {
+                    "does not answer"
+                };
+                Err(AppendError::Failed(format!("its bucket {how}")))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Forgets what is before the mark, and keeps no more than so many bytes of the newest records.
+    fn trim(&mut self, most: usize) {
+        let mark = self.mark.0;
+        while let Some(gone) = self.stored.pop_front_if(|stored| stored.end <= mark) {
+            self.cached -= gone.records.map_or(0, |_| gone.bytes);
+        }
+        let first = self
+            .stored
+            .partition_point(|stored| stored.records.is_none());
+        for stored in self.stored.range_mut(first..) {
+            if self.cached <= most {
+                break;
+            }
+            self.cached -= stored.bytes;
+            stored.records = None;
+        }
+    }
+}
+
+#[async_trait]
+impl Intake for Chain {
+    async fn append(
+        &self,
+        tenant: &TenantId,
+        received: UnixNano,
+        body: Bytes,
+    ) -> Result<(), AppendError> {
+        let (bytes, limit) = (body.len(), self.settings.max_record_bytes);
+        if bytes > limit {
+            return Err(AppendError::TooLarge { bytes, limit });
+        }
+        let record = Append {
+            tenant: tenant.clone(),
+            received,
+            origin: None,
+            body,
+        };
+        let waiting = Waiting {
+            records: vec![record],
+            ..Waiting::default()
+        };
+        self.write(waiting, true).await
+    }
+
+    async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError> {
+        let waiting = Waiting {
+            records,
+            ..Waiting::default()
+        };
+        self.write(waiting, false).await
+    }
+
+    fn max_record_bytes(&self) -> usize {
+        self.settings.max_record_bytes
+    }
+}
+
+#[async_trait]
+impl Log for Chain {
+    fn id(&self) -> LogId {
+        self.id
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn watch(&self) -> watch::Receiver<Offset> {
+        self.end.subscribe()
+    }
+
+    async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
+        let (entries, end) = {
+            let state = self.state.lock();
+            let first = state.stored.partition_point(|stored| stored.end <= from.0);
+            let mut left = max_bytes.max(1);
+            let fits = |stored: &&Stored| {
+                let fits = left > 0;
+                // Most of the first one may be read already.
+                left = left.saturating_sub(if stored.first < from.0 {
+                    0
+                } else {
+                    stored.bytes
+                });
+                fits
+            };
+            let entries = state
+                .stored
+                .range(first..)
+                .take(READ_AHEAD)
+                .take_while(fits);
+            (entries.cloned().collect::<Vec<_>>(), *self.end.borrow())
+        };
+        let mut next = entries
+            .last()
+            .map_or_else(|| end.max(from), |last| Offset(last.end));
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for fetched in join_all(entries.iter().map(|stored| self.fetch(stored))).await {
+            for record in fetched?.iter().filter(|record| record.offset >= from) {
+                // An entry that had to be fetched is read to its end, or it would be fetched again.
+                if bytes >= max_bytes.max(1) && entries.iter().all(|it| it.records.is_some()) {
+                    next = next.min(record.offset);
+                    break;
+                }
+                bytes += record.size();
+                records.push(record.clone());
+            }
+        }
+        Ok(Batch { records, next })
+    }
+
+    async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError> {
+        let waiting = Waiting {
+            notes,
+            ..Waiting::default()
+        };
+        self.write(waiting, false).await
+    }
+
+    async fn forget(&self, before: Offset) -> Result<(), AppendError> {
+        if before > self.state.lock().mark {
+            self.note(vec![Note::Mark(before)]).await?;
+        }
+        let (from, to) = self.state.lock().deletable;
+        let stays = |number: &u64| self.fences.contains(number) && !Flaw::ForgetFences.is_on();
+        let deleted = self
+            .objects
+            .delete((from..to).filter(|number| !stays(number)))
+            .await;
+        deleted.map_err(|error| AppendError::Failed(error.to_string()))?;
+        let mut state = self.state.lock();
+        state.deletable.0 = state.deletable.0.max(to);
+        Ok(())
+    }
+
+    /// Every entry can be deleted by itself.
+    async fn part(&self) -> Result<Offset, AppendError> {
+        let shut = self.state.lock().shut.clone();
+        shut.map_or_else(|| Ok(*self.end.borrow()), Err)
+    }
+
+    /// Nothing that waits was acknowledged, and the bucket may be away.
+    async fn close(&self) {
+        self.state.lock().takes_no_requests = true;
+    }
+}

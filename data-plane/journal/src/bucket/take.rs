@@ -1,0 +1,105 @@
+//! Taking a log over: after a crash, a restart or a wrong suspicion, always the same.
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::chain::Stored;
+use super::entry::{self, Head, Kind};
+use super::objects::{Created, Found, Objects};
+use super::writer::Tail;
+use crate::flaws::Flaw;
+use crate::{Note, Offset, OpenError};
+
+/// So many heads are read at once.
+const AT_ONCE: usize = 32;
+
+/// A log as its last owner left it.
+#[derive(Debug, Default)]
+pub(super) struct Left {
+    pub(super) tail: Tail,
+    /// The entries with records that are still needed, in order.
+    pub(super) stored: Vec<Stored>,
+    /// The first entry that may not be deleted yet.
+    pub(super) oldest: u64,
+}
+
+/// Creates the entry that the owner would create next. From then on nothing of that one is stored.
+///
+/// # Errors
+/// [`OpenError::Ended`] if there is nothing to take; when the store cannot be asked, or this version cannot read the log.
+pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenError> {
+    loop {
+        let (number, last) = match objects.newest().await? {
+            Some((_, head)) if head.kind == Kind::End => return Err(OpenError::Ended),
+            Some((last, head)) => (last + 1, head),
+            None => (0, Head::first()),
+        };
+        let mut head = last.next(Kind::Fence, node);
+        head.fences.push(number);
+        let bytes = entry::encode(&mut head, &[], &[]);
+        if objects.create(number, head.id, &bytes).await? != Created::Ours {
+            continue;
+        }
+        // Who slept since the first look may have filled a gap that was deleted meanwhile. That fence stays, and fences nobody.
+        let numbers = objects.numbers().await?;
+        if numbers.last() == Some(&number) || Flaw::NoSecondLook.is_on() {
+            return read(objects, &numbers, number, head).await;
+        }
+    }
+}
+
+/// What the entries before a fence say. What cannot be read is passed over: the rest is not to be lost with it.
+async fn read(
+    objects: &Objects,
+    numbers: &[u64],
+    fence: u64,
+    head: Head,
+) -> Result<Left, OpenError> {
+    let oldest = numbers.first().copied().unwrap_or_default();
+    let from = if Flaw::NoMark.is_on() {
+        oldest
+    } else {
+        head.needed
+    };
+    let base = head.base;
+    let entries = stream::iter(from..fence).map(|number| async move {
+        let mut found = objects.beginning(number).await?;
+        if matches!(&found, Found::Entry(entry) if number >= base && entry.notes().is_none()) {
+            found = objects.whole(number).await?;
+        }
+        Ok::<_, OpenError>((number, found))
+    });
+    let mut entries = entries.buffered(AT_ONCE);
+    let (mut tail, mut stored) = (Tail::default(), Vec::new());
+    while let Some((number, found)) = entries.try_next().await? {
+        let notes = match &found {
+            Found::Entry(entry) => {
+                stored.extend(Stored::of(number, &entry.head));
+                if number < base {
+                    Some(Vec::new())
+                } else {
+                    entry.notes()
+                }
+            }
+            Found::Damaged | Found::Absent => None,
+        };
+        match notes {
+            Some(notes) => notes.iter().for_each(|note| tail.cuts.apply(note)),
+            // Deleted by the next owner already; the first write tells.
+            None if objects.numbers().await?.last() > Some(&fence) => break,
+            None => {
+                objects.metrics.lost.inc();
+                tracing::error!(entry = %objects.path(number), "an entry of the journal is missing or damaged: its spans are lost, and others may be stored twice");
+            }
+        }
+    }
+    tail.cuts.apply(&Note::Mark(Offset(head.mark)));
+    if let Some(first) = stored.first().filter(|_| Flaw::NoMark.is_on()) {
+        tail.cuts.unmark(Offset(first.first));
+    }
+    (tail.number, tail.head) = (fence + 1, head);
+    Ok(Left {
+        tail,
+        stored,
+        oldest,
+    })
+}

@@ -1,0 +1,172 @@
+//! What one owner after the other does; what several do at once is in the simulation of `tests/chaos/sim`.
+
+use bytes::Bytes;
+use object_store::memory::InMemory;
+use takt_model::TenantId;
+
+use super::*;
+use crate::Note;
+
+struct World {
+    store: Arc<InMemory>,
+    bucket: Bucket,
+    tasks: Tasks,
+}
+
+impl World {
+    fn new() -> Self {
+        let store = Arc::new(InMemory::new());
+        let settings = Settings {
+            cache_bytes: 100,
+            queue_bytes: 1000,
+            ..Settings::default()
+        };
+        Self {
+            bucket: Bucket::new(store.clone(), "j".into(), settings, Metrics::default()),
+            store,
+            tasks: Tasks::default(),
+        }
+    }
+
+    async fn begin(&self) -> (Held, Taken) {
+        let held = self
+            .bucket
+            .begin("a", UnixNano(0), &self.tasks)
+            .await
+            .unwrap();
+        let taken = held.take(Topic::SPANS).await.unwrap();
+        (held, taken)
+    }
+
+    fn heir(&self, of: &Held) -> Held {
+        self.bucket.take_over(of.name().clone(), "b", &self.tasks)
+    }
+
+    fn spans(&self, held: &Held) -> Objects {
+        self.bucket.objects(held.name(), Topic::SPANS)
+    }
+}
+
+async fn append(taken: &Taken, byte: u8) -> Result<(), AppendError> {
+    let body = Bytes::from(vec![byte; 100]);
+    taken
+        .intake
+        .append(&TenantId::single(), UnixNano(1), body)
+        .await
+}
+
+async fn read(taken: &Taken) -> Vec<u8> {
+    let batch = taken.log.read(taken.cuts.mark(), usize::MAX).await.unwrap();
+    batch.records.iter().map(|record| record.body[0]).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_that_wait_share_one_entry_and_more_than_the_bound_are_refused() {
+    let world = World::new();
+    let (held, taken) = world.begin().await;
+    let began = Instant::now();
+    append(&taken, 0).await.unwrap();
+    assert_eq!(
+        began.elapsed(),
+        Duration::ZERO,
+        "after a pause nobody waits"
+    );
+    let answers = join_all((1..=11).map(|byte| append(&taken, byte))).await;
+    assert_eq!(began.elapsed(), Settings::default().interval);
+    assert_eq!(answers[9..], [Ok(()), Err(AppendError::Busy)]);
+    assert_eq!(world.spans(&held).numbers().await.unwrap(), [0, 1]);
+    assert_eq!(read(&taken).await, (0..=10).collect::<Vec<u8>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_heir_has_records_and_notes_and_the_owner_is_refused_even_after_the_end() {
+    let world = World::new();
+    let (held, taken) = world.begin().await;
+    taken
+        .log
+        .note(vec![Note::Usage("used".into())])
+        .await
+        .unwrap();
+    for byte in 0..3 {
+        append(&taken, byte).await.unwrap();
+    }
+    taken.log.forget(Offset(1)).await.unwrap();
+    assert_eq!(world.spans(&held).numbers().await.unwrap(), [2, 3, 4]);
+
+    let heir = world.heir(&held);
+    let inherited = heir.take(Topic::SPANS).await.unwrap();
+    assert_eq!(
+        (read(&inherited).await, inherited.cuts.usage()),
+        (vec![1, 2], Some("used"))
+    );
+    assert!(heir.end().await.is_err(), "two records are in no block");
+    inherited.log.forget(Offset(3)).await.unwrap();
+    heir.end().await.unwrap();
+    assert_eq!(
+        world.spans(&held).numbers().await.unwrap(),
+        [5, 7],
+        "fence and end"
+    );
+    assert!(world.bucket.open().await.unwrap().is_empty());
+
+    assert_eq!(append(&taken, 3).await, Err(AppendError::Fenced));
+    held.lost().await;
+    let late = world.heir(&held).take(Topic::SPANS).await;
+    assert!(matches!(late, Err(OpenError::Ended)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_entry_costs_its_own_records_and_a_newer_one_is_left_alone() {
+    let world = World::new();
+    let (held, taken) = world.begin().await;
+    for byte in 0..4 {
+        append(&taken, byte).await.unwrap();
+    }
+    let path = |number| world.spans(&held).path(number);
+    let bytes = async |number| {
+        world
+            .store
+            .get(&path(number))
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap()
+            .to_vec()
+    };
+    let mut newer = bytes(3).await;
+    newer[7] = b'2';
+    world.store.put(&path(3), newer.into()).await.unwrap();
+    let refused = world.heir(&held).take(Topic::SPANS).await;
+    assert!(matches!(refused, Err(OpenError::Newer(_))), "{refused:?}");
+    assert_eq!(world.spans(&held).numbers().await.unwrap(), [0, 1, 2, 3]);
+
+    let mut damaged = bytes(1).await;
+    *damaged.last_mut().unwrap() ^= 1;
+    world.store.put(&path(1), damaged.into()).await.unwrap();
+    world.store.put(&path(3), PutPayload::new()).await.unwrap();
+    let inherited = world.heir(&held).take(Topic::SPANS).await.unwrap();
+    assert_eq!(read(&inherited).await, [0, 2]);
+    assert_eq!(world.bucket.metrics.lost.get(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn fences_go_after_thirty_days_and_open_logs_never() {
+    let world = World::new();
+    let (ended, _) = world.begin().await;
+    let (open, taken) = world.begin().await;
+    assert_eq!((ended.name().slot, open.name().slot), (0, 1));
+    append(&taken, 0).await.unwrap();
+    ended.end().await.unwrap();
+    let written = world
+        .store
+        .head(&world.spans(&ended).path(0))
+        .await
+        .unwrap();
+    let written = UnixNano::from_secs(written.last_modified.timestamp().cast_unsigned());
+    for (after, left) in [(FENCES_KEPT / 2, 1), (FENCES_KEPT * 2, 0)] {
+        world.bucket.sweep(written.plus(after)).await.unwrap();
+        assert_eq!(world.spans(&ended).numbers().await.unwrap().len(), left);
+        assert_eq!(world.spans(&open).numbers().await.unwrap(), [0]);
+    }
+}

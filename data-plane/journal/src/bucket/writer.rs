@@ -1,0 +1,142 @@
+//! Writes the entries of a log: one at a time, each with all that waits.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use takt_kit::Tasks;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::chain::{Chain, Waiting};
+use super::entry::{self, Head, Kind};
+use super::objects::Created;
+use crate::flaws::Flaw;
+use crate::{Append, AppendError, Cuts, Note};
+
+/// After so many entries one says everything again: the next owner reads the notes of no more.
+const BASE_EVERY: u64 = 64;
+const RETRY_FIRST: Duration = Duration::from_millis(20);
+const RETRY_MOST: Duration = Duration::from_secs(1);
+
+/// Where a log ends.
+#[derive(Debug)]
+pub(super) struct Tail {
+    /// Of the next entry.
+    pub(super) number: u64,
+    /// Of the last one.
+    pub(super) head: Head,
+    pub(super) cuts: Cuts,
+}
+
+impl Default for Tail {
+    fn default() -> Self {
+        Self {
+            number: 0,
+            head: Head::first(),
+            cuts: Cuts::default(),
+        }
+    }
+}
+
+/// Writes until the log has ended or is another's, or `tasks` stop.
+pub(super) async fn run(
+    chain: Arc<Chain>,
+    tail: Tail,
+    node: String,
+    tasks: Tasks,
+) -> Result<(), Infallible> {
+    let why = tokio::select! {
+        biased;
+        () = tasks.stopped() => AppendError::Closed,
+        why = write(&chain, tail, &node) => why,
+    };
+    chain.shut(why);
+    Ok(())
+}
+
+async fn write(chain: &Chain, mut tail: Tail, node: &str) -> AppendError {
+    let mut due = Instant::now();
+    loop {
+        chain.waits(1).await;
+        tokio::select! {
+            biased;
+            () = chain.waits(chain.settings.entry_bytes) => {}
+            () = sleep_until(due) => {}
+        }
+        let mut batch = chain.next_batch();
+        if batch.is_empty() {
+            continue;
+        }
+        due = Instant::now() + chain.settings.interval;
+        if Flaw::AcknowledgeBeforePut.is_on() {
+            batch.iter_mut().for_each(|waiting| waiting.answer(Ok(())));
+        }
+        let (mut head, notes, records) = tail.next(chain, &mut batch, node);
+        let encode = move || (entry::encode(&mut head, &notes, &records), head, records);
+        let (bytes, head, records) = takt_kit::blocking(encode).await;
+        if !create(chain, tail.number, &head, &bytes).await {
+            batch
+                .iter_mut()
+                .for_each(|waiting| waiting.answer(Err(AppendError::Fenced)));
+            return AppendError::Fenced;
+        }
+        chain.publish(tail.number, &head, records, bytes.len());
+        batch.iter_mut().for_each(|waiting| waiting.answer(Ok(())));
+        if head.kind == Kind::End {
+            return AppendError::Closed;
+        }
+        (tail.number, tail.head) = (tail.number + 1, head);
+    }
+}
+
+impl Tail {
+    /// What the next entry holds.
+    fn next(
+        &mut self,
+        chain: &Chain,
+        batch: &mut [Waiting],
+        node: &str,
+    ) -> (Head, Vec<Note>, Vec<Append>) {
+        let (mut notes, mut records) = (Vec::new(), Vec::new());
+        for waiting in &mut *batch {
+            records.append(&mut waiting.records);
+            notes.append(&mut waiting.notes);
+        }
+        // So the next owner need not unpack records to know how far their source was copied.
+        let origins = records.iter().filter_map(|record| record.origin);
+        let last: std::collections::BTreeMap<_, _> =
+            origins.map(|origin| (origin.log, origin)).collect();
+        notes.extend(last.into_values().map(Note::Copied));
+        notes.iter().for_each(|note| self.cuts.apply(note));
+
+        let ends = batch.iter().any(|waiting| waiting.ends);
+        let mut head = self
+            .head
+            .next(if ends { Kind::End } else { Kind::Spans }, node);
+        (head.records, head.mark) = (records.len() as u64, self.cuts.mark().0);
+        let marked = chain.entry_of(self.cuts.mark()).unwrap_or(self.number);
+        // An entry is not kept for its notes alone: it may have spans that are to be gone.
+        if self.number >= head.base + BASE_EVERY || head.base < marked && head.mark > self.head.mark
+        {
+            (head.base, notes) = (self.number, vec![Note::All(self.cuts.clone())]);
+        }
+        head.needed = marked.min(head.base);
+        (head, notes, records)
+    }
+}
+
+/// Tries until the entry is stored. False when another's is.
+async fn create(chain: &Chain, number: u64, head: &Head, bytes: &Bytes) -> bool {
+    let mut pause = RETRY_FIRST;
+    loop {
+        match chain.objects.create(number, head.id, bytes).await {
+            Ok(Created::Ours) => return true,
+            Ok(Created::Theirs) => return false,
+            Ok(Created::Nothing) => {}
+            Err(error) => chain.failed(error.to_string()),
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(RETRY_MOST);
+    }
+}

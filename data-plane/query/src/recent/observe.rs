@@ -1,0 +1,171 @@
+//! What processes remember of a tenant's traffic beside its spans. Each has seen a part of it.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use takt_ingest::sampler::Arrivals;
+use takt_model::{TenantId, TraceId};
+use takt_sampling::{Anomaly, Day};
+use takt_wire::takt::query::v1::ObserveRequest;
+use tokio::time::timeout;
+
+use super::remote::client;
+use crate::frontend::Frontend;
+
+/// Either of one trace, or of all.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Observed {
+    /// Today and yesterday, the newer first.
+    pub(crate) days: Vec<Day>,
+    /// With the policy that found each, the newest first.
+    pub(crate) anomalies: Vec<(u32, Anomaly)>,
+    /// Spans and bytes of the last hour, by reason.
+    pub(crate) refusals: BTreeMap<String, (u64, u64)>,
+    /// When spans of the trace were refused last, in seconds since the Unix epoch, and why.
+    pub(crate) refused: Option<(u64, String)>,
+    pub(crate) standing: Option<Standing>,
+    /// Why this may not be all.
+    pub(crate) missing: Vec<String>,
+}
+
+/// How a trace stands with a sampler.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Standing {
+    Waiting,
+    Dropped {
+        by: Option<u32>,
+        threshold: u64,
+        version: u64,
+    },
+}
+
+impl Observed {
+    fn join(&mut self, other: Self) {
+        for day in other.days {
+            match self.days.iter_mut().find(|it| it.start == day.start) {
+                Some(same) => same.join(day),
+                None => self.days.push(day),
+            }
+        }
+        self.days.sort_by_key(|day| Reverse(day.start));
+        // Each sampler finds the same by itself, at about the same time.
+        let before = self.anomalies.len();
+        for (policy, found) in other.anomalies {
+            let is_same = |(by, known): &(u32, Anomaly)| {
+                (*by, known.symptom, &known.service, &known.operation)
+                    == (policy, found.symptom, &found.service, &found.operation)
+                    && known.since <= found.until
+                    && found.since <= known.until
+            };
+            if !self.anomalies[..before].iter().any(is_same) {
+                self.anomalies.push((policy, found));
+            }
+        }
+        self.anomalies.sort_by_key(|(_, it)| Reverse(it.since));
+        for (reason, (spans, bytes)) in other.refusals {
+            let sum = self.refusals.entry(reason).or_default();
+            *sum = (sum.0.saturating_add(spans), sum.1.saturating_add(bytes));
+        }
+        self.refused = self.refused.take().max(other.refused);
+        self.standing = self.standing.or(other.standing);
+        self.missing.extend(other.missing);
+    }
+}
+
+impl Frontend {
+    /// What all processes that are there remember.
+    pub(crate) async fn observed(&self, tenant: &TenantId, about: Option<TraceId>) -> Observed {
+        let others = self
+            .peers()
+            .into_iter()
+            .flat_map(takt_peers::Peers::answering);
+        let there = others.map(|peer| async move {
+            let request = ObserveRequest {
+                tenant: tenant.to_string(),
+                trace_id: about.map(|id| id.0.to_vec()).unwrap_or_default(),
+            };
+            let mut client = client(&peer);
+            let told = timeout(
+                self.settings().querier_timeout,
+                peer.call(client.observe(request)),
+            )
+            .await;
+            let told = told.ok().and_then(Result::ok);
+            let told = told.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
+            told.unwrap_or_else(|| Observed {
+                missing: vec!["a process of the cluster does not answer".to_owned()],
+                ..Observed::default()
+            })
+        });
+        let (mut all, there) = futures::join!(self.observed_here(tenant, about), join_all(there));
+        there.into_iter().for_each(|other| all.join(other));
+        all
+    }
+
+    pub(super) async fn observed_here(
+        &self,
+        tenant: &TenantId,
+        about: Option<TraceId>,
+    ) -> Observed {
+        let (mut all, now) = (Observed::default(), self.now());
+        match (self.refusals(), about) {
+            (Some(refusals), None) => all.refusals = refusals.last_hour(tenant, now),
+            (Some(refusals), Some(id)) => {
+                all.refused = refusals.of(tenant, id).map(|(at, why)| (at.as_secs(), why))
+            }
+            (None, _) => {}
+        }
+        for sampler in self.samplers() {
+            all.join(match about {
+                Some(id) => self.standing(&sampler, tenant, id).await,
+                None => {
+                    let seen = sampler.traffic(tenant, |traffic| Observed {
+                        days: traffic.days(now.as_secs()),
+                        anomalies: traffic
+                            .anomalies()
+                            .into_iter()
+                            .map(|(by, it)| (by.0, it))
+                            .collect(),
+                        ..Observed::default()
+                    });
+                    seen.unwrap_or_default()
+                }
+            });
+        }
+        all
+    }
+
+    async fn standing(&self, sampler: &Arrivals, tenant: &TenantId, id: TraceId) -> Observed {
+        let (view, wait, mut observed) = (
+            self.view(),
+            self.settings().journal_wait,
+            Observed::default(),
+        );
+        if view.sampling.of(tenant).is_some()
+            && !(self.lanes().catch_up(wait).await && sampler.catch_up(wait).await)
+        {
+            observed
+                .missing
+                .push("the sampler is still reading the journal".to_owned());
+        }
+        let stays = !view.limits(tenant).dropped_retention.is_zero();
+        observed.standing = match sampler.about(tenant, id) {
+            (_, Some(decision))
+                if !decision.is_kept && (!stays || sampler.has_copied(&decision)) =>
+            {
+                Some(Standing::Dropped {
+                    by: decision.by.map(|by| by.0),
+                    threshold: decision.threshold.get(),
+                    version: decision.version,
+                })
+            }
+            (_, Some(decision)) if !sampler.has_copied(&decision) => Some(Standing::Waiting),
+            (true, _) => Some(Standing::Waiting),
+            (false, _) => None,
+        };
+        observed
+    }
+}

@@ -1,0 +1,249 @@
+//! What the frontends of other processes call: `takt.query.v1.LiveService`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream, StreamExt as _};
+use parking_lot::Mutex;
+use takt_live::Segment;
+use takt_model::{TenantId, TraceId};
+use takt_trace::SpanColumns;
+use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
+use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};
+use tonic::{Request, Response, Status};
+
+use super::{Place, Snapshot, numbers, wire};
+use crate::failure::{Failure, status};
+use crate::frontend::{Frontend, in_segment};
+use crate::params::Invalid;
+use crate::remote::MAX_MESSAGE;
+use crate::run::job::ordinals;
+use crate::run::{self, ask_segment};
+use crate::work::QueryContext;
+
+/// A snapshot whose caller has neither ended the call nor been heard of is let go after this.
+const KEPT_AT_MOST: Duration = Duration::from_secs(300);
+
+type Kept = Arc<Mutex<HashMap<u64, Vec<(TenantId, Segment)>>>>;
+
+/// Clones are the same.
+#[derive(Debug, Clone)]
+pub struct LiveService {
+    frontend: Frontend,
+    snapshots: Kept,
+}
+
+/// Lets a snapshot go when it is dropped.
+struct Keeping(Kept, u64);
+
+impl Drop for Keeping {
+    fn drop(&mut self) {
+        self.0.lock().remove(&self.1);
+    }
+}
+
+impl LiveService {
+    #[must_use]
+    pub fn new(frontend: Frontend) -> Self {
+        Self {
+            frontend,
+            snapshots: Kept::default(),
+        }
+    }
+
+    /// The gRPC service.
+    #[must_use]
+    pub fn server(self) -> LiveServiceServer<Self> {
+        LiveServiceServer::new(self).max_decoding_message_size(MAX_MESSAGE)
+    }
+
+    /// The snapshot as it is told, and the segments that can be asked.
+    async fn opened(
+        &self,
+        request: proto::OpenRequest,
+    ) -> Result<(proto::OpenResponse, Vec<(TenantId, Segment)>), Failure> {
+        let tenants = request.tenants.iter().map(|name| tenant(name));
+        let tenants: Vec<TenantId> = tenants.collect::<Result<_, _>>()?;
+        let about = request.trace_id.as_slice().try_into().ok().map(TraceId);
+        let frontend = self
+            .frontend
+            .waiting(Duration::from_nanos(request.wait_nanoseconds));
+        let frontend = frontend
+            .dropped()
+            .filter(|_| request.dropped)
+            .unwrap_or(frontend);
+        let Snapshot {
+            lanes,
+            segments,
+            news,
+            trace,
+        } = frontend.snapshot(&tenants, about).await;
+        let running =
+            frontend.begin_part(&tenants.first().cloned().unwrap_or_else(TenantId::single));
+        let (mut told, mut kept) = (Vec::new(), Vec::new());
+        for (at, recent) in segments {
+            let Place::Here(segment) = recent.place else {
+                continue;
+            };
+            let mut message = proto::Segment {
+                tenant: run::wire::small(at),
+                lane: run::wire::small(recent.lane),
+                block: segment
+                    .block()
+                    .map(|it| it.0.as_bytes().to_vec())
+                    .unwrap_or_default(),
+                ..proto::Segment::default()
+            };
+            match about.map(|id| segment.columns().traces.find(id)) {
+                Some(None) => continue,
+                Some(Some(trace)) => {
+                    let encode = move |columns: &SpanColumns, _: &QueryContext| {
+                        Ok(wire::spans(columns, &[trace]))
+                    };
+                    message.spans =
+                        Some(in_segment(&frontend, &segment, running.context(), encode).await?);
+                }
+                None => {
+                    message.traces = numbers(&segment);
+                    message.traces.sort_unstable();
+                    message.traces.dedup();
+                    kept.push((tenants[at].clone(), segment));
+                }
+            }
+            told.push(message);
+        }
+        let lanes = lanes.into_iter().map(|(tenure, is_read)| proto::Lane {
+            term: tenure.as_ref().map_or(0, |it| it.term),
+            log: tenure.map(|it| it.log.to_string()).unwrap_or_default(),
+            behind: !is_read,
+        });
+        let news = news.into_iter().map(|news| proto::News {
+            blocks: news
+                .blocks
+                .iter()
+                .map(|it| it.0.as_bytes().to_vec())
+                .collect(),
+            changes: news.changes,
+        });
+        let opened = proto::OpenResponse {
+            // Not counted: one from before a restart must not be taken for one from after.
+            snapshot: takt_kit::ids::seed(),
+            lanes: lanes.collect(),
+            segments: told,
+            news: news.collect(),
+            oversized: trace.is_oversized,
+            held_back: trace.is_held_back,
+        };
+        Ok((opened, kept))
+    }
+
+    async fn answer(
+        &self,
+        tenant: &TenantId,
+        segment: &Segment,
+        ask: Ask,
+    ) -> Result<Answer, Failure> {
+        let (frontend, running) = (&self.frontend, self.frontend.begin_part(tenant));
+        match ask {
+            Ask::Run(request) => {
+                let (question, skip) = run::wire::question(request, frontend)?;
+                let context = question.context_of_pieces(running.context());
+                let done = ask_segment(frontend, segment, question, skip, &context).await?;
+                Ok(Answer::Run(run::wire::response(
+                    done,
+                    context.cpu_nanoseconds(),
+                )))
+            }
+            Ask::Fetch(wanted) => {
+                let fetch = move |columns: &SpanColumns, _: &QueryContext| {
+                    Ok(Answer::Spans(wire::spans(
+                        columns,
+                        &ordinals(columns, &wanted.traces),
+                    )))
+                };
+                in_segment(frontend, segment, running.context(), fetch).await
+            }
+            Ask::Summarize(wanted) => {
+                let summarize = move |columns: &SpanColumns, _: &QueryContext| {
+                    let traces = ordinals(columns, &wanted.traces).into_iter();
+                    let traces = traces
+                        .map(|it| wire::summary(columns.summary(it)))
+                        .collect();
+                    Ok(Answer::Summaries(proto::Summaries { traces }))
+                };
+                in_segment(frontend, segment, running.context(), summarize).await
+            }
+        }
+    }
+}
+
+fn tenant(name: &str) -> Result<TenantId, Failure> {
+    TenantId::new(name).map_err(|error| Invalid::rule(error.to_string()).into())
+}
+
+#[tonic::async_trait]
+impl live_service_server::LiveService for LiveService {
+    type OpenStream = BoxStream<'static, Result<proto::OpenResponse, Status>>;
+
+    async fn open(
+        &self,
+        request: Request<proto::OpenRequest>,
+    ) -> Result<Response<Self::OpenStream>, Status> {
+        let (opened, kept) = self
+            .opened(request.into_inner())
+            .await
+            .map_err(|it| status(&it))?;
+        let snapshot = opened.snapshot;
+        let opened = stream::iter([Ok(opened)]);
+        if kept.is_empty() {
+            return Ok(Response::new(opened.boxed()));
+        }
+        self.snapshots.lock().insert(snapshot, kept);
+        let keeping = Keeping(Arc::clone(&self.snapshots), snapshot);
+        let keep = stream::once(async move {
+            let _keeping = keeping;
+            tokio::time::sleep(KEPT_AT_MOST).await;
+            Err(Status::deadline_exceeded("the snapshot is kept no longer"))
+        });
+        Ok(Response::new(opened.chain(keep).boxed()))
+    }
+
+    async fn ask(
+        &self,
+        request: Request<proto::AskRequest>,
+    ) -> Result<Response<proto::AskResponse>, Status> {
+        let proto::AskRequest {
+            snapshot,
+            segment,
+            ask,
+        } = request.into_inner();
+        let kept = self
+            .snapshots
+            .lock()
+            .get(&snapshot)
+            .and_then(|it| it.get(segment as usize).cloned());
+        let (tenant, segment) =
+            kept.ok_or_else(|| Status::not_found("no such snapshot is kept"))?;
+        let ask = ask.ok_or_else(|| Status::unimplemented("this version cannot be asked that"))?;
+        let answer = self
+            .answer(&tenant, &segment, ask)
+            .await
+            .map_err(|it| status(&it))?;
+        Ok(Response::new(proto::AskResponse {
+            answer: Some(answer),
+        }))
+    }
+
+    async fn observe(
+        &self,
+        request: Request<proto::ObserveRequest>,
+    ) -> Result<Response<proto::ObserveResponse>, Status> {
+        let request = request.into_inner();
+        let tenant = tenant(&request.tenant).map_err(|it| status(&it))?;
+        let about = request.trace_id.as_slice().try_into().ok().map(TraceId);
+        let observed = serde_json::to_vec(&self.frontend.observed_here(&tenant, about).await);
+        let observed = observed.map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(proto::ObserveResponse { observed }))
+    }
+}

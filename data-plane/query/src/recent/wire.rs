@@ -1,0 +1,77 @@
+//! Spans and heads of traces, as `takt.query.v1` has them.
+
+use takt_model::BlockId;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::{SpanColumns, TraceSummary, encode};
+use takt_wire::takt::query::v1 as proto;
+use uuid::Uuid;
+
+use crate::failure::Failure;
+use crate::run::wire::trace_id;
+
+/// Some traces of columns, by their ordinals.
+pub(super) fn spans(columns: &SpanColumns, traces: &[u32]) -> proto::Spans {
+    let mut rows: Vec<u32> = traces.iter().flat_map(|it| columns.rows_of(*it)).collect();
+    rows.sort_unstable();
+    let table = &columns.traces;
+    let trace = |at: &u32| proto::Trace {
+        trace_id: table.id[*at as usize].0.to_vec(),
+        start: table.start[*at as usize],
+        end: table.end[*at as usize],
+        sets: Vec::new(),
+    };
+    proto::Spans {
+        otlp: encode::trace_proto(columns, &rows),
+        traces: traces.iter().map(trace).collect(),
+    }
+}
+
+pub(super) fn columns(spans: &proto::Spans) -> Result<SpanColumns, Failure> {
+    let mut columns = SpanColumns::default();
+    let all = DecodeLimits {
+        max_attribute_bytes: 0,
+    };
+    let decoded = Decoder::default().append(&mut columns, &spans.otlp, &all);
+    decoded.map_err(|error| Failure::Querier(format!("its spans do not decode: {error}")))?;
+    for trace in &spans.traces {
+        if let Some(at) = columns.traces.find(trace_id(&trace.trace_id)) {
+            columns.traces.start[at as usize] = trace.start;
+            columns.traces.end[at as usize] = trace.end;
+        }
+    }
+    Ok(columns)
+}
+
+pub(super) fn summary(head: TraceSummary) -> proto::Summary {
+    let service = |(name, spans, errors)| proto::summary::Service {
+        name,
+        spans,
+        errors,
+    };
+    proto::Summary {
+        trace_id: head.id.0.to_vec(),
+        start: head.start,
+        end: head.end,
+        root_service: head.root_service,
+        root_name: head.root_name,
+        root_start: head.root_start,
+        services: head.services.into_iter().map(service).collect(),
+    }
+}
+
+pub(super) fn head(summary: proto::Summary) -> TraceSummary {
+    let services = summary.services.into_iter();
+    TraceSummary {
+        id: trace_id(&summary.trace_id),
+        start: summary.start,
+        end: summary.end,
+        root_service: summary.root_service,
+        root_name: summary.root_name,
+        root_start: summary.root_start,
+        services: services.map(|it| (it.name, it.spans, it.errors)).collect(),
+    }
+}
+
+pub(super) fn block(bytes: &[u8]) -> Option<BlockId> {
+    Uuid::from_slice(bytes).ok().map(BlockId)
+}

@@ -1,0 +1,253 @@
+//! What a process is besides when it is one of many (`docs/scaling.md`).
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use takt_follower::{Following, Replicas};
+use takt_ingest::keeper::{self, ControlPlane, Keeper};
+use takt_ingest::{Lanes, Spool, pipeline};
+use takt_journal::bucket::Bucket;
+use takt_journal::{Local, Logs as _, Topic};
+use takt_log::{Dial, Handle};
+use takt_peers::{Census, Identity, Peers};
+use takt_reconcile::generation::{Generation, Place};
+use takt_reconcile::voters;
+use takt_wire::takt::admin::v1::Resource;
+use takt_wire::takt::control::v1::NodeRole;
+use tokio::time::{Instant, sleep};
+
+use super::{Control, Nodes, Server, wire};
+use crate::config::{Ack, Cluster};
+
+/// How long a process with a view of an earlier run waits for the control plane before it serves without.
+const JOINED_WITHIN: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How long a voter that stops waits for another to get its vote.
+const RELIEVED_WITHIN: Duration = Duration::from_secs(5);
+
+/// The bucket, and the control plane that was found there.
+pub(super) struct Entered {
+    pub(super) bucket: Bucket,
+    pub(super) generation: Generation,
+    /// How the control log starts.
+    pub(super) log: takt_log::Settings,
+}
+
+/// Whether the others know of this process, as far as it can tell them.
+#[derive(Debug, Clone)]
+pub(super) struct Membership {
+    node: String,
+    following: Following,
+    is_introduced: Arc<AtomicBool>,
+}
+
+impl Server<'_> {
+    /// Finds out whether the bucket can be used, and who is there already.
+    pub(super) async fn enter(&self, cluster: &Cluster, dial: &dyn Dial) -> Result<Entered> {
+        self.ensure_nothing_is_left().await?;
+        let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
+        let settings = wire::bucket(self.settings, cluster);
+        let bucket = Bucket::new(
+            Arc::clone(&store),
+            root.clone(),
+            settings,
+            self.journal.clone(),
+        );
+        bucket
+            .check()
+            .await
+            .context("this process cannot be one of a cluster")?;
+        let place = Place {
+            store,
+            dir: root.join("control"),
+            restore_after: cluster.restore_after,
+        };
+        let mut log = self.settings.control.log.clone();
+        let generation = place.enter(&mut log, dial).await?;
+        Ok(Entered {
+            bucket,
+            generation,
+            log,
+        })
+    }
+
+    /// Spans that this process acknowledged while it was alone would not be found.
+    async fn ensure_nothing_is_left(&self) -> Result<()> {
+        let journal = &self.settings.journal;
+        for topic in [Topic::SPANS, Topic::ARRIVALS] {
+            if !journal.dir.join(topic.0).exists() {
+                continue;
+            }
+            let taken = Local::new(journal.clone(), takt_journal::Metrics::default())
+                .take(topic)
+                .await?;
+            let is_left = taken.cuts.mark() < *taken.log.watch().borrow();
+            taken.log.close().await;
+            if is_left {
+                bail!(
+                    "`{}` has spans that are in no block: start once more without `cluster.enabled`, wait for `ingest.decision_wait`, and stop with SIGTERM",
+                    journal.dir.display()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Has the control plane kept in the bucket, and its voters chosen.
+    pub(super) fn keep_control(&self, generation: Generation, log: &Handle) {
+        let (address, stages) = (wire::address(self.settings), &self.stages);
+        let choosing = voters::run(log.clone(), address.clone(), stages.control.clone());
+        stages.control.spawn("control_voters", choosing);
+        let (log, tasks) = (log.clone(), stages.cluster.clone());
+        stages.cluster.spawn("control_generation", async move {
+            generation.keep(log.clone(), address, tasks).await?;
+            voters::relieved(&log, RELIEVED_WITHIN).await;
+            Ok::<_, anyhow::Error>(())
+        });
+    }
+
+    /// Begins a log in the bucket. The keeper is to run once the others have been greeted.
+    pub(super) async fn lanes_in(
+        &mut self,
+        bucket: Bucket,
+        cluster: &Cluster,
+        control: &Control,
+        parts: pipeline::Parts,
+    ) -> Result<(Lanes, Peers, Keeper)> {
+        let (settings, dial) = (self.settings, Arc::clone(&self.dial));
+        let Nodes::Here(router) = control.replicas.clone() else {
+            bail!("a process of a cluster has a control plane of its own");
+        };
+        let own = Identity {
+            node: wire::node(settings).to_owned(),
+            zone: settings.control.zone.clone(),
+            address: wire::address(settings),
+        };
+        let census = Census::new(bucket, vec![parts.kept.clone(), parts.dropped.clone()]);
+        let (view, clock) = (parts.view.clone(), Arc::clone(&self.clock));
+        let dial = Box::new(move |address: &str| dial.dial(address).ok());
+        let peers = Peers::new(own, view.clone(), census.clone(), dial, &mut self.registry);
+        let control = ControlPlane {
+            replicas: Replicas::new(vec![router]),
+            view: view.clone(),
+            peers: peers.clone(),
+            incarnation: self.started.0,
+            report_every: settings.report_every,
+            clock: Arc::clone(&clock),
+        };
+        let parts = keeper::Parts {
+            census,
+            control: Arc::new(control),
+            pipeline: parts,
+            meters: takt_meter::Metrics::register(&mut self.registry),
+            metrics: keeper::Metrics::register(&mut self.registry),
+        };
+        let keeping = keeper::Settings {
+            node: wire::node(settings).to_owned(),
+            max_lanes: cluster.max_lanes,
+            pipeline: wire::pipeline(settings),
+        };
+        let spool = self.spool(cluster).await?;
+        let (keeper, lanes) = Keeper::start(keeping, parts).await?;
+        let lanes = lanes.behind(spool.clone());
+        if let Some(spool) = spool {
+            let tasks = &self.stages.pipeline.sample;
+            tasks.spawn(
+                "spool",
+                spool.run(lanes.clone(), view, clock, tasks.clone()),
+            );
+        }
+        Ok((lanes, peers, keeper))
+    }
+
+    /// Also where it takes no spans any more: some may be left in it.
+    async fn spool(&self, cluster: &Cluster) -> Result<Option<Spool>> {
+        let (journal, takes_spans) = (&self.settings.journal, cluster.ack == Ack::Disk);
+        if !takes_spans && !journal.dir.join(Topic::SPOOL.0).exists() {
+            return Ok(None);
+        }
+        let taken = Local::new(journal.clone(), self.journal.clone())
+            .take(Topic::SPOOL)
+            .await?;
+        Ok(Some(Spool::new(taken, takes_spans)))
+    }
+
+    /// Makes this process known. The port for nodes must be served by now.
+    pub(super) async fn join(
+        &self,
+        peers: &Peers,
+        keeper: Keeper,
+        following: &Following,
+    ) -> Membership {
+        peers.greet_all().await;
+        let (stages, build) = (&self.stages, &self.stages.pipeline.build);
+        stages
+            .cluster
+            .spawn("peers", peers.clone().run(stages.cluster.clone()));
+        build.spawn("keeper", keeper.run(build.clone()));
+        let membership = Membership {
+            node: peers.own().node.clone(),
+            following: following.clone(),
+            is_introduced: Arc::default(),
+        };
+        let (introduce, stopped) = (
+            membership.clone().introduce(peers.clone()),
+            stages.receive.stopped(),
+        );
+        stages.receive.spawn("introduction", async move {
+            tokio::select! {
+                () = stopped => {}
+                () = introduce => {}
+            }
+            Ok::<_, Infallible>(())
+        });
+        membership
+    }
+}
+
+impl Membership {
+    /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, so no answer lacks
+    /// them without saying so.
+    async fn introduce(self, peers: Peers) {
+        let (following, deadline) = (&self.following, Instant::now() + JOINED_WITHIN);
+        let view = || following.view().load();
+        let goes_without =
+            || following.status().confirmed_at.is_some() && Instant::now() >= deadline;
+        while view().rows.get(Resource::Node, "", &self.node).is_none() && !goes_without() {
+            sleep(LOOK_EVERY).await;
+        }
+        peers.greet_all().await;
+        following.say(|heartbeat| heartbeat.roles.push(NodeRole::LiveStore.into()));
+        while view().members.iter().all(|it| it.node != self.node) && !goes_without() {
+            sleep(LOOK_EVERY).await;
+        }
+        self.is_introduced.store(true, Ordering::Relaxed);
+    }
+
+    /// # Errors
+    /// Why a balancer should send nothing here.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let (node, view) = (&self.node, self.following.view().load());
+        if !self.is_introduced.load(Ordering::Relaxed) {
+            return Err("Joining the cluster; the log says what is waited for".to_owned());
+        }
+        match view
+            .members
+            .iter()
+            .any(|it| it.node == *node && it.is_draining)
+        {
+            true => Err(format!(
+                "Node is draining; `takt ctl node resume {node}` ends that"
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// From now on no new spans are sent here, and another process gets its vote.
+    pub(super) fn leave(&self) {
+        self.following.say(|heartbeat| heartbeat.leaving = true);
+    }
+}

@@ -1,0 +1,245 @@
+//! Many processes and nothing but a bucket: three, then six, then two, under load, while they are killed, paused and cut off, and the
+//! bucket is slow, refuses and is away.
+//!
+//! All the time an answer has what was acknowledged, or says that it is partial; after each fault answers are whole again within a
+//! minute; no client gets an error that does not ask for a retry. At the end every process finds every span once.
+
+mod load;
+mod switch;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use takt_testkit::{Bucket, Cluster, Server, Signal, eventually};
+use tokio::time::{Instant, sleep};
+
+use crate::random::Random;
+use load::Load;
+use switch::Switch;
+
+/// Blocks are cut and merged all the time, so that faults meet every stage of both.
+const BUSY: &str = "  max_memory: 512MiB
+ingest: { max_block_age: 5s, trace_idle: 200ms }
+compaction: { cycle: 5s }
+metering: { report_every: 2s }
+overrides: { defaults: { ingestion: { rate_limit_bytes: 1GB, burst_size_bytes: 1GB } } }
+query: { search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
+";
+/// Longer than every lease: a node is lost after nine seconds here.
+const LONG: Duration = Duration::from_secs(14);
+const WHOLE_WITHIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// The server's binary.
+    #[arg(long)]
+    takt: PathBuf,
+    /// How often a process is killed.
+    #[arg(long, default_value_t = 100)]
+    kills: u32,
+    /// How long the bucket is away; it is slow, and refuses, for a fifth of that each.
+    #[arg(long, default_value_t = 300)]
+    away_seconds: u64,
+    /// Decides who is harmed when.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    println!("seed {}", arguments.seed);
+    let (bucket, dir) = (Bucket::start(0).await?, tempfile::tempdir()?);
+    let mut trial = Trial {
+        cluster: Cluster {
+            binary: &arguments.takt,
+            dir: dir.path(),
+            bucket: &bucket,
+            fields: ", interval: 100ms",
+            more: BUSY,
+        },
+        servers: Vec::new(),
+        switch: Switch::default(),
+        load: Arc::default(),
+        random: Random::new(arguments.seed),
+        longest: Duration::ZERO,
+    };
+    let load = Arc::clone(&trial.load);
+    let ended = tokio::select! {
+        ended = Box::pin(trial.run(&arguments)) => ended,
+        failed = load.run() => failed,
+    };
+    drop(trial);
+    ended
+        .with_context(|| format!("the logs are in {}", dir.path().display()))
+        .inspect_err(|_| drop(dir.keep()))
+}
+
+struct Trial<'a> {
+    cluster: Cluster<'a>,
+    servers: Vec<Server>,
+    switch: Switch,
+    load: Arc<Load>,
+    random: Random,
+    /// That answers were partial after a fault had ended.
+    longest: Duration,
+}
+
+impl Trial<'_> {
+    async fn run(&mut self, arguments: &Arguments) -> anyhow::Result<()> {
+        self.grow(3).await?;
+        self.kill(arguments.kills / 2).await?;
+        self.grow(6).await?;
+        self.kill(arguments.kills - arguments.kills / 2).await?;
+        self.pause_and_cut_off().await?;
+        self.harm_bucket(Duration::from_secs(arguments.away_seconds))
+            .await?;
+        while self.servers.len() > 2 {
+            // The first ones: those vote.
+            self.servers.remove(0).stop().await?;
+            self.balance();
+        }
+        self.whole("down to two").await?;
+        // Only with a control plane that has come through all this is a log taken over.
+        self.servers[0].kill()?;
+        self.servers[0].run().await?;
+        self.whole("one of two killed").await?;
+
+        let ledger = self.load.finish().await;
+        for server in &self.servers {
+            ledger.check_by_search(&server.client()).await?;
+        }
+        ledger.check_by_trace_id(&self.servers[1].client()).await?;
+        for server in &mut self.servers {
+            server.stop().await?;
+        }
+        let names = self.cluster.bucket.names().await;
+        let open: Vec<_> = names.iter().filter(|it| it.contains("/open/")).collect();
+        ensure!(open.is_empty(), "logs are left open: {open:?}");
+        println!(
+            "{} spans, each found once; {}; partial for at most {:.1?} after a fault",
+            ledger.spans(),
+            self.load,
+            self.longest
+        );
+        Ok(())
+    }
+
+    async fn grow(&mut self, to: usize) -> anyhow::Result<()> {
+        let before = self.servers.len();
+        for number in before..to {
+            let port = self.switch.plug_in(number, |port| {
+                self.cluster.prepare(&format!("takt-{number}"), Some(port))
+            });
+            self.servers.push(port.await?);
+        }
+        self.servers[before..]
+            .iter_mut()
+            .try_for_each(Server::spawn)?;
+        for server in &mut self.servers[before..] {
+            server.ready().await?;
+        }
+        self.balance();
+        self.whole(&format!("{to} processes")).await
+    }
+
+    fn balance(&self) {
+        self.load.send_to(&self.servers);
+    }
+
+    /// Most are started again at once, and some are killed again while they take their log back. The last one stays away until others have.
+    async fn kill(&mut self, times: u32) -> anyhow::Result<()> {
+        for left in (0..times).rev() {
+            sleep(
+                self.random
+                    .between(Duration::ZERO, Duration::from_millis(1500)),
+            )
+            .await;
+            let victim = usize::try_from(self.random.below(self.servers.len() as u64))?;
+            self.servers[victim].kill()?;
+            if left == 0 {
+                self.whole("killed, and away").await?;
+            }
+            self.servers[victim].run().await?;
+        }
+        self.whole(&format!("{times} kills")).await
+    }
+
+    async fn pause_and_cut_off(&mut self) -> anyhow::Result<()> {
+        let (paused, cut) = (&self.servers[0], self.servers.len() - 1);
+        let pid = self.servers[cut].pid().context("it runs")?;
+        paused.signal(Signal::Stop)?;
+        self.switch.cut_off(Some((cut, pid)));
+        sleep(LONG).await;
+        for server in [paused, &self.servers[cut]] {
+            let node = server
+                .data("")
+                .parent()
+                .and_then(|it| it.file_name())
+                .map(|it| it.display().to_string());
+            let taken = format!("taking a log over log={}.", node.context("it has a name")?);
+            let is_taken = || {
+                self.servers
+                    .iter()
+                    .any(|it| it.pid() != server.pid() && it.log().contains(&taken))
+            };
+            let waited = eventually(WHOLE_WITHIN, || async {
+                is_taken().then_some(()).context(taken.clone())
+            });
+            waited.await?;
+        }
+        paused.signal(Signal::Continue)?;
+        self.switch.cut_off(None);
+        self.whole("one paused, one cut off").await
+    }
+
+    async fn harm_bucket(&mut self, away: Duration) -> anyhow::Result<()> {
+        let bucket = self.cluster.bucket;
+        bucket.delay(1500);
+        sleep(away / 5).await;
+        bucket.delay(0);
+        bucket.fail(3);
+        sleep(away / 5).await;
+        bucket.fail(0);
+        bucket.go_away(true);
+        sleep(away).await;
+        bucket.go_away(false);
+        self.whole(&format!("the bucket slow, refusing, and away for {away:?}"))
+            .await
+    }
+
+    /// Waits until new spans are acknowledged, and every process that runs gives whole answers.
+    async fn whole(&mut self, after: &str) -> anyhow::Result<()> {
+        let (began, acknowledged) = (Instant::now(), self.load.acknowledged());
+        let running: Vec<_> = self
+            .servers
+            .iter()
+            .filter(|it| it.pid().is_some())
+            .map(Server::client)
+            .collect();
+        let is_whole = || async {
+            ensure!(
+                self.load.acknowledged() > acknowledged,
+                "nothing is acknowledged"
+            );
+            for client in &running {
+                let answer = client.get("/api/traces/1").await?;
+                ensure!(
+                    answer.status == 404 && answer.partial.is_none(),
+                    "{}: {:?} {}",
+                    client.base(),
+                    answer.partial,
+                    answer.text()
+                );
+            }
+            Ok(())
+        };
+        eventually(WHOLE_WITHIN, is_whole)
+            .await
+            .context(after.to_owned())?;
+        self.longest = self.longest.max(began.elapsed());
+        println!("{after}: whole after {:.1?}", began.elapsed());
+        Ok(())
+    }
+}

@@ -1,0 +1,187 @@
+//! Clients behind a balancer that knows nothing of health: writers that retry as exporters do, and a reader who looks for what they were promised.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use takt_testkit::{Client, Sender, Server};
+use tokio::time::{sleep, timeout};
+use tonic::Code;
+
+use crate::random::Random;
+use crate::server::ledger::{Ledger, Number, SPANS_PER_TRACE, TRACES_PER_NUMBER, trace_id};
+use crate::server::writer::request;
+
+const WRITERS: u64 = 6;
+/// Of OpenTelemetry's exporters.
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Default)]
+pub(super) struct Load(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    targets: Vec<(String, Client)>,
+    turn: usize,
+    next: Number,
+    writing: u64,
+    is_enough: bool,
+    acknowledged: Vec<Number>,
+    retries: BTreeMap<String, u64>,
+    whole: u64,
+    partial: u64,
+}
+
+impl Load {
+    pub(super) fn send_to(&self, servers: &[Server]) {
+        self.0.lock().targets = servers
+            .iter()
+            .map(|it| (it.otlp_grpc(), it.client()))
+            .collect();
+    }
+
+    pub(super) fn acknowledged(&self) -> usize {
+        self.0.lock().acknowledged.len()
+    }
+
+    /// Ends only when something is wrong.
+    pub(super) async fn run(&self) -> anyhow::Result<()> {
+        let writers = try_join_all((0..WRITERS).map(|_| self.write()));
+        futures::try_join!(writers, self.read()).map(drop)
+    }
+
+    /// Lets every writer finish its traces.
+    pub(super) async fn finish(&self) -> Ledger {
+        self.0.lock().is_enough = true;
+        while self.0.lock().writing > 0 {
+            sleep(PAUSE).await;
+        }
+        let mut ledger = Ledger::default();
+        self.0
+            .lock()
+            .acknowledged
+            .iter()
+            .for_each(|it| ledger.acknowledge(*it));
+        ledger
+    }
+
+    async fn target(&self) -> (String, Client) {
+        loop {
+            {
+                let mut state = self.0.lock();
+                state.turn += 1;
+                if let Some(at) = state.turn.checked_rem(state.targets.len()) {
+                    return state.targets[at].clone();
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn write(&self) -> anyhow::Result<()> {
+        loop {
+            let number = {
+                let mut state = self.0.lock();
+                if state.is_enough {
+                    return Ok(());
+                }
+                (state.next, state.writing) = (state.next + 1, state.writing + 1);
+                state.next
+            };
+            // A span at a time, each through another process.
+            for span in 0..SPANS_PER_TRACE {
+                while let Some(why) = self.send(request(number, span..span + 1, 0)).await? {
+                    *self.0.lock().retries.entry(why).or_default() += 1;
+                    sleep(PAUSE).await;
+                }
+                sleep(PAUSE).await;
+            }
+            let mut state = self.0.lock();
+            state.acknowledged.push(number);
+            state.writing -= 1;
+        }
+    }
+
+    /// Why it is to be sent again, if it is.
+    async fn send(&self, request: Bytes) -> anyhow::Result<Option<String>> {
+        let Ok(mut sender) = Sender::connect(&self.target().await.0).await else {
+            return Ok(Some("no connection".to_owned()));
+        };
+        match timeout(EXPORT_TIMEOUT, sender.send(request)).await {
+            Ok(Ok(answer)) if answer.rejected_spans == 0 => Ok(None),
+            Ok(Ok(answer)) => bail!("spans were refused: {}", answer.reason),
+            Ok(Err(status)) if std::error::Error::source(&status).is_some() => {
+                Ok(Some("connection broke".to_owned()))
+            }
+            Ok(Err(status))
+                if matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) =>
+            {
+                Ok(Some(format!("{:?}", status.code())))
+            }
+            Ok(Err(status)) => bail!("a client is told not to come again: {status}"),
+            Err(_) => Ok(Some("no answer".to_owned())),
+        }
+    }
+
+    /// Asks for the trace that was acknowledged last, and for any, in turns.
+    async fn read(&self) -> anyhow::Result<()> {
+        let mut random = Random::new(0);
+        loop {
+            sleep(PAUSE).await;
+            let number = {
+                let all = &self.0.lock().acknowledged;
+                if random.chance(50) {
+                    all.last().copied()
+                } else {
+                    random.pick(all)
+                }
+            };
+            let Some(number) = number else { continue };
+            let id = u128::from_be_bytes(trace_id(number, random.below(TRACES_PER_NUMBER)));
+            let (_, client) = self.target().await;
+            let Ok(Ok(answer)) = timeout(
+                Duration::from_secs(3),
+                client.get(&format!("/api/traces/{id:x}")),
+            )
+            .await
+            else {
+                continue;
+            };
+            // Where no block at all can be read, it is an error that says so.
+            if answer.partial.is_some() || answer.status == 500 {
+                self.0.lock().partial += 1;
+                continue;
+            }
+            answer
+                .json()
+                .with_context(|| format!("trace {id:x} at {}", client.base()))?;
+            let spans = answer.text().matches("\"spanId\"").count() as u64;
+            ensure!(
+                spans == SPANS_PER_TRACE,
+                "trace {id:x} has {spans} spans at {}, which says nothing",
+                client.base()
+            );
+            self.0.lock().whole += 1;
+        }
+    }
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let State {
+            retries,
+            whole,
+            partial,
+            ..
+        } = &*self.0.lock();
+        write!(
+            f,
+            "{whole} answers had what was acknowledged, {partial} said that they might not; retries {retries:?}"
+        )
+    }
+}

@@ -1,0 +1,247 @@
+//! The bucket, as one process reaches it. Processes do nothing to each other but through it, so one whose requests wait is as good as asleep.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt as _, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    PutResult, Result,
+};
+use parking_lot::Mutex;
+use rand::rngs::SmallRng;
+use rand::{RngExt as _, SeedableRng as _};
+use takt_kit::Tasks;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::oracle::Oracle;
+
+/// What all processes share.
+#[derive(Debug)]
+pub(crate) struct Bucket {
+    pub(crate) objects: Arc<InMemory>,
+    pub(crate) oracle: Oracle,
+    random: Mutex<SmallRng>,
+    /// In how many of a thousand requests each kind of fault happens, and until when all fail.
+    pub(crate) faults: Mutex<(u32, Instant)>,
+    pub(crate) tasks: Tasks,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Life {
+    Awake,
+    Asleep,
+    Dead,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Link {
+    pub(crate) bucket: Arc<Bucket>,
+    /// The number of the process; 0 is nobody's, and never fails.
+    pub(crate) process: usize,
+    pub(crate) life: watch::Sender<Life>,
+}
+
+impl Bucket {
+    pub(crate) fn new(seed: u64) -> Self {
+        let objects = Arc::new(InMemory::new());
+        Self {
+            oracle: Oracle::new(Arc::clone(&objects)),
+            objects,
+            random: Mutex::new(SmallRng::seed_from_u64(seed)),
+            faults: Mutex::new((0, Instant::now())),
+            tasks: Tasks::default(),
+        }
+    }
+
+    pub(crate) fn below(&self, bound: usize) -> usize {
+        self.random.lock().random_range(0..bound)
+    }
+
+    pub(crate) fn millis(&self, range: Range<u64>) -> Duration {
+        Duration::from_millis(self.random.lock().random_range(range))
+    }
+
+    async fn put(
+        &self,
+        by: usize,
+        path: &Path,
+        bytes: Bytes,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let put = self
+            .objects
+            .put_opts(path, bytes.clone().into(), options)
+            .await?;
+        self.oracle.created(by, path, &bytes).await;
+        Ok(put)
+    }
+}
+
+fn broken(what: &'static str) -> Error {
+    Error::Generic {
+        store: "simulated",
+        source: what.into(),
+    }
+}
+
+impl Link {
+    pub(crate) fn new(bucket: &Arc<Bucket>, process: usize) -> Self {
+        Self {
+            bucket: Arc::clone(bucket),
+            process,
+            life: watch::Sender::new(Life::Awake),
+        }
+    }
+
+    pub(crate) fn is(&self, life: Life) -> bool {
+        *self.life.borrow() == life
+    }
+
+    /// Never, once it is dead.
+    pub(crate) async fn awake(&self) {
+        let mut life = self.life.subscribe();
+        let _never_closed = life.wait_for(|life| *life == Life::Awake).await;
+    }
+
+    fn happens(&self) -> bool {
+        let rate = self.bucket.faults.lock().0;
+        self.process > 0 && self.bucket.random.lock().random_ratio(rate, 1000)
+    }
+
+    /// The way to the bucket, or back. What does not come back has been done all the same.
+    async fn travel(&self) -> Result<()> {
+        if self.process == 0 {
+            return Ok(());
+        }
+        // Long enough, now and then, for a whole log to be taken and ended meanwhile.
+        let longest = match self.happens() {
+            true => [2_000, 2_000, 20_000][self.bucket.below(3)],
+            false => 40,
+        };
+        sleep(self.bucket.millis(1..longest)).await;
+        self.awake().await;
+        let is_away = Instant::now() < self.bucket.faults.lock().1;
+        match is_away || self.happens() {
+            true => Err(broken("the connection broke")),
+            false => Ok(()),
+        }
+    }
+
+    async fn request<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        self.travel().await?;
+        let done = work.await;
+        self.travel().await.and(done)
+    }
+
+    /// The request arrives once more, or for the first time, whatever becomes of who sent it.
+    fn again_later(&self, path: &Path, bytes: &Bytes, options: &PutOptions) {
+        let (bucket, by) = (Arc::clone(&self.bucket), self.process);
+        let (path, bytes, options) = (path.clone(), bytes.clone(), options.clone());
+        bucket.oracle.is_late(&path, true);
+        self.bucket.tasks.spawn("late", async move {
+            sleep(bucket.millis(1..15_000)).await;
+            let _nobody_hears = bucket.put(by, &path, bytes, options).await;
+            bucket.oracle.is_late(&path, false);
+            Ok::<_, Error>(())
+        });
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the bucket of process {}", self.process)
+    }
+}
+
+#[async_trait::async_trait]
+impl ObjectStore for Link {
+    async fn put_opts(
+        &self,
+        path: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let (bytes, creates) = (Bytes::from(payload), options.mode == PutMode::Create);
+        if !self.is(Life::Dead) && self.happens() {
+            self.again_later(path, &bytes, &options);
+        }
+        let put = self.request(async {
+            if creates && self.happens() {
+                let (path, source) = (path.to_string(), "409, and nothing is stored".into());
+                return Err(Error::AlreadyExists { path, source });
+            }
+            self.bucket.put(self.process, path, bytes, options).await
+        });
+        put.await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        _: &Path,
+        _: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        Err(broken("nobody uploads in parts"))
+    }
+
+    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        self.request(self.bucket.objects.get_opts(path, options))
+            .await
+    }
+
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let link = self.clone();
+        let all = async move {
+            let paths: Vec<Path> = paths.try_collect().await?;
+            let delete = async {
+                for path in &paths {
+                    link.bucket.oracle.deletes(path).await;
+                    link.bucket.objects.delete(path).await?;
+                    // Some of them, and not the rest.
+                    if link.happens() {
+                        return Err(broken("an internal error"));
+                    }
+                }
+                Ok(())
+            };
+            link.request(delete).await?;
+            Ok::<_, Error>(stream::iter(paths).map(Ok))
+        };
+        stream::once(all).try_flatten().boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        let (link, prefix) = (self.clone(), prefix.cloned());
+        let all = async move {
+            let list = async {
+                link.bucket
+                    .objects
+                    .list(prefix.as_ref())
+                    .try_collect()
+                    .await
+            };
+            let listed: Vec<ObjectMeta> = link.request(list).await?;
+            Ok::<_, Error>(stream::iter(listed).map(Ok))
+        };
+        stream::once(all).try_flatten().boxed()
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.request(self.bucket.objects.list_with_delimiter(prefix))
+            .await
+    }
+
+    async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
+        Err(broken("nobody copies"))
+    }
+}

@@ -1,0 +1,295 @@
+//! What must hold. It remembers everything that was ever stored, also what is deleted since.
+//!
+//! | | always |
+//! |---|---|
+//! | J1 | an acknowledged span is in an entry or in a block |
+//! | J2 | the numbers of a log are dense, and after a fence there is no entry of an earlier writer |
+//! | J3 | the mark passes a record, and its entry is deleted, only when each of its spans is in a stored block |
+//! | J4 | fences, ends and voids stay |
+//! | J5 | a block exists only if its cut was noted first; a void never becomes a block |
+//! | J6 | once all logs have ended, each acknowledged span is in exactly one block, and no other in two |
+//! | J7 | no merge takes a block that a replay may still look for |
+//! | J8 | what was acknowledged before a question came is found by it, or the answer says what is missing |
+//! | J9 | after the faults end, every log of a process that is gone ends in time |
+//! | J10 | records that wait, those kept for readers, and lanes of others stay within their bounds |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Add;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use object_store::ObjectStoreExt as _;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use parking_lot::{Mutex, MutexGuard};
+use takt_block::Meta;
+use takt_journal::bucket::{Entry, Head, Kind, Name};
+use takt_journal::{Cuts, Topic};
+use takt_model::BlockId;
+use takt_store::Store;
+use takt_trace::SpanColumns;
+use takt_trace::scan::scan;
+
+/// The id of a span, which no other has.
+pub(crate) type Span = u64;
+
+/// Something that did not hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Violation {
+    pub(crate) id: u8,
+    what: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "J{}: {}", self.id, self.what)
+    }
+}
+
+/// What happened, so that nobody takes a run in which nothing did for a proof.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Counts {
+    pub(crate) acknowledged: usize,
+    pub(crate) entries: usize,
+    pub(crate) takeovers: usize,
+    pub(crate) voids: usize,
+    pub(crate) merges: usize,
+    pub(crate) whole_answers: usize,
+    pub(crate) partial_answers: usize,
+}
+
+impl Add for Counts {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            acknowledged: self.acknowledged + other.acknowledged,
+            entries: self.entries + other.entries,
+            takeovers: self.takeovers + other.takeovers,
+            voids: self.voids + other.voids,
+            merges: self.merges + other.merges,
+            whole_answers: self.whole_answers + other.whole_answers,
+            partial_answers: self.partial_answers + other.partial_answers,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Oracle {
+    objects: Arc<InMemory>,
+    store: Store,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    pub(crate) violation: Option<Violation>,
+    pub(crate) counts: Counts,
+    pub(crate) acknowledged: BTreeSet<Span>,
+    /// The spans of each block there ever was, and who stored it.
+    pub(crate) blocks: BTreeMap<BlockId, (Vec<Span>, usize)>,
+    /// By name and topic.
+    logs: BTreeMap<(String, String), Log>,
+    in_entries: BTreeSet<Span>,
+    in_blocks: BTreeSet<Span>,
+    noted: BTreeSet<BlockId>,
+    voids: BTreeSet<Path>,
+    late: Vec<Path>,
+}
+
+#[derive(Debug, Default)]
+struct Log {
+    entries: Vec<Created>,
+    cuts: Cuts,
+}
+
+/// An entry as it was first created, who did, and its spans by offset.
+type Created = (Head, usize, Vec<(u64, Span)>);
+
+/// The log and the number of an entry.
+fn entry_at(path: &Path) -> Option<((String, String), usize)> {
+    match path.as_ref().split('/').collect::<Vec<_>>()[..] {
+        [_, "logs", name, topic, number] => {
+            Some(((name.into(), topic.into()), number.parse().ok()?))
+        }
+        _ => None,
+    }
+}
+
+pub(crate) fn spans_of(columns: &SpanColumns) -> Vec<Span> {
+    columns
+        .span_id
+        .iter()
+        .map(|id| u64::from_be_bytes(id.0))
+        .collect()
+}
+
+impl Oracle {
+    pub(crate) fn new(objects: Arc<InMemory>) -> Self {
+        Self {
+            store: Store::over(
+                objects.clone(),
+                "blocks".into(),
+                0,
+                takt_store::Metrics::default(),
+            ),
+            objects,
+            known: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock()
+    }
+
+    /// A request for a path is on its way that nobody waits for, or no more.
+    pub(crate) fn is_late(&self, path: &Path, is: bool) {
+        let late = &mut self.known().late;
+        match late.iter().position(|it| it == path) {
+            Some(at) if !is => drop(late.remove(at)),
+            _ => late.push(path.clone()),
+        }
+    }
+
+    pub(crate) async fn created(&self, by: usize, path: &Path, bytes: &Bytes) {
+        if let Some(((log, number), entry)) = entry_at(path).zip(Entry::of(bytes)) {
+            return self.known().entry(by, log, number, &entry);
+        }
+        if path.filename() != Some("meta.json") {
+            return;
+        }
+        let Ok(meta) = Meta::from_json(bytes) else {
+            let mut known = self.known();
+            known.counts.voids += usize::from(known.voids.insert(path.clone()));
+            return;
+        };
+        let spans = self.store.spans(&meta).await;
+        let mut known = self.known();
+        let is_noted = meta.takt.journal.is_none() || known.noted.contains(&meta.block);
+        let is_whole = is_noted && spans.is_ok() && !known.voids.contains(path);
+        known.holds(5, is_whole, || {
+            format!("{path} is not noted, has no data, or was void")
+        });
+        let spans = spans.map(|columns| spans_of(&columns)).unwrap_or_default();
+        known.in_blocks.extend(&spans);
+        known.blocks.insert(meta.block, (spans, by));
+    }
+
+    pub(crate) async fn deletes(&self, path: &Path) {
+        if self.objects.head(path).await.is_err() {
+            return;
+        }
+        let mut known = self.known();
+        let is_void = known.voids.contains(path);
+        known.holds(4, !is_void, || format!("the void {path} is deleted"));
+        let entry = entry_at(path)
+            .and_then(|(log, number)| known.logs.get(&log)?.entries.get(number).cloned());
+        if let Some((head, _, spans)) = entry {
+            known.holds(4, head.kind == Kind::Spans, || {
+                format!("{path} is deleted, and is a {:?}", head.kind)
+            });
+            let is_stored = spans.iter().all(|(_, span)| known.in_blocks.contains(span));
+            known.holds(3, is_stored, || {
+                format!("{path} is deleted before its spans are in blocks")
+            });
+        }
+    }
+}
+
+impl Known {
+    /// The first violation is kept: others may follow from it.
+    pub(crate) fn holds(&mut self, id: u8, holds: bool, what: impl FnOnce() -> String) {
+        if !holds && self.violation.is_none() {
+            self.violation = Some(Violation { id, what: what() });
+        }
+    }
+
+    pub(crate) fn acknowledge(&mut self, spans: &[Span]) {
+        let is_kept = spans.iter().all(|span| self.in_entries.contains(span));
+        self.holds(1, is_kept, || {
+            format!("{spans:?} are acknowledged and stored nowhere")
+        });
+        self.counts.acknowledged += spans.len();
+        self.acknowledged.extend(spans);
+    }
+
+    fn entry(&mut self, by: usize, of: (String, String), number: usize, entry: &Entry) {
+        let (head, mut log) = (&entry.head, self.logs.remove(&of).unwrap_or_default());
+        let is_fence = head.kind == Kind::Fence;
+        let wrong = || {
+            format!(
+                "process {by} creates entry {number} of {of:?}, a {:?}",
+                head.kind
+            )
+        };
+        if let Some((first, ..)) = log.entries.get(number) {
+            // Deleted, and there again: the same request once more, or a fence of one who slept.
+            self.holds(2, is_fence || first.id == head.id, wrong);
+        } else {
+            let follows = log.entries.last().is_none_or(|(last, writer, _)| {
+                last.kind != Kind::End && (is_fence || *writer == by)
+            });
+            self.holds(2, follows && number == log.entries.len(), wrong);
+            let mut spans = Vec::new();
+            for record in entry.records().unwrap_or_default() {
+                let _ours = scan(&record.body, |span| {
+                    spans.extend(
+                        span.span_id
+                            .map(|id| (record.offset.0, u64::from_be_bytes(id.0))),
+                    );
+                    true
+                });
+            }
+            self.in_entries.extend(spans.iter().map(|(_, span)| span));
+            for note in entry.notes().unwrap_or_default() {
+                log.cuts.apply(&note);
+                self.noted
+                    .extend(log.cuts.pending().into_iter().map(|(_, block)| block));
+            }
+            log.entries.push((head.clone(), by, spans));
+            let mark = if head.kind == Kind::End {
+                u64::MAX
+            } else {
+                head.mark
+            };
+            let mut passed = log
+                .entries
+                .iter()
+                .flat_map(|(.., spans)| spans)
+                .filter(|(offset, _)| *offset < mark);
+            let left = passed.find(|(_, span)| !self.in_blocks.contains(span));
+            self.holds(3, left.is_none(), || {
+                format!("the mark of {of:?} passes {left:?}, which is in no block")
+            });
+            self.counts.entries += 1;
+            self.counts.takeovers += usize::from(is_fence && of.1 == Topic::SPANS.0);
+        }
+        self.logs.insert(of, log);
+    }
+
+    /// Whether a request to store a block may still arrive. Blocks are deleted an hour after they were merged, and no request takes so long.
+    pub(crate) fn may_come_again(&self, block: BlockId) -> bool {
+        self.late
+            .iter()
+            .any(|path| path.as_ref().contains(&block.to_string()))
+    }
+
+    pub(crate) fn merges(&mut self, meta: &Meta) {
+        let Some(range) = meta.takt.journal else {
+            return;
+        };
+        let is_its = |name: &str| {
+            name.parse()
+                .is_ok_and(|name: Name| Some(name.id(Topic::SPANS).0) == range.log)
+        };
+        let log = self
+            .logs
+            .iter()
+            .find(|((name, topic), _)| topic == Topic::SPANS.0 && is_its(name));
+        let mark = log.map_or(0, |(_, log)| log.cuts.mark().0);
+        self.holds(7, range.to <= mark, || {
+            format!("block {} of {range:?} is merged at mark {mark}", meta.block)
+        });
+    }
+}

@@ -1,0 +1,320 @@
+//! Several processes and nothing but a bucket. What they do under faults is `make scale-test` and `make sim-journal`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use futures::future::join_all;
+use takt_testkit::{Bucket, Cluster, Corpus, Replay, Server, eventually, spans_by_trace};
+use tempfile::TempDir;
+
+use super::billing::used;
+use super::golden::{agree, recorded};
+use super::{UNBOUNDED, ctl, directory, shop};
+
+const SOON: Duration = Duration::from_secs(60);
+const QUICK: &str = ", interval: 20ms";
+
+struct World {
+    dir: TempDir,
+    bucket: Bucket,
+    corpus: Corpus,
+    more: String,
+}
+
+impl World {
+    async fn new(more: &str) -> Self {
+        Self {
+            dir: directory(),
+            bucket: Bucket::start(0).await.expect("a port is free"),
+            corpus: shop(),
+            more: format!("{UNBOUNDED}{more}"),
+        }
+    }
+
+    fn cluster<'a>(&'a self, fields: &'a str) -> Cluster<'a> {
+        Cluster {
+            binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+            dir: self.dir.path(),
+            bucket: &self.bucket,
+            fields,
+            more: &self.more,
+        }
+    }
+
+    /// Each request through the next process, as a balancer would have it. How many bytes and spans they were.
+    async fn send(&self, servers: &[&Server], requests: impl Iterator<Item = usize>) -> (u64, u64) {
+        let requests: Vec<usize> = requests.collect();
+        let each = servers.iter().enumerate().map(async |(at, server)| {
+            let mut sender = server.sender().await.expect("OTLP is served");
+            for index in requests.iter().skip(at).step_by(servers.len()) {
+                let answer = sender
+                    .send(self.corpus.request(*index, Replay::default()))
+                    .await;
+                assert_eq!(answer.expect("a request is taken").rejected_spans, 0);
+            }
+        });
+        join_all(each).await;
+        let sum = |of: &dyn Fn(usize) -> usize| requests.iter().map(|it| of(*it) as u64).sum();
+        (
+            sum(&|it| self.corpus.request(it, Replay::default()).len()),
+            sum(&|it| self.corpus.spans_of(it)),
+        )
+    }
+}
+
+/// How many spans a process finds, and why they may not be all.
+async fn count(server: &Server, hint: &str) -> anyhow::Result<(u64, Option<String>)> {
+    let query = format!("{{ }} | count_over_time(){hint}");
+    let all_time = [("q", query.as_str()), ("start", "1"), ("end", "4000000000")];
+    let answer = server
+        .client()
+        .get_with("/api/metrics/query", &all_time)
+        .await?;
+    let spans = answer.json()?["series"][0]["value"].as_f64().unwrap_or(0.0);
+    Ok((format!("{spans:.0}").parse()?, answer.partial))
+}
+
+async fn finds(server: &Server, hint: &str, spans: u64) {
+    let found = eventually(SOON, || async {
+        let found = count(server, hint).await?;
+        ensure!(found == (spans, None), "{found:?} of {spans}");
+        Ok(())
+    });
+    let found = found.await;
+    assert!(found.is_ok(), "{found:?}\n{}", server.log());
+}
+
+async fn metric(server: &Server, name: &str) -> u64 {
+    let text = server
+        .client()
+        .get("/metrics")
+        .await
+        .expect("an answer")
+        .text();
+    let lines = text.lines().filter(|line| line.starts_with(name));
+    lines
+        .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+        .sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_processes_agree_with_tempo_live_mixed_and_stored() {
+    let world = World::new("compaction: { enabled: false }").await;
+    let [a, mut b, mut c] = world
+        .cluster(QUICK)
+        .start(["a", "b", "c"])
+        .await
+        .expect("they start");
+    let (all, golden) = (world.corpus.len(), recorded(&world.dir));
+    // A fourth comes between the two halves, so that a quarter of the traces has two homes.
+    world.send(&[&a, &b, &c], (0..all).step_by(2)).await;
+    let [mut d] = world.cluster(QUICK).start(["d"]).await.expect("it joins");
+    world.send(&[&b, &c, &d], (1..all).step_by(2)).await;
+    agree(&a, &golden, "live stores");
+    b.stop().await.expect("it drains");
+    agree(&c, &golden, "live stores and blocks");
+    c.stop().await.expect("it drains");
+    d.stop().await.expect("it drains");
+    let mut a = a;
+    a.stop().await.expect("it drains");
+    for server in [&mut a, &mut b, &mut c] {
+        server.spawn().expect("it starts again");
+    }
+    for server in [&mut a, &mut b, &mut c] {
+        server.ready().await.expect("it is ready");
+    }
+    finds(&b, "", world.corpus.spans() as u64).await;
+    agree(&b, &golden, "blocks");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn traces_live_in_one_place_and_a_dead_process_is_missed_taken_over_and_billed_once() {
+    let world =
+        World::new("metering: { report_every: 300ms }\ncompaction: { enabled: false }").await;
+    let [a, b, mut c] = world
+        .cluster(QUICK)
+        .start(["a", "b", "c"])
+        .await
+        .expect("they start");
+    ctl(&a, &["tenant", "create", "single-tenant"]);
+    let (bytes, spans) = world.send(&[&a, &b, &c], 0..30).await;
+    assert_eq!(
+        count(&b, "").await.expect("an answer"),
+        (spans, None),
+        "at once"
+    );
+    let requests = (0..30).map(|it| spans_by_trace(&world.corpus.request(it, Replay::default())));
+    let traces: std::collections::BTreeSet<String> = requests
+        .flat_map(|it| it.expect("OTLP").into_keys())
+        .collect();
+    let live = join_all([&a, &b, &c].map(|it| metric(it, "tempo_live_store_live_traces"))).await;
+    assert!(live.iter().all(|it| *it > 0), "{live:?}");
+    assert_eq!(live.iter().sum::<u64>(), traces.len() as u64);
+
+    c.kill().expect("it runs");
+    std::fs::remove_dir_all(c.data("")).expect("its disk goes with it");
+    let (found, partial) = count(&a, "").await.expect("an answer");
+    assert!(found < spans && partial.is_some_and(|it| it.contains("the log `c.")));
+    finds(&a, "", spans).await;
+    let billed = eventually(SOON, || async {
+        let open = world.bucket.names().await;
+        ensure!(
+            !open.iter().any(|it| it.contains("/open/c.")),
+            "its log is open"
+        );
+        let used = used(&b);
+        let used =
+            ["received_bytes", "received_spans", "kept_bytes"].map(|it| used.get(it).copied());
+        ensure!(
+            used == [bytes, spans, bytes].map(Some),
+            "{used:?} of {bytes} and {spans}"
+        );
+        Ok(())
+    });
+    billed
+        .await
+        .expect("what was sent is billed, however it was cut");
+    c.run().await.expect("it joins again, with nothing");
+    finds(&c, "", spans).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sampling_shards_and_redaction_reach_all_processes() {
+    let world = World::new("ingest: { decision_wait: 3s }\ncompaction: { cycle: 1s }").await;
+    let [a, mut b] = world
+        .cluster(QUICK)
+        .start(["a", "b"])
+        .await
+        .expect("they start");
+    ctl(&a, &["tenant", "create", "single-tenant"]);
+    let half = "{probabilistic: {share: 500000000}}";
+    ctl(
+        &b,
+        &[
+            "policy",
+            "create",
+            "single-tenant",
+            "--name",
+            "half",
+            "--rule",
+            half,
+        ],
+    );
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (_, spans) = world.send(&[&a, &b], 0..4).await;
+    let requests = (0..4)
+        .flat_map(|it| spans_by_trace(&world.corpus.request(it, Replay::default())).expect("OTLP"));
+    let kept: Vec<(String, usize)> = requests
+        .filter(|(id, _)| format!("{id:0>32}").as_bytes()[18] >= b'8')
+        .collect();
+    let kept_spans = kept.iter().map(|(_, spans)| *spans as u64).sum();
+    // With traces that wait for its sampler.
+    b.kill().expect("it runs");
+    b.run().await.expect("it starts again");
+    finds(&a, " with (extrapolate=false)", kept_spans).await;
+    finds(
+        &b,
+        " with (extrapolate=false, dropped=true)",
+        spans - kept_spans,
+    )
+    .await;
+
+    ctl(
+        &a,
+        &[
+            "overrides",
+            "set",
+            "single-tenant",
+            "ingestion.tenant_shard_size=1",
+        ],
+    );
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let received =
+        async || join_all([&a, &b].map(|it| metric(it, "takt_sampler_spans_received_total"))).await;
+    let before = received().await;
+    let (_, more) = world.send(&[&a, &b], 4..8).await;
+    let at_one = eventually(SOON, || async {
+        let now = received().await;
+        let new = [now[0] - before[0], now[1] - before[1]];
+        ensure!(new == [more, 0] || new == [0, more], "{new:?} of {more}");
+        Ok(())
+    });
+    at_one.await.expect("one process has all of the tenant");
+
+    ctl(
+        &a,
+        &[
+            "job",
+            "redact-traces",
+            "--tenant",
+            "single-tenant",
+            "--query",
+            "{ true }",
+        ],
+    );
+    let done = eventually(SOON, || async {
+        let jobs = ctl(&b, &["job", "list", "--kinds", "redaction", "-o", "json"]);
+        ensure!(jobs.contains("JOB_STATE_DONE"), "{jobs}");
+        Ok(())
+    });
+    done.await.expect("the traces are taken out");
+    for (server, hint) in [(&a, ""), (&b, ""), (&a, " with (dropped=true)")] {
+        assert_eq!(count(server, hint).await.expect("an answer"), (0, None));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spans_acknowledged_from_the_disk_outlast_the_bucket_and_the_process() {
+    let world = World::new("").await;
+    let [mut a] = world
+        .cluster(", ack: disk")
+        .start(["a"])
+        .await
+        .expect("it starts");
+    let (_, first) = world.send(&[&a], 0..2).await;
+    assert_eq!(
+        count(&a, "").await.expect("an answer"),
+        (first, None),
+        "at once"
+    );
+    world.bucket.go_away(true);
+    let (_, more) = world.send(&[&a], 2..4).await;
+    let (found, partial) = count(&a, "").await.expect("an answer");
+    assert!(found == first && partial.is_some(), "{found} {partial:?}");
+    a.kill().expect("it runs");
+    world.bucket.go_away(false);
+    a.run().await.expect("it starts again");
+    finds(&a, "", first + more).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_control_plane_comes_back_from_the_bucket_when_all_disks_are_gone() {
+    let world = World::new("").await;
+    let cluster = world.cluster(", restore_after: 20s");
+    let [mut a] = cluster.start(["a"]).await.expect("it starts");
+    ctl(&a, &["tenant", "create", "shop"]);
+    let (_, spans) = world.send(&[&a], 0..1).await;
+    a.stop().await.expect("it drains");
+    let [b, _c] = cluster
+        .start(["b", "c"])
+        .await
+        .expect("one restores, the other joins");
+    assert!(ctl(&b, &["tenant", "list"]).contains("shop"));
+    finds(&b, "", spans).await;
+    ctl(&b, &["tenant", "create", "later"]);
+    a.run().await.expect("it puts its log aside, and joins");
+    assert!(ctl(&a, &["tenant", "list"]).contains("later"));
+}
+
+#[tokio::test]
+async fn a_store_that_ignores_the_condition_is_refused() {
+    let world = World::new("").await;
+    world.bucket.ignore_conditions();
+    let refused = world
+        .cluster("")
+        .start(["a"])
+        .await
+        .expect_err("it does not start");
+    assert!(refused.to_string().contains("If-None-Match"), "{refused}");
+}
