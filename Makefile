@@ -69,6 +69,10 @@ bench: ## the table of the README, on this machine; PEER=http://host:3200 asks a
 	cargo run --locked --release --package takt-gateway --example cost
 	cargo run --locked --release --package takt-meter --example metering
 
+bench-scale: ## one process against three on the same cores; BEFORE=BINARY runs an earlier one beside them
+	cargo build --locked --release --workspace --bin takt --bin takt-bench
+	$(CARGO_TARGET_DIR)/release/takt-bench --scale --takt $(CARGO_TARGET_DIR)/release/takt $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
+
 bench-control: ## the control plane's figures: long histories, large logs, a cluster with real syncs
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)

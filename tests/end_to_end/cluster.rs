@@ -71,8 +71,12 @@ async fn count(server: &Server, hint: &str) -> anyhow::Result<(u64, Option<Strin
         .client()
         .get_with("/api/metrics/query", &all_time)
         .await?;
-    let spans = answer.json()?["series"][0]["value"].as_f64().unwrap_or(0.0);
-    Ok((format!("{spans:.0}").parse()?, answer.partial))
+    let answer = answer.json()?;
+    let spans = answer["series"][0]["value"].as_f64().unwrap_or(0.0);
+    let why = answer["message"]
+        .as_str()
+        .filter(|_| answer["status"] == "PARTIAL");
+    Ok((format!("{spans:.0}").parse()?, why.map(str::to_owned)))
 }
 
 async fn finds(server: &Server, hint: &str, spans: u64) {
@@ -86,16 +90,7 @@ async fn finds(server: &Server, hint: &str, spans: u64) {
 }
 
 async fn metric(server: &Server, name: &str) -> u64 {
-    let text = server
-        .client()
-        .get("/metrics")
-        .await
-        .expect("an answer")
-        .text();
-    let lines = text.lines().filter(|line| line.starts_with(name));
-    lines
-        .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
-        .sum()
+    server.metric(name).await.expect("an answer")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,8 +219,10 @@ async fn sampling_shards_and_redaction_reach_all_processes() {
         &a,
         &[
             "overrides",
-            "set",
+            "change",
+            "--tenant",
             "single-tenant",
+            "--set",
             "ingestion.tenant_shard_size=1",
         ],
     );

@@ -41,6 +41,8 @@ pub struct Account {
     pub missing: Vec<Name>,
     /// In blocks, though somebody answered who has not noticed yet. What that one has may have been taken out since.
     pub ended: Vec<Name>,
+    /// There may be others: the bucket had to be listed, and did not answer.
+    pub is_unsure: bool,
 }
 
 /// Clones are the same.
@@ -214,6 +216,7 @@ impl Census {
             .iter()
             .filter(|log| is_sure && !state.open.contains_key(log));
         Account {
+            is_unsure: !is_sure,
             missing: missing.cloned().collect(),
             ended: ended.map(|log| (*log).clone()).collect(),
         }
@@ -236,7 +239,6 @@ impl Census {
         };
         let Ok(Ok(listed)) = timeout(PATIENCE, self.0.bucket.open()).await else {
             *failed = Some(Instant::now());
-            self.doubt();
             return false;
         };
         let mut state = self.0.state.lock();

@@ -226,6 +226,11 @@ async fn account(peers: &Peers, mut all: Snapshot, running: &RunningQuery) -> Sn
     let account = peers.census().account(&answered.collect::<Vec<_>>()).await;
     if !account.missing.is_empty() {
         running.lacks(unanswered(&account.missing));
+    } else if account.is_unsure {
+        running.lacks(
+            "the bucket does not say which logs there are, so recent spans may be missing"
+                .to_owned(),
+        );
     }
     let has_ended =
         |tenure: &Option<Tenure>| log(tenure).is_some_and(|log| account.ended.contains(log));

@@ -15,6 +15,7 @@ const REMEMBER_EVERY: usize = 10;
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) spans: usize,
+    pub(crate) bytes: usize,
     pub(crate) elapsed: Duration,
     pub(crate) acknowledged: Vec<Duration>,
     /// Some of the traces.
@@ -22,9 +23,9 @@ pub(crate) struct Sent {
 }
 
 /// Sends the corpus until there are at least `spans` spans; each time over, `apart` later than before, the
-/// last one until now.
+/// last one until now. The senders are spread over the addresses.
 pub(crate) async fn send(
-    otlp: &str,
+    otlp: &[String],
     corpus: &Corpus,
     spans: usize,
     concurrency: usize,
@@ -38,10 +39,14 @@ pub(crate) async fn send(
         first: shift_to_now(corpus.newest())? - apart * i64::try_from(rounds - 1)?,
         apart,
     };
+    let bytes = (0..corpus.len()).map(|at| corpus.request(at, Replay::default()).len());
+    let bytes = rounds * bytes.sum::<usize>();
     let began = Instant::now();
-    let workers = (0..concurrency).map(|_| worker(otlp, corpus, shift, requests, &next));
+    let workers = otlp.iter().cycle().take(concurrency);
+    let workers = workers.map(|otlp| worker(otlp, corpus, shift, requests, &next));
     let mut sent = Sent {
         spans: rounds * corpus.spans(),
+        bytes,
         elapsed: Duration::ZERO,
         acknowledged: Vec::with_capacity(requests),
         traces: Vec::new(),

@@ -6,6 +6,7 @@
 mod load;
 mod numbers;
 mod questions;
+mod scale;
 mod scans;
 mod target;
 
@@ -47,6 +48,12 @@ struct Arguments {
     /// How long the second server gets to write its blocks, since its disk is not looked into.
     #[arg(long, default_value_t = 60)]
     peer_settle_seconds: u64,
+    /// Instead: one process against three.
+    #[arg(long)]
+    scale: bool,
+    /// An earlier binary, to be run alone beside them.
+    #[arg(long, requires = "scale")]
+    before: Option<PathBuf>,
 }
 
 /// Between one time over and the next, so that the spans spread over hours.
@@ -72,6 +79,12 @@ impl Arguments {
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     let corpus = Corpus::open(&arguments.corpus)?;
+    if arguments.scale {
+        let (takt, before) = (arguments.takt.canonicalize()?, arguments.before.as_deref());
+        let table = scale::run(&takt, before, &corpus, arguments.spans).await?;
+        println!("{table}");
+        return Ok(());
+    }
     let mut columns = vec![(
         "Takt",
         measure(
@@ -108,7 +121,7 @@ async fn scan(arguments: &Arguments, corpus: &Corpus) -> anyhow::Result<String> 
 /// Sends what is scanned and waits until it is stored.
 async fn fill(target: &Target, arguments: &Arguments, corpus: &Corpus) -> anyhow::Result<usize> {
     let sent = load::send(
-        &target.otlp(),
+        &[target.otlp()],
         corpus,
         arguments.scan_spans,
         arguments.concurrency,
@@ -136,7 +149,7 @@ async fn measure(
 ) -> anyhow::Result<Numbers> {
     let before = target.usage()?;
     let sent = load::send(
-        &target.otlp(),
+        &[target.otlp()],
         corpus,
         arguments.spans,
         arguments.concurrency,

@@ -7,11 +7,11 @@ use takt_testkit::{Client, Server, Stored, Usage};
 use tempfile::TempDir;
 
 /// Only what would refuse the load is changed; everything else is as it comes.
-const OPTIONS: &str =
+pub(crate) const OPTIONS: &str =
     "overrides: { defaults: { ingestion: { rate_limit_bytes: 10GB, burst_size_bytes: 10GB } } }\n";
 
 /// How long the last spans may take to be in a block.
-const SETTLE_BUDGET: Duration = Duration::from_secs(180);
+pub(crate) const SETTLE_BUDGET: Duration = Duration::from_secs(180);
 
 #[derive(Debug)]
 pub(crate) enum Target {

@@ -268,6 +268,18 @@ impl Server {
         .await
     }
 
+    /// The sum of its series whose names begin so, as far as they are whole numbers.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub async fn metric(&self, name: &str) -> anyhow::Result<u64> {
+        let text = self.client().get("/metrics").await?.text();
+        let lines = text.lines().filter(|line| line.starts_with(name));
+        Ok(lines
+            .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+            .sum())
+    }
+
     /// Where `path` of its data directory is.
     #[must_use]
     pub fn data(&self, path: &str) -> PathBuf {

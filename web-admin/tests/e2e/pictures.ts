@@ -30,6 +30,7 @@ const PAGES = {
   ring: "ring/ingest",
   nodes: "nodes",
   node: "nodes/takt-1",
+  lanes: "lanes",
   jobs: "jobs",
   members: "members",
   history: "history",
@@ -76,6 +77,7 @@ const DIALOGS = {
 } as const;
 const TROUBLED = {
   attention: "",
+  lanes: "lanes",
   jobs: "jobs",
   nodes: "nodes",
   node: "nodes/takt-1",

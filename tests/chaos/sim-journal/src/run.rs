@@ -242,8 +242,9 @@ impl Run {
         let is_read = |log: &Name| {
             account.ended.contains(log) || answered.iter().any(|(it, is)| *is && it.log == *log)
         };
-        let is_whole =
-            account.missing.is_empty() && answered.iter().all(|(it, _)| is_read(&it.log));
+        let is_whole = account.missing.is_empty()
+            && !account.is_unsure
+            && answered.iter().all(|(it, _)| is_read(&it.log));
         let mut known = self.bucket().oracle.known();
         let Some(listed) = listed
             .ok()

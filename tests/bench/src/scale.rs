@@ -1,0 +1,210 @@
+//! What it costs to be several: the same spans and the same questions for a process alone, a cluster of one and a cluster of three,
+//! on the same cores. They take turns, and each figure is the median of the turns.
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use takt_testkit::{Bucket, Cluster, Corpus, Replay, Server, eventually};
+use tempfile::TempDir;
+use tokio::time::Instant;
+
+use crate::load::{self, Sent};
+use crate::target::{OPTIONS, SETTLE_BUDGET};
+
+const TURNS: usize = 3;
+/// As many as keep the cores busy although each waits for the bucket.
+const SENDERS: usize = 96;
+/// What S3 takes for a small request.
+const BUCKET_MILLIS: u64 = 30;
+/// Fewer than make a block.
+const LIVE_SPANS: usize = 80_000;
+/// Questions are asked for so long: the kernel counts in hundredths of a second.
+const ASK_FOR: Duration = Duration::from_secs(3);
+
+/// Each needs every span of a trace in one place, and none ends early.
+const WHOLE_TRACE: [&str; 3] = [
+    r#"{ resource.service.name = "orders" } >> { span.db.system = "mysql" } | count_over_time()"#,
+    r#"{ resource.service.name = "orders" } && { status = error } | count_over_time()"#,
+    r#"{ kind = server && trace:rootService != "" } | count_over_time()"#,
+];
+
+#[derive(Debug, Clone, Copy)]
+enum Setup<'a> {
+    Alone(&'a Path),
+    Cluster(&'a Path, usize),
+}
+
+struct Processes {
+    servers: Vec<Server>,
+    bucket: Bucket,
+    _dir: TempDir,
+}
+
+const ROWS: [&str; 9] = [
+    "processor seconds per million spans, acceptance to block",
+    "processor ms for a whole-trace question, stored",
+    "processor ms for a whole-trace question, live",
+    "ms until its answer, stored",
+    "ms until its answer, live",
+    "ms until one sender is acknowledged, median",
+    "requests to the bucket a second and process, under load",
+    "bytes of journal in the bucket per byte of OTLP",
+    "bytes handed to another process per byte of OTLP",
+];
+type Figures = [f64; ROWS.len()];
+
+/// The table. `before` is an earlier binary, which is run alone.
+pub(crate) async fn run(
+    takt: &Path,
+    before: Option<&Path>,
+    corpus: &Corpus,
+    spans: usize,
+) -> anyhow::Result<String> {
+    let mut setups = vec![
+        ("alone", Setup::Alone(takt), Vec::new()),
+        ("cluster of 1", Setup::Cluster(takt, 1), Vec::new()),
+        ("cluster of 3", Setup::Cluster(takt, 3), Vec::new()),
+    ];
+    setups.extend(before.map(|before| ("alone, before", Setup::Alone(before), Vec::new())));
+    for _ in 0..TURNS {
+        for (_, setup, turns) in &mut setups {
+            turns.push(measure(*setup, corpus, spans).await?);
+        }
+    }
+    let names: Vec<&str> = setups.iter().map(|(name, ..)| *name).collect();
+    let rule = "---|".repeat(names.len() + 2);
+    let mut out = format!("| | {} | 3 over 1 |\n|{rule}\n", names.join(" | "));
+    for (row, what) in ROWS.iter().enumerate() {
+        let of = |turns: &[Figures]| median(turns.iter().map(|turn| turn[row]));
+        let figures: Vec<f64> = setups.iter().map(|(.., turns)| of(turns)).collect();
+        write!(out, "| {what} |")?;
+        for figure in figures.iter().chain([&(figures[2] / figures[1])]) {
+            if figure.is_normal() {
+                write!(out, " {figure:.2}")?;
+            }
+            out.push_str(" |");
+        }
+        out.push('\n');
+    }
+    Ok(out)
+}
+
+#[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
+async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Result<Figures> {
+    let live = Processes::start(setup, "1h").await?;
+    live.send(corpus, LIVE_SPANS).await?;
+    let (live_cpu, live_wait) = live.ask().await?;
+    let mut sender = live.servers[0].sender().await?;
+    let mut acknowledged = Vec::new();
+    for at in 0..10 {
+        let began = Instant::now();
+        sender.send(corpus.request(at, Replay::default())).await?;
+        acknowledged.push(began.elapsed().as_secs_f64() * 1e3);
+    }
+    drop(live);
+
+    let stored = Processes::start(setup, "10s").await?;
+    let (cpu, requests) = (stored.cpu()?, stored.bucket.requests());
+    let sent = stored.send(corpus, spans).await?;
+    let requests = (stored.bucket.requests() - requests) as f64;
+    eventually(SETTLE_BUDGET, || async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let in_blocks = stored.metric("takt_ingest_spans_stored").await?;
+        ensure!(in_blocks >= sent.spans as f64, "{in_blocks} are in blocks");
+        Ok(())
+    })
+    .await?;
+    let cpu = stored.cpu()? - cpu;
+    let (stored_cpu, stored_wait) = stored.ask().await?;
+    Ok([
+        cpu / sent.spans as f64 * 1e6,
+        stored_cpu,
+        live_cpu,
+        stored_wait,
+        live_wait,
+        median(acknowledged.into_iter()),
+        requests / sent.elapsed.as_secs_f64() / stored.servers.len() as f64,
+        stored.metric("takt_journal_put_bytes").await? / sent.bytes as f64,
+        stored.metric("takt_distributor_handed_bytes").await? / sent.bytes as f64,
+    ])
+}
+
+fn median(figures: impl Iterator<Item = f64>) -> f64 {
+    let mut figures: Vec<f64> = figures.collect();
+    figures.sort_by(f64::total_cmp);
+    figures[figures.len() / 2]
+}
+
+impl Processes {
+    async fn start(setup: Setup<'_>, max_block_age: &str) -> anyhow::Result<Self> {
+        let (dir, bucket) = (TempDir::new()?, Bucket::start(0).await?);
+        bucket.delay(BUCKET_MILLIS);
+        let more = format!(
+            "{OPTIONS}ingest: {{ max_block_age: {max_block_age} }}\ncompaction: {{ enabled: false }}\nquery: {{ job_cache_bytes: 0 }}\n"
+        );
+        let cluster = |binary| Cluster {
+            binary,
+            dir: dir.path(),
+            bucket: &bucket,
+            fields: "",
+            more: &more,
+        };
+        let servers = match setup {
+            Setup::Alone(binary) => vec![Server::start(binary, dir.path(), &more).await?],
+            Setup::Cluster(binary, 1) => cluster(binary).start(["a"]).await?.into(),
+            Setup::Cluster(binary, _) => cluster(binary).start(["a", "b", "c"]).await?.into(),
+        };
+        Ok(Self {
+            servers,
+            bucket,
+            _dir: dir,
+        })
+    }
+
+    async fn send(&self, corpus: &Corpus, spans: usize) -> anyhow::Result<Sent> {
+        let otlp: Vec<String> = self.servers.iter().map(Server::otlp_grpc).collect();
+        load::send(&otlp, corpus, spans, SENDERS, Duration::ZERO).await
+    }
+
+    fn cpu(&self) -> anyhow::Result<f64> {
+        let each = self.servers.iter().map(Server::usage);
+        each.map(|usage| Ok(usage?.cpu_seconds)).sum()
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
+    async fn metric(&self, name: &str) -> anyhow::Result<f64> {
+        let mut sum = 0;
+        for server in &self.servers {
+            sum += server.metric(name).await?;
+        }
+        Ok(sum as f64)
+    }
+
+    /// Milliseconds of all processors for a question, and until its answer. Each process is asked in turn, once before it counts.
+    async fn ask(&self) -> anyhow::Result<(f64, f64)> {
+        let now = load::now()?.as_secs();
+        let (start, end) = ((now - 3600).to_string(), (now + 60).to_string());
+        let clients: Vec<_> = self.servers.iter().map(Server::client).collect();
+        let round = async || {
+            for client in clients.iter().cycle().take(3) {
+                for query in WHOLE_TRACE {
+                    let question = [("q", query), ("start", &start), ("end", &end)];
+                    let answer = client.get_with("/api/metrics/query", &question).await?;
+                    let is_whole = answer.status == 200 && answer.json()?["status"] != "PARTIAL";
+                    ensure!(is_whole, "{query}: {}", answer.text());
+                }
+            }
+            Ok(())
+        };
+        round().await?;
+        let (cpu, began, mut asked) = (self.cpu()?, Instant::now(), 0.0);
+        while began.elapsed() < ASK_FOR {
+            round().await?;
+            asked += 9.0;
+        }
+        let waited = began.elapsed().as_secs_f64();
+        Ok(((self.cpu()? - cpu) / asked * 1e3, waited / asked * 1e3))
+    }
+}
