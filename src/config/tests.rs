@@ -36,6 +36,25 @@ fn a_small_journal_has_smaller_segments() {
     assert_eq!(small.settings.journal.segment_bytes, 5 << 20);
 }
 
+const CLUSTER: &str = "cluster: { enabled: true }\ncontrol: { listen_address: \"0.0.0.0:9096\" }\n";
+
+#[test]
+fn the_processes_of_a_cluster_need_no_line_of_their_own() {
+    let settings = read(CLUSTER).unwrap().settings;
+    assert_eq!(settings.control.node.as_deref(), Some("takt-7"));
+    assert_ne!(settings.control.log.node.0, 1);
+    assert_eq!(settings.ingest.max_block_age.as_secs(), 300);
+    assert!(read("").unwrap().settings.cluster.is_none());
+}
+
+#[test]
+fn journals_may_not_lie_where_names_are_taken_for_tenants() {
+    let storage = |s3: &str| format!("{CLUSTER}storage: {{ backend: s3, s3: {{ {s3} }} }}");
+    assert!(problems(&storage("bucket: b")).contains("neither may lie within the other"));
+    assert!(read(&storage("bucket: b, prefix: blocks")).is_ok());
+    assert!(problems("cluster: { enabled: true }").contains("such as `0.0.0.0:9096`"));
+}
+
 fn definition() -> Vec<Entry> {
     let surroundings = surroundings(&|_| None);
     let mut notes = Notes::new(&surroundings);

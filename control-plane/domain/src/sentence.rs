@@ -559,8 +559,11 @@ impl Display for nodes::Event {
             Self::LeaseGranted { lease, node, .. } => {
                 write!(f, "Node {node} has the lease {lease}")
             }
-            Self::LeaseReleased { lease, node, .. } | Self::LeaseLost { lease, node, .. } => {
-                write!(f, "Node {node} has the lease {lease} no more")
+            Self::LeaseReleased { lease, node, .. } => {
+                write!(f, "Node {node} gives back the lease {lease}")
+            }
+            Self::LeaseLost { lease, node, .. } => {
+                write!(f, "Node {node} loses the lease {lease}")
             }
         }
     }

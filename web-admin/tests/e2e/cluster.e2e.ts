@@ -8,7 +8,7 @@ import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
 import { faults } from "./faults";
 import { seed } from "./seed";
-import { expect, type Takt, test } from "./server";
+import { expect, freePort, type Takt, test } from "./server";
 import { troubles, vendor } from "./troubles";
 
 const DAY = 86_400_000;
@@ -54,6 +54,25 @@ test("partitions are made where none are, and move with their node", async ({ pa
   await page.getByRole("button", { name: "Resume" }).click();
   await form.getByRole("button", { name: "Resume node" }).click();
   await expect(page.getByText("Joined", { exact: true }).first()).toBeVisible();
+  expect(await faults(page)).toEqual([]);
+});
+
+test("the lane of a process that dies is taken over, and that is seen as it happens", async ({ page, start }, info) => {
+  const blocks = info.outputPath("blocks");
+  const member = async (node: string) =>
+    start(`cluster: { enabled: true }
+storage: { backend: local, local: { path: "${blocks}" } }
+control: { node: ${node}, listen_address: "127.0.0.1:${await freePort()}", waits: { lost_after: 9s }, auth: { anonymous: admin } }`);
+  const first = await member("a");
+  const [, last] = await Promise.all([member("b"), member("c")]);
+  await page.goto(`${first.console}members`);
+  await expect(page.getByRole("row", { name: /Leads|Votes/ })).toHaveCount(3, { timeout: 20_000 });
+  await page.getByRole("link", { name: "Lanes" }).click();
+  const lanes = page.getByRole("table", { name: "Lanes" });
+  await expect(lanes.getByRole("row", { name: /^([abc]) Written \1/ })).toHaveCount(3);
+  await last.kill();
+  await expect(page.getByRole("row", { name: /^c Ended [ab]/ })).toBeVisible({ timeout: 40_000 });
+  await expect(lanes.getByRole("row", { name: /^c / })).toHaveCount(0);
   expect(await faults(page)).toEqual([]);
 });
 

@@ -21,6 +21,7 @@ export type Takt = {
   away: (meanwhile: () => Promise<void>) => Promise<void>;
   /** Kills the server, and starts it again as another node: the one that it was is lost. */
   replace: (node: string) => Promise<void>;
+  kill: () => Promise<void>;
   stop: () => Promise<void>;
 };
 
@@ -57,7 +58,7 @@ ${more}
   };
   let server = await launch();
   const halt = async (signal?: "SIGKILL") => {
-    if (server.exitCode !== null) return;
+    if (server.exitCode !== null || server.signalCode !== null) return;
     const gone = new Promise((gone) => server.once("exit", gone));
     server.kill(signal);
     await gone;
@@ -78,6 +79,7 @@ ${more}
       writeFileSync(`${dir}/takt.yaml`, config.replace(/node: [\w-]+/, `node: ${node}`));
       server = await launch();
     },
+    kill: () => halt("SIGKILL"),
     async stop() {
       await pages?.close();
       await halt();

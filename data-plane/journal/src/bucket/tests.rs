@@ -1,4 +1,4 @@
-//! What one owner after the other does; what several do at once is in the simulation of `tests/chaos/sim`.
+//! What one owner after the other does; what several do at once is in the simulation of `tests/chaos/sim-journal`.
 
 use bytes::Bytes;
 use object_store::memory::InMemory;

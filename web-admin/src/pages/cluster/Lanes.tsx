@@ -47,7 +47,7 @@ export function Lanes() {
               label="Takeovers"
               columns={ofTakeovers}
               rows={past}
-              id={({ fence }) => String(fence)}
+              id={({ id }) => id}
               empty="None. When a process is lost, another reads its journal from the bucket and brings it into blocks."
             />
           </Section>
@@ -85,7 +85,7 @@ const ofTakeovers: readonly Column<Takeover>[] = [
     width: "180px",
     cell: ({ end }) => {
       if (!end) return <State tone="warn">Under way</State>;
-      return end.how === "lost" ? <State tone="warn">Left to another</State> : <State>Ended</State>;
+      return end.isLost ? <State tone="warn">Left to another</State> : <State>Ended</State>;
     },
   },
   { name: "Taken over by", width: "auto", cell: ({ by }) => link(by) },
