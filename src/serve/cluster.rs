@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use takt_follower::{Following, Replicas};
 use takt_ingest::keeper::{self, ControlPlane, Keeper};
 use takt_ingest::{Lanes, Spool, pipeline};
-use takt_journal::bucket::Bucket;
+use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_log::{Dial, Handle};
 use takt_peers::{Census, Identity, Peers};
@@ -209,10 +209,11 @@ impl Server<'_> {
 }
 
 impl Membership {
-    /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, so no answer lacks
-    /// them without saying so.
+    /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, and it
+    /// stores without delay.
     async fn introduce(self, peers: Peers) {
         let (following, deadline) = (&self.following, Instant::now() + JOINED_WITHIN);
+        sleep(LISTING_HOLDS).await;
         let view = || following.view().load();
         let goes_without =
             || following.status().confirmed_at.is_some() && Instant::now() >= deadline;

@@ -40,8 +40,11 @@ use self::objects::Objects;
 use crate::flaws::Flaw;
 use crate::{AppendError, LogId, Logs, Metrics, Offset, OpenError, Taken, Topic};
 
-/// The one assumption about time: no process sleeps longer than this and then goes on.
+/// The one assumption about time that spans rest on: no process sleeps longer than this and then goes on.
 pub const FENCES_KEPT: Duration = Duration::from_hours(30 * 24);
+
+/// A new log stores nothing for so long. So a [listing](Bucket::open) that was begun less long ago has every log with an acknowledged span.
+pub const LISTING_HOLDS: Duration = Duration::from_secs(3);
 
 /// The logs under one name, in the order in which they are taken and ended: an end in the first says that all are done.
 const TOPICS: [Topic; 4] = [
@@ -216,21 +219,21 @@ impl Bucket {
         self.store
             .put(&self.marker(&name), PutPayload::new())
             .await?;
-        Ok(self.held(name, node, true, tasks))
+        Ok(self.held(name, node, Some(Instant::now()), tasks))
     }
 
     /// A log of another process, for `node`. Each topic is fenced when it is [taken](Logs::take).
     #[must_use]
     pub fn take_over(&self, name: Name, node: &str, tasks: &Tasks) -> Held {
-        self.held(name, node, false, tasks)
+        self.held(name, node, None, tasks)
     }
 
-    fn held(&self, name: Name, node: &str, is_new: bool, tasks: &Tasks) -> Held {
+    fn held(&self, name: Name, node: &str, opened: Option<Instant>, tasks: &Tasks) -> Held {
         Held {
             bucket: self.clone(),
             name,
             node: node.to_owned(),
-            is_new,
+            opened,
             tasks: tasks.clone(),
             chains: Mutex::default(),
             lost: watch::Sender::new(false),
@@ -326,7 +329,8 @@ pub struct Held {
     name: Name,
     /// Who has them now.
     node: String,
-    is_new: bool,
+    /// When its marker was stored, if this process began it.
+    opened: Option<Instant>,
     tasks: Tasks,
     chains: Mutex<BTreeMap<Topic, Arc<Chain>>>,
     lost: watch::Sender<bool>,
@@ -400,9 +404,9 @@ impl Held {
 
     async fn chain(&self, topic: Topic) -> Result<(Arc<Chain>, crate::Cuts), OpenError> {
         let objects = self.bucket.objects(&self.name, topic);
-        let left = match self.is_new {
-            true => take::Left::default(),
-            false => take::fence(&objects, &self.node).await?,
+        let left = match self.opened {
+            Some(_) => take::Left::default(),
+            None => take::fence(&objects, &self.node).await?,
         };
         let cuts = left.tail.cuts.clone();
         let (id, settings) = (self.name.id(topic), self.bucket.settings);
@@ -410,6 +414,7 @@ impl Held {
         let writing = writer::run(
             Arc::clone(&chain),
             left.tail,
+            self.opened.filter(|_| !Flaw::WriteAtOnce.is_on()),
             self.node.clone(),
             self.tasks.clone(),
         );

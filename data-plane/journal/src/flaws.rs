@@ -19,6 +19,8 @@ pub enum Flaw {
     NoMark,
     /// Blocks are merged that a replay may look for.
     MergeEarly,
+    /// A new log is written before everybody can know of it.
+    WriteAtOnce,
 }
 
 #[cfg(debug_assertions)]
@@ -34,7 +36,7 @@ pub fn set(flaw: Option<Flaw>) {
 
 impl Flaw {
     /// Every one, and what it is called.
-    pub const ALL: [(&str, Self); 7] = [
+    pub const ALL: [(&str, Self); 8] = [
         ("acknowledge-before-put", Self::AcknowledgeBeforePut),
         ("trust-exists", Self::TrustExists),
         ("no-second-look", Self::NoSecondLook),
@@ -42,6 +44,7 @@ impl Flaw {
         ("no-voids", Self::NoVoids),
         ("no-mark", Self::NoMark),
         ("merge-early", Self::MergeEarly),
+        ("write-at-once", Self::WriteAtOnce),
     ];
 
     /// Whether this thread has it.

@@ -1,30 +1,27 @@
 //! Which logs are open, as the bucket says, and who answers for each, as they say.
 //!
 //! An answer is whole if every open log was asked. A log that nobody answers for has ended, and is in blocks, or is missing: only the bucket
-//! can tell which, so it is listed whenever those who answer are not exactly those known to be open. While nothing changes it is not
-//! asked at all, but for every half minute.
+//! can tell which, so it is listed whenever those who answer are not exactly those known to be open.
 //!
-//! That rests on each process greeting all others before it acknowledges from a new log. One that is cut off cannot, and one that sleeps does
-//! not hear it; so for a minute after a log was unanswered, and after a sleep, nothing is believed without a listing.
+//! A log may also be unknown, of a process that began it while cut off. It acknowledges nothing for [`LISTING_HOLDS`], and no listing is believed
+//! for longer. While questions come, the next one is there before that; otherwise the bucket is asked every half minute.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_journal::bucket::{Bucket, Name};
+use takt_journal::bucket::{Bucket, LISTING_HOLDS, Name};
 use takt_store::Catalogue;
 use tokio::time::{Instant, timeout};
-
-use crate::GREET_EVERY;
 
 /// How often the bucket is listed without a reason.
 const LIST_EVERY: Duration = Duration::from_secs(30);
 /// How long a question waits for that, and for how long none does after it was in vain.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A log is unanswered, and this process has slept, when so long has passed; greetings are waited for a little longer.
-const SILENCE: Duration = Duration::from_millis(2800);
+/// For so long after a question the next one finds a listing that holds.
+const READY_FOR: Duration = Duration::from_secs(120);
 
 /// One process's time with a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,15 +59,13 @@ struct Inner {
 #[derive(Debug, Default)]
 struct State {
     open: BTreeMap<Name, Open>,
-    /// How many listings were begun, and which of them succeeded last, when.
+    /// How many listings were begun, which of them succeeded last, and when that one was.
     begun: u64,
     listed: (u64, Option<Instant>),
     /// No listing up to this one is to be believed.
     doubted: Option<u64>,
-    /// When it was last [tended](Census::tend).
-    awake: Option<Instant>,
-    /// Who lost a log notices within [`LIST_EVERY`], and begins another.
-    wary_until: Option<Instant>,
+    /// When the last question came.
+    asked: Option<Instant>,
     /// What this process answers for.
     here: BTreeSet<Name>,
 }
@@ -84,6 +79,8 @@ struct Open {
     was_answered: bool,
     /// A listing up to this one may have begun before the log did.
     since: u64,
+    /// When the last listing without it was begun.
+    absent: Option<Instant>,
 }
 
 impl Census {
@@ -179,10 +176,11 @@ impl Census {
     /// Lists the bucket if there is a reason, or it is long ago. To be called every second.
     pub async fn tend(&self) {
         let is_due = {
-            let mut state = self.0.state.lock();
-            state.look_around();
-            state.awake = Some(Instant::now());
-            state.doubted.is_some() || state.listed.1.is_none_or(|at| at.elapsed() >= LIST_EVERY)
+            let state = self.0.state.lock();
+            match state.asked.is_some_and(|at| at.elapsed() < READY_FOR) {
+                true => !state.is_newer_than(LISTING_HOLDS / 2),
+                false => !state.is_newer_than(LIST_EVERY),
+            }
         };
         if is_due {
             self.list().await;
@@ -194,9 +192,8 @@ impl Census {
         let logs: BTreeSet<&Name> = answered.iter().map(|(tenure, _)| &tenure.log).collect();
         let is_as_known = {
             let mut state = self.0.state.lock();
-            state.look_around();
-            let is_wary = state.wary_until.is_some_and(|it| Instant::now() < it);
-            !is_wary && state.doubted.is_none() && state.open.keys().eq(logs.iter().copied())
+            state.asked = Some(Instant::now());
+            state.is_newer_than(LISTING_HOLDS) && state.open.keys().eq(logs.iter().copied())
         };
         let is_sure = is_as_known || self.list().await;
         let mut state = self.0.state.lock();
@@ -211,13 +208,15 @@ impl Census {
                 self.outdate();
             }
         }
-        let missing = state.open.keys().filter(|log| !logs.contains(log));
+        let is_empty = |open: &Open| open.absent.is_some_and(|at| at.elapsed() < LISTING_HOLDS);
+        let unasked = state.open.iter().filter(|(log, _)| !logs.contains(log));
+        let missing = unasked.filter(|(_, open)| !is_empty(open));
         let ended = logs
             .iter()
             .filter(|log| is_sure && !state.open.contains_key(log));
         Account {
             is_unsure: !is_sure,
-            missing: missing.cloned().collect(),
+            missing: missing.map(|(log, _)| log.clone()).collect(),
             ended: ended.map(|log| (*log).clone()).collect(),
         }
     }
@@ -237,6 +236,7 @@ impl Census {
             state.begun += 1;
             state.begun
         };
+        let began = Instant::now();
         let Ok(Ok(listed)) = timeout(PATIENCE, self.0.bucket.open()).await else {
             *failed = Some(Instant::now());
             return false;
@@ -246,14 +246,19 @@ impl Census {
         state
             .open
             .retain(|log, open| listed.contains(log) || open.since >= number);
+        let absent = state.listed.1;
         for log in listed {
-            state.open.entry(log).or_insert_with(|| Open::found(0));
+            let found = Open {
+                absent,
+                ..Open::found(0)
+            };
+            state.open.entry(log).or_insert(found);
         }
-        // Who doubted may have heard of a log that has ended by now.
-        if state.doubted.is_some() || !state.open.keys().eq(&known) {
+        // A log may have begun and ended in between.
+        if !state.is_newer_than(LISTING_HOLDS) || !state.open.keys().eq(&known) {
             self.outdate();
         }
-        state.listed = (number, Some(Instant::now()));
+        state.listed = (number, Some(began));
         state.doubted = state.doubted.filter(|doubted| *doubted >= number);
         true
     }
@@ -264,18 +269,9 @@ impl Census {
 }
 
 impl State {
-    /// Finds reasons not to believe what is known.
-    fn look_around(&mut self) {
-        if self.awake.is_some_and(|at| at.elapsed() >= SILENCE) {
-            self.doubted = Some(self.begun);
-        }
-        for (log, open) in &self.open {
-            let is_here = self.here.contains(log);
-            let is_unanswered = !is_here && open.heard.elapsed() >= SILENCE + GREET_EVERY;
-            if is_unanswered || open.term > 0 {
-                self.wary_until = Some(Instant::now() + 2 * LIST_EVERY);
-            }
-        }
+    /// Whether the last listing was begun less long ago, and nothing has put it in doubt.
+    fn is_newer_than(&self, age: Duration) -> bool {
+        self.doubted.is_none() && self.listed.1.is_some_and(|at| at.elapsed() < age)
     }
 }
 
@@ -286,6 +282,7 @@ impl Open {
             heard: Instant::now(),
             was_answered: false,
             since,
+            absent: None,
         }
     }
 }

@@ -66,11 +66,8 @@ async fn all_that_wait_share_one_entry_and_more_than_the_bound_are_refused() {
     let (held, taken) = world.begin().await;
     let began = Instant::now();
     append(&taken, 0).await.unwrap();
-    assert_eq!(
-        began.elapsed(),
-        Duration::ZERO,
-        "after a pause nobody waits"
-    );
+    assert_eq!(began.elapsed(), LISTING_HOLDS);
+    let began = Instant::now();
     let answers = join_all((1..=11).map(|byte| append(&taken, byte))).await;
     assert_eq!(began.elapsed(), Settings::default().interval);
     assert_eq!(answers[9..], [Ok(()), Err(AppendError::Busy)]);

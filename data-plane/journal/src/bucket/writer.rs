@@ -8,6 +8,7 @@ use bytes::Bytes;
 use takt_kit::Tasks;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::LISTING_HOLDS;
 use super::chain::{Chain, Waiting};
 use super::entry::{self, Head, Kind};
 use super::objects::Created;
@@ -39,17 +40,24 @@ impl Default for Tail {
     }
 }
 
-/// Writes until the log has ended or is another's, or `tasks` stop.
+/// Writes until the log has ended or is another's, or `tasks` stop. `opened` is when a new one came to be.
 pub(super) async fn run(
     chain: Arc<Chain>,
     tail: Tail,
+    opened: Option<Instant>,
     node: String,
     tasks: Tasks,
 ) -> Result<(), Infallible> {
+    let writing = async {
+        if let Some(opened) = opened {
+            sleep_until(opened + LISTING_HOLDS).await;
+        }
+        write(&chain, tail, &node).await
+    };
     let why = tokio::select! {
         biased;
         () = tasks.stopped() => AppendError::Closed,
-        why = write(&chain, tail, &node) => why,
+        why = writing => why,
     };
     chain.shut(why);
     Ok(())
