@@ -51,6 +51,7 @@ pub(crate) fn seed(seed: u64, flaw: Option<Flaw>, is_verbose: bool) -> Result<Co
             catalogue: world.catalogue(&own, "blocks"),
             journal: World::journal(&own, takt_journal::Metrics::default()),
             world,
+            questions: Arc::default(),
             is_verbose,
         };
         Box::pin(run.run()).await;
@@ -71,6 +72,8 @@ struct Run {
     /// Of somebody whose requests never fail.
     catalogue: Catalogue,
     journal: takt_journal::bucket::Bucket,
+    /// Each clone but the first is asking one.
+    questions: Arc<()>,
     is_verbose: bool,
 }
 
@@ -314,10 +317,14 @@ impl Run {
             .replace(&tenant, Some(&merged), replaces.clone())
             .await;
         replaced.expect("nobody else merges");
-        self.catalogue
-            .tidy(&tenant, Duration::ZERO)
-            .await
-            .expect("this way to the bucket never fails");
+        if self.is_verbose {
+            println!("{:?}: merged {replaces:?}", self.world.began.elapsed());
+        }
+        // No question lasts for that hour.
+        if Arc::strong_count(&self.questions) == 1 {
+            let tidied = self.catalogue.tidy(&tenant, Duration::ZERO).await;
+            tidied.expect("this way to the bucket never fails");
+        }
         self.bucket().oracle.known().counts.merges += 1;
     }
 
