@@ -79,7 +79,7 @@ impl Settings {
         let ingest = Ingest::read(fields, &server, cluster.is_some());
         let storage = Storage::read(fields, &server, &data);
         if let Some(cluster) = &cluster {
-            cluster.check(fields, &storage.backend);
+            cluster.check(fields, &storage.backend, &data);
         }
         let compaction = compaction::read(fields, &server);
         let report_every = metering::read(fields);

@@ -36,23 +36,30 @@ fn a_small_journal_has_smaller_segments() {
     assert_eq!(small.settings.journal.segment_bytes, 5 << 20);
 }
 
-const CLUSTER: &str = "cluster: { enabled: true }\ncontrol: { listen_address: \"0.0.0.0:9096\" }\n";
-
-#[test]
-fn the_processes_of_a_cluster_need_no_line_of_their_own() {
-    let settings = read(CLUSTER).unwrap().settings;
-    assert_eq!(settings.control.node.as_deref(), Some("takt-7"));
-    assert_ne!(settings.control.log.node.0, 1);
-    assert_eq!(settings.ingest.max_block_age.as_secs(), 300);
-    assert!(read("").unwrap().settings.cluster.is_none());
+/// The file that README shows.
+fn shared_file() -> String {
+    let readme = include_str!("../../README.md");
+    let (_, section) = readme.split_once("## Many machines").unwrap();
+    let lines = section.lines().skip_while(|it| !it.starts_with("    "));
+    let lines = lines.map_while(|it| it.strip_prefix("    "));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn journals_may_not_lie_where_names_are_taken_for_tenants() {
-    let storage = |s3: &str| format!("{CLUSTER}storage: {{ backend: s3, s3: {{ {s3} }} }}");
-    assert!(problems(&storage("bucket: b")).contains("neither may lie within the other"));
-    assert!(read(&storage("bucket: b, prefix: blocks")).is_ok());
-    assert!(problems("cluster: { enabled: true }").contains("such as `0.0.0.0:9096`"));
+fn the_processes_of_a_cluster_need_no_line_of_their_own() {
+    let settings = read(&shared_file()).unwrap().settings;
+    assert!(settings.cluster.is_some());
+    assert_eq!(settings.control.node.as_deref(), Some("takt-7"));
+    assert_ne!(settings.control.log.node.0, 1);
+    assert_eq!(settings.ingest.max_block_age.as_secs(), 300);
+}
+
+#[test]
+fn a_cluster_needs_a_port_a_shared_store_and_a_place_where_names_are_no_tenants() {
+    let one_bucket = problems(&shared_file().replace(", prefix: blocks", ""));
+    assert!(one_bucket.contains("neither may lie within the other"));
+    let bare = problems("cluster: { enabled: true }");
+    assert!(bare.contains("such as `0.0.0.0:9096`") && bare.contains("all its processes share"));
 }
 
 fn definition() -> Vec<Entry> {

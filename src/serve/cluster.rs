@@ -67,6 +67,10 @@ impl Server<'_> {
         };
         let mut log = self.settings.control.log.clone();
         let generation = place.enter(&mut log, dial).await?;
+        let token = &self.settings.control.auth.admin_token_file;
+        if log.start != takt_log::Start::Alone && !token.exists() {
+            tracing::warn!(file = %token.display(), "this process makes an admin token that opens no other; copy the file of the first one here");
+        }
         Ok(Entered {
             bucket,
             generation,

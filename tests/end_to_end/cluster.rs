@@ -302,6 +302,20 @@ async fn the_control_plane_comes_back_from_the_bucket_when_all_disks_are_gone() 
     ctl(&b, &["tenant", "create", "later"]);
     a.run().await.expect("it puts its log aside, and joins");
     assert!(ctl(&a, &["tenant", "list"]).contains("later"));
+
+    let elsewhere = directory();
+    let twin = Cluster {
+        dir: elsewhere.path(),
+        ..cluster
+    };
+    let refused = twin
+        .start(["b"])
+        .await
+        .expect_err("there is one of that name");
+    assert!(
+        refused.to_string().contains("its own `control.node`"),
+        "{refused}"
+    );
 }
 
 #[tokio::test]

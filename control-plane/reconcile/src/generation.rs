@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! <generation>/founder   created once: who did founds this generation
-//! <generation>/voters    where the voters are; the leader writes it anew every few seconds
+//! <generation>/voters    where the members are; the leader writes it anew every few seconds
 //! <generation>/backup    the control log, as `takt ctl log backup` writes it
 //! ```
 //! A process without a log joins the newest generation. If that shows no life for long and none of its voters has a log, it founds the next
 //! one from the newest backup. Whoever has the log of an earlier generation puts it aside.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -56,8 +57,14 @@ pub enum GenerationError {
     Store(#[from] object_store::Error),
     #[error("the directory of the control log cannot be used: {0}")]
     Disk(#[from] io::Error),
-    #[error("the control plane cannot be restored from the bucket: {0}")]
-    Restore(#[from] RestoreError),
+    #[error(
+        "the control plane cannot be restored from `{0}` in the bucket: {1}. Put a sound backup there, or delete it to go on from an earlier one or from nothing"
+    )]
+    Restore(Path, RestoreError),
+    #[error(
+        "the process at `{0}` has the name or number of this one; give each its own `control.node`"
+    )]
+    Namesake(String),
     #[error(
         "`{0}` is the log of another control plane than that of this bucket; move it away to join, or give this cluster a `cluster.prefix` of its own"
     )]
@@ -78,6 +85,8 @@ pub struct Generation {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Beacon {
     voters: Vec<String>,
+    #[serde(default)]
+    learners: Vec<String>,
     /// Another one each time.
     nonce: u64,
 }
@@ -94,9 +103,21 @@ impl Place {
     ) -> Result<Generation, GenerationError> {
         let own = own_generation(settings)?;
         let mut watched: Option<(u64, Option<Beacon>, Instant)> = None;
+        let mut is_told = false;
         let (number, start) = loop {
             let newest = self.newest().await?.max(own.unwrap_or(0));
             let beacon = self.beacon(newest).await?;
+            let Beacon {
+                voters: join,
+                learners,
+                ..
+            } = beacon.clone().unwrap_or_default();
+            let members = members_with_a_log(join.iter().chain(&learners), settings, dial).await;
+            // The leader would take it for that one with an empty disk, and leave that one behind on a view that never changes.
+            if let Some((address, _)) = members.iter().find(|(_, node)| *node == settings.node.0) {
+                return Err(GenerationError::Namesake((*address).clone()));
+            }
+            let has_voter = members.iter().any(|(address, _)| join.contains(address));
             // Nobody joins before there is a beacon, so a founder that was killed can go on alone.
             if beacon.is_none() && self.claim(newest.max(1), settings, newest == 0).await? {
                 break (newest.max(1), Start::Alone);
@@ -104,7 +125,6 @@ impl Place {
             if own.is_none() && settings.file().exists() {
                 return Err(GenerationError::Foreign(settings.file()));
             }
-            let join = beacon.clone().unwrap_or_default().voters;
             let since = match watched.take() {
                 Some((known, seen, since)) if known == newest && seen == beacon => since,
                 Some((known, Some(_), _)) if known == newest => {
@@ -113,7 +133,7 @@ impl Place {
                 _ => Instant::now(),
             };
             let has_log = own == Some(newest) && settings.file().exists();
-            if has_log || any_has_a_log(&join, dial).await {
+            if has_log || has_voter {
                 break (newest, Start::Wait { join });
             }
             if since.elapsed() >= self.restore_after
@@ -121,7 +141,7 @@ impl Place {
             {
                 break (newest + 1, Start::Alone);
             }
-            if since.elapsed() < TICK && !join.is_empty() {
+            if !join.is_empty() && !std::mem::replace(&mut is_told, true) {
                 tracing::warn!(generation = newest, voters = ?join, restore_after = ?self.restore_after, "no voter answers; if none does, the control plane is restored from its backup");
             }
             watched = Some((newest, beacon, since));
@@ -162,14 +182,16 @@ impl Place {
 
     /// From the newest backup before a generation, if there is one.
     async fn restore(&self, before: u64, settings: Settings) -> Result<(), GenerationError> {
-        for generation in (1..before).rev() {
-            let found = match self.store.get(&self.path(generation, BACKUP)).await {
+        for generation in self.numbers().await?.into_iter().filter(|it| *it < before) {
+            let path = self.path(generation, BACKUP);
+            let found = match self.store.get(&path).await {
                 Err(object_store::Error::NotFound { .. }) => continue,
                 found => found?,
             };
             let bytes = found.into_stream().map_err(io::Error::other);
             let bytes = SyncIoBridge::new(StreamReader::new(bytes));
-            let restored = takt_kit::blocking(move || settings.restore(bytes)).await?;
+            let restored = takt_kit::blocking(move || settings.restore(bytes)).await;
+            let restored = restored.map_err(|error| GenerationError::Restore(path, error))?;
             tracing::warn!(
                 generation,
                 revision = restored.newest.0,
@@ -198,12 +220,24 @@ impl Place {
         Ok(self.read(&path).await? == Some(own.into_bytes()))
     }
 
-    /// 0 if there is none.
+    /// 0 if there is none. A directory that nobody has founded is somebody's copy.
     async fn newest(&self) -> Result<u64, object_store::Error> {
+        for number in self.numbers().await? {
+            if self.read(&self.path(number, FOUNDER)).await?.is_some() {
+                return Ok(number);
+            }
+        }
+        Ok(0)
+    }
+
+    /// The greatest first.
+    async fn numbers(&self) -> Result<Vec<u64>, object_store::Error> {
         let listed = self.store.list_with_delimiter(Some(&self.dir)).await?;
         let names = listed.common_prefixes.iter();
-        let numbers = names.filter_map(|path| path.filename()?.parse().ok());
-        Ok(numbers.max().unwrap_or(0))
+        let numbers: BTreeSet<u64> = names
+            .filter_map(|path| path.filename()?.parse().ok())
+            .collect();
+        Ok(numbers.into_iter().rev().collect())
     }
 
     async fn beacon(&self, generation: u64) -> Result<Option<Beacon>, object_store::Error> {
@@ -231,17 +265,24 @@ fn own_generation(settings: &Settings) -> io::Result<Option<u64>> {
     }
 }
 
-async fn any_has_a_log(voters: &[String], dial: &dyn Dial) -> bool {
-    let ask = |address: &String| {
+/// Those others that answer, each with its number.
+async fn members_with_a_log<'a>(
+    addresses: impl Iterator<Item = &'a String>,
+    own: &Settings,
+    dial: &dyn Dial,
+) -> Vec<(&'a String, u64)> {
+    let ask = |address: &'a String| {
         let channel = dial.dial(address);
         async move {
             let mut client = PeerServiceClient::new(channel.ok()?);
             let said = timeout(ASK_WITHIN, client.describe(DescribeRequest {})).await;
-            Some(!said.ok()?.ok()?.into_inner().cluster.is_empty())
+            let said = said.ok()?.ok()?.into_inner();
+            (!said.cluster.is_empty()).then_some((address, said.node))
         }
     };
-    let said = futures::future::join_all(voters.iter().map(ask)).await;
-    said.contains(&Some(true))
+    let others = addresses.filter(|address| Some(*address) != own.address.as_ref());
+    let said = futures::future::join_all(others.map(ask)).await;
+    said.into_iter().flatten().collect()
 }
 
 impl Generation {
@@ -271,20 +312,24 @@ impl Generation {
 
     /// Ends with a later generation.
     async fn announce(&self, log: &Handle, address: &str) -> u64 {
-        let (mut told, mut due) = (Vec::new(), Instant::now());
+        let (mut told, mut due) = (Beacon::default(), Instant::now());
         loop {
             let (status, leader) = (log.status(), log.leader());
-            let others = log.others().into_iter();
-            let others = others.filter(|(node, _)| status.voters.contains(node));
-            let mut voters = vec![address.to_owned()];
-            voters.extend(others.map(|(_, address)| address));
+            let mut members = Beacon::default();
+            members.voters.push(address.to_owned());
+            for (node, address) in log.others() {
+                match status.voters.contains(&node) {
+                    true => members.voters.push(address),
+                    false => members.learners.push(address),
+                }
+            }
             let leads = leader == Leader::Here;
-            if (leads && voters != told)
+            if (leads && members != told)
                 || (due <= Instant::now() && (leads || leader == Leader::Unknown))
             {
                 due = Instant::now() + BEACON_EVERY;
-                told.clone_from(&voters);
-                if leads && let Err(error) = self.show(voters).await {
+                told.clone_from(&members);
+                if leads && let Err(error) = self.show(members).await {
                     tracing::warn!(%error, "the bucket is not told where the voters are");
                 }
                 match self.place.newest().await {
@@ -296,9 +341,9 @@ impl Generation {
         }
     }
 
-    async fn show(&self, voters: Vec<String>) -> Result<(), object_store::Error> {
+    async fn show(&self, members: Beacon) -> Result<(), object_store::Error> {
         let nonce = takt_kit::ids::seed();
-        let json = serde_json::to_vec(&Beacon { voters, nonce });
+        let json = serde_json::to_vec(&Beacon { nonce, ..members });
         let json = json.expect("texts and numbers serialise");
         let path = self.place.path(self.number, VOTERS);
         self.place.store.put(&path, json.into()).await.map(drop)

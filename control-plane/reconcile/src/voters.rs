@@ -156,8 +156,8 @@ pub async fn relieved(log: &Handle, at_most: Duration) {
 mod tests {
     use super::*;
 
-    /// One word a member, numbered from 1, of which the first leads: `V`oter or `L`earner; `j`oined, `d`raining, `g`one on purpose, `l`ost or
-    /// `u`nknown; its zone; `?` if it does not answer.
+    /// One word a member, numbered from 1, of which the first leads: `V` voter or `L` learner; `j` joined, `d` draining, `g` gone on purpose, `l` lost or
+    /// `u` unknown; its zone; `?` if it does not answer.
     fn planned(members: &str) -> Option<Step> {
         let member = |(node, word): (u64, &str)| Member {
             node: NodeId(node),

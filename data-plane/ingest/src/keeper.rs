@@ -229,15 +229,19 @@ impl Shared {
         loop {
             let log = own.held.name().clone();
             // Who writes nothing is refused nothing.
-            let ended = async {
-                while census.is_open(&log) {
+            let reopen = async {
+                loop {
+                    if !census.is_open(&log) && own.held.reopen().await.is_ok() {
+                        tracing::warn!(%log, "somebody has deleted the marker of this log in the bucket; it is there again");
+                        census.hold(&log);
+                    }
                     sleep(TICK).await;
                 }
             };
             tokio::select! {
                 biased;
                 () = own.held.lost() => {}
-                () = ended => {}
+                () = reopen => {}
                 () = own.groups.failed() => return Err(LaneFailed(log)),
                 () = tasks.stopped() => {
                     match self.finish(&own, tasks).await {

@@ -38,9 +38,9 @@ use self::chain::Chain;
 pub use self::entry::{Entry, Head, Kind};
 use self::objects::Objects;
 use crate::flaws::Flaw;
-use crate::{AppendError, LogId, Logs, Metrics, Offset, OpenError, Taken, Topic};
+use crate::{AppendError, Log as _, LogId, Logs, Metrics, Offset, OpenError, Taken, Topic};
 
-/// The one assumption about time that spans rest on: no process sleeps longer than this and then goes on.
+/// No process may sleep longer than this and then go on.
 pub const FENCES_KEPT: Duration = Duration::from_hours(30 * 24);
 
 /// A new log stores nothing for so long. So a [listing](Bucket::open) that was begun less long ago has every log with an acknowledged span.
@@ -198,7 +198,10 @@ impl Bucket {
     pub async fn open(&self) -> Result<BTreeSet<Name>, object_store::Error> {
         let dir = self.root.clone().join(OPEN);
         let listed: Vec<ObjectMeta> = self.store.list(Some(&dir)).try_collect().await?;
-        let name = |object: &ObjectMeta| object.location.filename()?.parse().ok();
+        let name = |object: &ObjectMeta| {
+            let name = object.location.filename()?.parse().ok();
+            name.filter(|name| self.marker(name) == object.location)
+        };
         Ok(listed.iter().filter_map(name).collect())
     }
 
@@ -252,8 +255,10 @@ impl Bucket {
             let mark = match known.filter(|(_, at)| at.elapsed() < MARKS_FRESH) {
                 Some(known) => known,
                 None => {
-                    let newest = self.objects(&name, Topic::SPANS).newest().await?;
-                    let mark = newest.map_or(0, |(_, head)| head.mark);
+                    let mark = match self.objects(&name, Topic::SPANS).newest().await {
+                        Err(OpenError::Newer(_)) => 0,
+                        newest => newest?.map_or(0, |(_, head)| head.mark),
+                    };
                     (Offset(mark), Instant::now())
                 }
             };
@@ -353,6 +358,20 @@ impl Held {
     pub async fn lost(&self) {
         let mut lost = self.lost.subscribe();
         let _never_closed = lost.wait_for(|lost| *lost).await;
+    }
+
+    /// For a log that is not listed as open. Either another has ended it, and it is [lost](Self::lost) now; or its marker was deleted by
+    /// mistake, and is there again.
+    ///
+    /// # Errors
+    /// In the first case, and when the store cannot be asked.
+    pub async fn reopen(&self) -> Result<(), AppendError> {
+        let chain = self.chains.lock().get(&Topic::SPANS).cloned();
+        chain.ok_or(AppendError::Closed)?.note(Vec::new()).await?;
+        let marker = self.bucket.marker(&self.name);
+        let put = self.bucket.store.put(&marker, PutPayload::new()).await;
+        put.map(drop)
+            .map_err(|error| AppendError::Failed(error.to_string()))
     }
 
     /// Refuses the requests of clients from now on, and waits for those that came before.

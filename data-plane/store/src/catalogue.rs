@@ -12,6 +12,7 @@ mod tenant;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -146,7 +147,13 @@ impl Catalogue {
     pub async fn blocks_with(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
         let (entry, outdated) = (self.entry(tenant), self.lately.lock().outdated);
         // One looks; the others wait for what it finds.
-        let mut looks = entry.looks.lock().await;
+        let mut looks = match tokio::time::timeout(PATIENCE, entry.looks.lock()).await {
+            Ok(looks) => looks,
+            Err(_) if entry.was_seen.load(Ordering::Relaxed) => {
+                return Ok(entry.listed(Some(&Error::Slow.to_string())));
+            }
+            Err(_) => entry.looks.lock().await,
+        };
         let now = Instant::now();
         let fresh = |at: Option<Instant>, long| at.is_some_and(|at| now < at + long);
         let is_current = fresh(looks.succeeded, self.settings.poll)
@@ -204,8 +211,11 @@ impl Catalogue {
         self.metrics.polls.inc();
         let looked = entry.look(&self.store, tenant).await;
         match &looked {
-            // What it weighs has changed.
-            Ok(()) => self.tenants.insert(tenant.clone(), Arc::clone(entry)),
+            Ok(()) => {
+                entry.was_seen.store(true, Ordering::Relaxed);
+                // What it weighs has changed.
+                self.tenants.insert(tenant.clone(), Arc::clone(entry));
+            }
             Err(_) => {
                 self.metrics.poll_failures.inc();
             }

@@ -18,8 +18,9 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use takt_block::{Encoded, Spec};
-use takt_kit::SystemClock;
-use takt_model::{BlockId, TenantId, TraceId};
+use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
+use takt_kit::{SystemClock, Tasks};
+use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_store::catalogue::{self, CommitError};
 use takt_store::{Azure, Backend, Blocks, Catalogue, Gcs, Metrics, S3, Settings, Store};
 use takt_testkit::{Bucket, Shim};
@@ -253,6 +254,30 @@ async fn with_and_without_faults(endpoint: &str, backend: impl Fn(&str, &str) ->
     }
 }
 
+/// What a cluster asks of a store: one of many creates an object, so a journal has one writer.
+async fn journal(backend: Backend) {
+    let (store, _) = takt_store::client(&settings(backend)).unwrap();
+    let (settings, metrics) = (
+        bucket::Settings::default(),
+        takt_journal::Metrics::default(),
+    );
+    let bucket = bucket::Bucket::new(store, "journals".into(), settings, metrics);
+    bucket.check().await.unwrap();
+    let (tasks, tenant, now) = (Tasks::default(), TenantId::single(), UnixNano(1));
+    let held = bucket.begin("a", now, &tasks).await.unwrap();
+    let own = held.take(Topic::SPANS).await.unwrap();
+    own.intake
+        .append(&tenant, now, "kept".into())
+        .await
+        .unwrap();
+    let heir = bucket.take_over(held.name().clone(), "b", &tasks);
+    let inherited = heir.take(Topic::SPANS).await.unwrap();
+    let late = own.intake.append(&tenant, now, "late".into()).await;
+    assert_eq!(late, Err(AppendError::Fenced));
+    let read = inherited.log.read(Offset(0), usize::MAX).await.unwrap();
+    assert!(read.records.iter().map(|it| &it.body).eq(["kept"]));
+}
+
 #[tokio::test]
 async fn s3() {
     if let Some(endpoint) = endpoint("TAKT_TEST_S3_ENDPOINT") {
@@ -294,6 +319,7 @@ async fn merged_blocks_have_a_storage_class_of_their_own() {
 async fn s3_over_a_directory() {
     if let Some(endpoint) = endpoint("TAKT_TEST_VERSITYGW_ENDPOINT") {
         with_and_without_faults(&endpoint, s3_at).await;
+        journal(s3_at(&endpoint, "takt-conformance")).await;
     }
 }
 
@@ -348,7 +374,7 @@ async fn azure() {
     let key =
         "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw=="
             .to_owned();
-    with_and_without_faults(&endpoint, |endpoint, container| {
+    let azure = |endpoint: &str, container: &str| {
         Backend::Azure(Azure {
             container_name: container.to_owned(),
             storage_account_name: account.clone(),
@@ -356,8 +382,9 @@ async fn azure() {
             prefix: None,
             endpoint: Some(format!("{endpoint}/{account}")),
         })
-    })
-    .await;
+    };
+    with_and_without_faults(&endpoint, azure).await;
+    journal(azure(&endpoint, "takt-conformance")).await;
 }
 
 /// A store in memory behind a shim that counts.
@@ -366,6 +393,20 @@ fn counted(delay: Duration) -> (Shim, Store) {
     let objects = Arc::new(shim.clone());
     let store = Store::over(objects, Path::default(), 1 << 20, Metrics::default());
     (shim, store)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_look_that_hangs_keeps_no_question_waiting() {
+    let (_, store) = counted(Duration::from_secs(60));
+    store.put_block(&block(1, "a", 3)).await.unwrap();
+    let (tenant, catalogue) = (TenantId::new("a").unwrap(), catalogue(&store));
+    catalogue.refresh(&tenant).await.unwrap();
+    let listed = tokio::select! {
+        biased;
+        _ = catalogue.refresh(&tenant) => panic!("the question has waited for the look"),
+        listed = catalogue.blocks(&tenant) => listed.unwrap(),
+    };
+    assert!(listed.lacks.is_some() && listed.blocks.metas.len() == 1);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! `cluster`: many processes, and nothing but a bucket.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use takt_reconcile::generation::BEACON_EVERY;
@@ -80,7 +80,10 @@ impl Cluster {
     }
 
     /// Tempo takes every name below its prefix for a tenant, and may delete what one without blocks holds.
-    pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>, blocks: &Backend) {
+    pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>, blocks: &Backend, data: &Path) {
+        if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
+            fields.refuse("cluster", "needs a `storage` that all its processes share, and this one is in `data_dir`: name a bucket, or a shared directory as `storage.local.path`");
+        }
         let (journals, blocks) = (whereabouts(&self.backend(blocks)), whereabouts(blocks));
         if journals.starts_with(&blocks) || blocks.starts_with(&journals) {
             let (journals, blocks) = (journals.display(), blocks.display());

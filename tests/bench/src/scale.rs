@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
-use takt_testkit::{Bucket, Cluster, Corpus, Replay, Server, eventually};
+use takt_testkit::{Bucket, Cluster, Corpus, Server, eventually};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
@@ -42,13 +42,14 @@ struct Processes {
     _dir: TempDir,
 }
 
-const ROWS: [&str; 9] = [
+const ROWS: [&str; 10] = [
     "processor seconds per million spans, acceptance to block",
     "processor ms for a whole-trace question, stored",
     "processor ms for a whole-trace question, live",
     "ms until its answer, stored",
     "ms until its answer, live",
-    "ms until one sender is acknowledged, median",
+    "ms until one of eight senders is acknowledged, median",
+    "the same, p99",
     "requests to the bucket a second and process, under load",
     "bytes of journal in the bucket per byte of OTLP",
     "bytes handed to another process per byte of OTLP",
@@ -74,13 +75,17 @@ pub(crate) async fn run(
         }
     }
     let names: Vec<&str> = setups.iter().map(|(name, ..)| *name).collect();
-    let rule = "---|".repeat(names.len() + 2);
-    let mut out = format!("| | {} | 3 over 1 |\n|{rule}\n", names.join(" | "));
+    let rule = "---|".repeat(names.len() + 4);
+    let mut out = format!(
+        "| | {} | 3 over 1 | 3 over alone | alone over before |\n|{rule}\n",
+        names.join(" | ")
+    );
     for (row, what) in ROWS.iter().enumerate() {
         let of = |turns: &[Figures]| median(turns.iter().map(|turn| turn[row]));
         let figures: Vec<f64> = setups.iter().map(|(.., turns)| of(turns)).collect();
         write!(out, "| {what} |")?;
-        for figure in figures.iter().chain([&(figures[2] / figures[1])]) {
+        let over = |this: usize, that| figures.get(that).map_or(0.0, |it: &f64| figures[this] / it);
+        for figure in figures.iter().chain(&[over(2, 1), over(2, 0), over(0, 3)]) {
             if figure.is_normal() {
                 write!(out, " {figure:.2}")?;
             }
@@ -94,20 +99,15 @@ pub(crate) async fn run(
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
 async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Result<Figures> {
     let live = Processes::start(setup, "1h").await?;
-    live.send(corpus, LIVE_SPANS).await?;
+    let mut acknowledged = live.send(corpus, LIVE_SPANS, 8).await?.acknowledged;
+    acknowledged.sort_unstable();
+    let within = |part: usize| acknowledged[acknowledged.len() * part / 100].as_secs_f64() * 1e3;
     let (live_cpu, live_wait) = live.ask().await?;
-    let mut sender = live.servers[0].sender().await?;
-    let mut acknowledged = Vec::new();
-    for at in 0..10 {
-        let began = Instant::now();
-        sender.send(corpus.request(at, Replay::default())).await?;
-        acknowledged.push(began.elapsed().as_secs_f64() * 1e3);
-    }
     drop(live);
 
     let stored = Processes::start(setup, "10s").await?;
     let (cpu, requests) = (stored.cpu()?, stored.bucket.requests());
-    let sent = stored.send(corpus, spans).await?;
+    let sent = stored.send(corpus, spans, SENDERS).await?;
     let requests = (stored.bucket.requests() - requests) as f64;
     eventually(SETTLE_BUDGET, || async {
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -124,7 +124,8 @@ async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Res
         live_cpu,
         stored_wait,
         live_wait,
-        median(acknowledged.into_iter()),
+        within(50),
+        within(99),
         requests / sent.elapsed.as_secs_f64() / stored.servers.len() as f64,
         stored.metric("takt_journal_put_bytes").await? / sent.bytes as f64,
         stored.metric("takt_distributor_handed_bytes").await? / sent.bytes as f64,
@@ -163,9 +164,9 @@ impl Processes {
         })
     }
 
-    async fn send(&self, corpus: &Corpus, spans: usize) -> anyhow::Result<Sent> {
+    async fn send(&self, corpus: &Corpus, spans: usize, senders: usize) -> anyhow::Result<Sent> {
         let otlp: Vec<String> = self.servers.iter().map(Server::otlp_grpc).collect();
-        load::send(&otlp, corpus, spans, SENDERS, Duration::ZERO).await
+        load::send(&otlp, corpus, spans, senders, Duration::ZERO).await
     }
 
     fn cpu(&self) -> anyhow::Result<f64> {

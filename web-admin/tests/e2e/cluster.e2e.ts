@@ -70,6 +70,7 @@ control: { node: ${node}, listen_address: "127.0.0.1:${await freePort()}", waits
   await page.getByRole("link", { name: "Lanes" }).click();
   const lanes = page.getByRole("table", { name: "Lanes" });
   await expect(lanes.getByRole("row", { name: /^([abc]) Written \1/ })).toHaveCount(3);
+  await expect(page.getByText(/^(Taken over|Under way)$/)).toHaveCount(0);
   await last.kill();
   await expect(page.getByRole("row", { name: /^c Ended [ab]/ })).toBeVisible({ timeout: 40_000 });
   await expect(lanes.getByRole("row", { name: /^c / })).toHaveCount(0);

@@ -297,8 +297,7 @@ impl Chain {
         }
         // Whoever has taken the log over may have deleted it.
         self.note(Vec::new()).await.map_err(|_| gone())?;
-        self.objects.metrics.lost.inc();
-        tracing::error!(entry = %self.objects.path(stored.number), "an entry of the journal is missing or damaged: its spans are lost");
+        self.objects.give_up(stored.number).await;
         Ok(Arc::default())
     }
 }

@@ -140,6 +140,19 @@ impl Objects {
         })
     }
 
+    /// Counts an entry that cannot be read. What there is of it is copied to a name that is not deleted with the log.
+    pub(super) async fn give_up(&self, number: u64) {
+        self.metrics.lost.inc();
+        let entry = self.path(number);
+        let copy = self.dir.clone().join(format!("{number:020}.damaged"));
+        let copied = async {
+            let bytes = self.store.get(&entry).await?.bytes().await?;
+            self.store.put(&copy, bytes.into()).await
+        };
+        let copy = copied.await.map(|_| copy.to_string()).ok();
+        tracing::error!(%entry, copy, "an entry of the journal is missing or damaged: its spans are lost, and others may be stored twice");
+    }
+
     pub(super) async fn delete(&self, numbers: impl Iterator<Item = u64>) -> Result<(), Error> {
         delete(
             &*self.store,

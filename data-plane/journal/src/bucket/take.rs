@@ -86,10 +86,7 @@ async fn read(
             Some(notes) => notes.iter().for_each(|note| tail.cuts.apply(note)),
             // Deleted by the next owner already; the first write tells.
             None if objects.numbers().await?.last() > Some(&fence) => break,
-            None => {
-                objects.metrics.lost.inc();
-                tracing::error!(entry = %objects.path(number), "an entry of the journal is missing or damaged: its spans are lost, and others may be stored twice");
-            }
+            None => objects.give_up(number).await,
         }
     }
     tail.cuts.apply(&Note::Mark(Offset(head.mark)));

@@ -145,6 +145,24 @@ async fn a_damaged_entry_costs_its_own_records_and_a_newer_one_is_left_alone() {
     let inherited = world.heir(&held).take(Topic::SPANS).await.unwrap();
     assert_eq!(read(&inherited).await, [0, 2]);
     assert_eq!(world.bucket.metrics.lost.get(), 2);
+    let copy = format!("{}.damaged", path(1));
+    assert!(world.store.head(&copy.into()).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_marker_that_was_deleted_is_put_back_by_the_owner_alone_and_a_copy_is_none() {
+    let world = World::new();
+    let (held, _taken) = world.begin().await;
+    let copy = format!("j/open/old/{}", held.name()).into();
+    let marker = world.bucket.marker(held.name());
+    world.store.rename(&marker, &copy).await.unwrap();
+    assert!(world.bucket.open().await.unwrap().is_empty());
+    held.reopen().await.unwrap();
+    assert!(world.bucket.open().await.unwrap().contains(held.name()));
+    world.heir(&held).end().await.unwrap();
+    assert_eq!(held.reopen().await, Err(AppendError::Fenced));
+    held.lost().await;
+    assert!(world.bucket.open().await.unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -48,6 +49,8 @@ pub struct Unreadable {
 pub(super) struct Entry {
     /// Held by who looks.
     pub(super) looks: tokio::sync::Mutex<Looks>,
+    /// Whether a look has succeeded, for who cannot wait for the one under way.
+    pub(super) was_seen: AtomicBool,
     state: Mutex<State>,
     blocks: ArcSwap<Blocks>,
     metrics: Metrics,
@@ -101,6 +104,7 @@ impl Entry {
     pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
             looks: tokio::sync::Mutex::default(),
+            was_seen: AtomicBool::default(),
             state: Mutex::default(),
             blocks: ArcSwap::default(),
             metrics: metrics.clone(),

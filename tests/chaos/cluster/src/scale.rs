@@ -1,5 +1,5 @@
 //! Many processes and nothing but a bucket: three, then six, then two, under load, while they are killed, paused and cut off, and the
-//! bucket is slow, refuses and is away.
+//! bucket is slow, hangs, refuses and is away.
 //!
 //! All the time an answer has what was acknowledged, or says that it is partial; after each fault answers are whole again within a
 //! minute; no client gets an error that does not ask for a retry. At the end every process finds every span once.
@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use futures::future::try_join_all;
 use takt_testkit::{Bucket, Cluster, Server, Signal, eventually};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::random::Random;
 use load::Load;
@@ -101,12 +102,11 @@ impl Trial<'_> {
             self.balance();
         }
         self.whole("down to two").await?;
-        // Only with a control plane that has come through all this is a log taken over.
         self.servers[0].kill()?;
         self.servers[0].run().await?;
         self.whole("one of two killed").await?;
 
-        let ledger = self.load.finish().await;
+        let ledger = self.load.finish().await?;
         for server in &self.servers {
             ledger.check_by_search(&server.client()).await?;
         }
@@ -114,6 +114,7 @@ impl Trial<'_> {
         for server in &mut self.servers {
             server.stop().await?;
         }
+        // A log ends when it is billed, so the control plane has come through all this too.
         let names = self.cluster.bucket.names().await;
         let open: Vec<_> = names.iter().filter(|it| it.contains("/open/")).collect();
         ensure!(open.is_empty(), "logs are left open: {open:?}");
@@ -148,7 +149,7 @@ impl Trial<'_> {
         self.load.send_to(&self.servers);
     }
 
-    /// Most are started again at once, and some are killed again while they take their log back. The last one stays away until others have.
+    /// Most are started again at once, and some are killed again while they take their log back. One in ten stays away until others have.
     async fn kill(&mut self, times: u32) -> anyhow::Result<()> {
         for left in (0..times).rev() {
             sleep(
@@ -158,7 +159,7 @@ impl Trial<'_> {
             .await;
             let victim = usize::try_from(self.random.below(self.servers.len() as u64))?;
             self.servers[victim].kill()?;
-            if left == 0 {
+            if left % 10 == 0 {
                 self.whole("killed, and away").await?;
             }
             self.servers[victim].run().await?;
@@ -198,6 +199,19 @@ impl Trial<'_> {
         let bucket = self.cluster.bucket;
         bucket.delay(1500);
         sleep(away / 5).await;
+        bucket.delay(u64::try_from(LONG.as_millis())?);
+        sleep(LONG / 3).await;
+        try_join_all(self.servers.iter().map(async |server| {
+            let answer = timeout(LONG / 3 * 2, server.client().get("/api/traces/1")).await;
+            let answer = answer.context("a question hangs with the bucket")??;
+            ensure!(
+                answer.partial.is_some() || answer.status == 500,
+                "{}",
+                answer.text()
+            );
+            Ok(())
+        }))
+        .await?;
         bucket.delay(0);
         bucket.fail(3);
         sleep(away / 5).await;
@@ -205,8 +219,10 @@ impl Trial<'_> {
         bucket.go_away(true);
         sleep(away).await;
         bucket.go_away(false);
-        self.whole(&format!("the bucket slow, refusing, and away for {away:?}"))
-            .await
+        self.whole(&format!(
+            "the bucket slow, hanging, refusing, and away for {away:?}"
+        ))
+        .await
     }
 
     /// Waits until new spans are acknowledged, and every process that runs gives whole answers.

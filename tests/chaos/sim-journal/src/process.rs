@@ -195,7 +195,7 @@ impl Neighbourhood {
             &mut Registry::default(),
         );
         *process.serving.lock() = Some((lanes, Arc::new(distributor)));
-        let kept = keeper.run(process.tasks.clone()).await;
+        let kept = Box::pin(keeper.run(process.tasks.clone())).await;
         world
             .bucket
             .oracle

@@ -439,7 +439,7 @@ mod tests {
     /// The search begins with the seed that caught it last, and goes on when the simulation has changed.
     #[test]
     fn each_rule_that_is_left_out_is_missed() {
-        for ((name, flaw), first) in Flaw::ALL.into_iter().zip([0; 8]) {
+        for ((name, flaw), first) in Flaw::ALL.into_iter().zip([0, 1, 0, 0, 0, 0, 0, 0]) {
             let caught = (first..first + 1000).find(|it| seed(*it, Some(flaw), false).is_err());
             let caught =
                 caught.unwrap_or_else(|| panic!("`{name}` is caught by none of 1,000 seeds"));

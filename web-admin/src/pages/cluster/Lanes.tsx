@@ -41,6 +41,9 @@ export function Lanes() {
               id={({ id }) => id}
               empty="This process is alone and answers for all of them. With cluster.enabled, each of many has a lane."
             />
+            <p className={page.faint}>
+              A process that dies is missed here when it counts as lost, by default after 30 s.
+            </p>
           </Section>
           <Section title="Latest takeovers">
             <Plain
@@ -68,9 +71,9 @@ const ofLanes: readonly Column<Lane>[] = [
   {
     name: "State",
     width: "180px",
-    cell: ({ id, writer, by }) => {
+    cell: ({ writer, by }) => {
       if (!by) return <State tone="bad">Nobody answers</State>;
-      return id === writer ? <State>Written</State> : <State tone="warn">Taken over</State>;
+      return by === writer ? <State>Written</State> : <State tone="warn">Taken over</State>;
     },
   },
   { name: "Answered for by", width: "auto", cell: ({ by }) => by && link(by) },

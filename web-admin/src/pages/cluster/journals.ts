@@ -22,7 +22,8 @@ export function takeovers(entries: readonly Pick<AuditEntry, "at" | "sentences">
     for (const sentence of [...sentences].reverse()) {
       const [, by = "", verb, lease = ""] = /^Node (\S+) (has|gives back|loses) the lease (\S+)$/.exec(sentence) ?? [];
       const writer = writerOf(lease);
-      if (!writer) continue;
+      // Each process has the lease of its own journal, too.
+      if (!writer || writer === by) continue;
       if (verb === "has") all.push({ id: `${lease} ${at}`, writer, by, from: at, end: ends.get(lease) });
       else ends.set(lease, { at, isLost: verb === "loses" });
     }
@@ -36,19 +37,19 @@ export type Lane = { id: string; writer: string; zone: string; by?: string; sinc
 /** What nobody answers for first, then what is taken over. */
 export function lanes(nodes: readonly Node[], leases: readonly Lease[], past: readonly Takeover[]): Lane[] {
   const zoneOf = (name: string) => nodes.find(({ node }) => node === name)?.zone ?? "";
-  const taken = leases.flatMap(({ lease, node, grantedAt }) => {
+  const held = leases.flatMap(({ lease, node, grantedAt }) => {
     const writer = writerOf(lease);
     return writer ? [{ id: lease, writer, zone: zoneOf(writer), by: node, since: grantedAt }] : [];
   });
-  const writers = nodes.filter(({ roles }) => roles.includes("live_store"));
   const isSeenTo = ({ node, joinedAt }: Node) =>
-    taken.some(({ writer }) => writer === node) ||
+    held.some(({ writer }) => writer === node) ||
     past.some(({ writer, from, end }) => writer === node && from > joinedAt && end?.isLost === false);
-  const waiting = writers
-    .filter((node) => node.state === NodeState.LOST && !isSeenTo(node))
+  const waiting = nodes
+    .filter((node) => node.state === NodeState.LOST && node.roles.includes("live_store") && !isSeenTo(node))
     .map(({ node, zone, since }) => ({ id: node, writer: node, zone, since }));
-  const own = writers
-    .filter(({ state }) => state === NodeState.JOINED || state === NodeState.DRAINING)
-    .map(({ node, zone, joinedAt }) => ({ id: node, writer: node, zone, by: node, since: joinedAt }));
-  return [...waiting, ...taken, ...own];
+  return [
+    ...waiting,
+    ...held.filter(({ writer, by }) => writer !== by),
+    ...held.filter(({ writer, by }) => writer === by),
+  ];
 }

@@ -35,6 +35,7 @@ struct State {
     retries: BTreeMap<String, u64>,
     whole: u64,
     partial: u64,
+    failed: u64,
 }
 
 impl Load {
@@ -56,7 +57,9 @@ impl Load {
     }
 
     /// Lets every writer finish its traces.
-    pub(super) async fn finish(&self) -> Ledger {
+    pub(super) async fn finish(&self) -> anyhow::Result<Ledger> {
+        let whole = self.0.lock().whole;
+        ensure!(whole >= 10, "only {whole} answers were whole");
         self.0.lock().is_enough = true;
         while self.0.lock().writing > 0 {
             sleep(PAUSE).await;
@@ -67,7 +70,7 @@ impl Load {
             .acknowledged
             .iter()
             .for_each(|it| ledger.acknowledge(*it));
-        ledger
+        Ok(ledger)
     }
 
     async fn target(&self) -> (String, Client) {
@@ -150,10 +153,15 @@ impl Load {
             )
             .await
             else {
+                self.0.lock().failed += 1;
                 continue;
             };
-            // Where no block at all can be read, it is an error that says so.
-            if answer.partial.is_some() || answer.status == 500 {
+            // Where no block at all can be read.
+            if answer.status == 500 {
+                self.0.lock().failed += 1;
+                continue;
+            }
+            if answer.partial.is_some() {
                 self.0.lock().partial += 1;
                 continue;
             }
@@ -177,11 +185,12 @@ impl fmt::Display for Load {
             retries,
             whole,
             partial,
+            failed,
             ..
         } = &*self.0.lock();
         write!(
             f,
-            "{whole} answers had what was acknowledged, {partial} said that they might not; retries {retries:?}"
+            "{whole} answers had what was acknowledged, {partial} said that they might not, {failed} failed or took 3 s; retries {retries:?}"
         )
     }
 }
