@@ -413,7 +413,7 @@ async fn every_method_asks_who_is_there() {
     for path in paths.chain([export]) {
         let right = match path.split('/').nth(1) {
             Some("tempopb.StreamingQuerier") => &tokens.read,
-            Some("takt.query.v1.QuerierService") => &tokens.node,
+            Some("takt.query.v1.QuerierService" | "takt.query.v1.LiveService") => &tokens.node,
             Some("tempopb.BackendScheduler") => admin.trim(),
             _ => &tokens.write,
         };
