@@ -430,7 +430,9 @@ async fn every_method_asks_who_is_there() {
         }
         let may_measure = called(&base, path, &tokens.measure).await.is_none();
         assert_eq!(may_measure, path.contains("Metrics"), "{path}");
-        assert_eq!(called(&base, path, right).await, None, "{path}");
+        // That one is served on the port for nodes alone.
+        let absent = path.contains("LiveService").then_some(12);
+        assert_eq!(called(&base, path, right).await, absent, "{path}");
     }
 }
 
