@@ -411,7 +411,7 @@ impl<'a> Server<'a> {
                 .add_service(QuerierService::new(frontend.clone()).server())
         };
         let voters = nodes::voters(&self.settings.control.nodes);
-        let routes = admin.services.for_nodes_with(voters, more);
+        let routes = admin.services.for_nodes(voters, more);
         nodes::serve(
             port,
             routes,

@@ -109,10 +109,7 @@ async fn is_conserved(server: &Server) -> anyhow::Result<()> {
 
 /// A number of `/metrics`, summed over its labels.
 async fn metric(server: &Server, name: &str) -> anyhow::Result<usize> {
-    let page = server.client().get("/metrics").await?.text();
-    let lines = page.lines().filter(|line| line.starts_with(name));
-    let values = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok());
-    Ok(values.sum())
+    Ok(server.metric(name).await?.try_into()?)
 }
 
 /// How many spans each trace has that is found.

@@ -388,3 +388,23 @@ impl Generation {
         true
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_copy_of_a_backup_is_no_generation() {
+        let place = Place {
+            store: Arc::new(InMemory::new()),
+            dir: "control".into(),
+            restore_after: Duration::ZERO,
+        };
+        for path in [place.path(2, FOUNDER), place.path(20_261_225, BACKUP)] {
+            place.store.put(&path, "1".into()).await.unwrap();
+        }
+        assert_eq!(place.newest().await.unwrap(), 2);
+    }
+}

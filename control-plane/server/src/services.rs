@@ -209,15 +209,9 @@ impl Services {
     }
 
     /// For other nodes: Raft and the calls that voters pass on, for voters alone; the log for those who follow it, and what
-    /// these report.
+    /// these report. `more` adds further services, which are for voters alone.
     #[must_use]
-    pub fn for_nodes(&self, voters: Voters) -> Routes {
-        self.for_nodes_with(voters, |routes| routes)
-    }
-
-    /// The same with further services, which are for voters alone.
-    #[must_use]
-    pub fn for_nodes_with(&self, voters: Voters, more: impl FnOnce(Routes) -> Routes) -> Routes {
+    pub fn for_nodes(&self, voters: Voters, more: impl FnOnce(Routes) -> Routes) -> Routes {
         let forward = Forward::new(self.shared.log.clone(), Arc::clone(&self.shared.clock));
         let layer = from_fn(move |request, next| forward.clone().receive(request, next));
         let passed_on = self.methods().into_routes().into_axum_router().layer(layer);

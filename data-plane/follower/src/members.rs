@@ -14,7 +14,6 @@ const LIVE_STORE: &str = "live_store";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub node: String,
-    pub incarnation: u64,
     /// What traces, blocks and tenants are weighed against; it follows from the name.
     pub number: u32,
     pub zone: String,
@@ -29,7 +28,6 @@ impl Member {
         let is_there = matches!(node.state(), NodeState::Joined | NodeState::Draining);
         (is_there && node.roles.iter().any(|role| role == LIVE_STORE)).then(|| Self {
             node: node.node.clone(),
-            incarnation: node.incarnation,
             number: shards::number_of(&node.node),
             zone: node.zone.clone(),
             address: node.address.clone(),

@@ -405,10 +405,8 @@ impl BlockBuilder {
             return;
         }
         // The journal forgets all the same: a full disk has to become emptier.
-        if let Some(meter) = &self.parts.meter
-            && let Err(error) = meter.save().await
-        {
-            tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
+        if let Some(meter) = &self.parts.meter {
+            meter.write_down().await;
         }
         match self.parts.log.forget(low).await {
             Ok(()) => *forgotten = low,

@@ -97,14 +97,7 @@ struct Groups {
 
 impl Drop for Groups {
     fn drop(&mut self) {
-        let Stages {
-            sample,
-            build,
-            live,
-        } = &self.stages;
-        [sample, build, live, &self.logs]
-            .into_iter()
-            .for_each(Tasks::stop);
+        self.all().into_iter().for_each(Tasks::stop);
     }
 }
 
@@ -450,12 +443,12 @@ impl Shared {
 impl Groups {
     /// Completes when a task has failed; nobody else stops one before the lane is flushed.
     async fn failed(&self) {
-        let Stages {
-            sample,
-            build,
-            live,
-        } = &self.stages;
-        select_all([sample, build, live, &self.logs].map(|group| Box::pin(group.stopped()))).await;
+        select_all(self.all().map(|group| Box::pin(group.stopped()))).await;
+    }
+
+    fn all(&self) -> [&Tasks; 4] {
+        let stages = &self.stages;
+        [&stages.sample, &stages.build, &stages.live, &self.logs]
     }
 }
 

@@ -158,10 +158,8 @@ impl Lane {
                 takt_kit::blocking(move || live.seal_before(to)).await;
                 tokio::time::sleep(FLUSH_CHECK).await;
             }
-            if let Some(meter) = self.live.meter()
-                && let Err(error) = meter.save().await
-            {
-                tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
+            if let Some(meter) = self.live.meter() {
+                meter.write_down().await;
             }
             log.forget(to).await
         };

@@ -310,10 +310,8 @@ impl Sampler {
         if copied <= *self.forgotten.borrow() {
             return;
         }
-        if let Some(meter) = &self.parts.meter
-            && let Err(error) = meter.save().await
-        {
-            tracing::warn!(%error, "what tenants sent is not written down; a crash now would forget it");
+        if let Some(meter) = &self.parts.meter {
+            meter.write_down().await;
         }
         let next = *decisions.watch().borrow();
         let of_no_use = self.window.lock().forget(self.parts.clock.now(), next.0);

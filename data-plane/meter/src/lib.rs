@@ -313,7 +313,7 @@ impl Meter {
     ///
     /// # Errors
     /// When disk or log refuse; what was saved before stands then.
-    pub async fn save(&self) -> io::Result<()> {
+    async fn save(&self) -> io::Result<()> {
         let Place::Log(log, writing) = &self.0.place else {
             let meter = self.clone();
             return takt_kit::blocking(move || meter.save_in_file()).await;

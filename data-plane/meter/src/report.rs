@@ -82,7 +82,9 @@ impl Meter {
         self.begin(number, clock);
         // Before it is sent: after a crash the same ranges go under the same epoch.
         if !self.write_down().await {
-            return Err(Status::unavailable("it cannot be written down"));
+            return Err(Status::unavailable(
+                "it cannot be written down; a crash now would forget it",
+            ));
         }
         loop {
             let (tenants, mut request) = {
@@ -159,10 +161,11 @@ impl Meter {
             && why.is_some_and(|why| why.reason == "USAGE_EPOCH_CLOSED")
     }
 
-    async fn write_down(&self) -> bool {
+    /// Whether what is counted is saved now; the log says why not.
+    pub async fn write_down(&self) -> bool {
         let saved = self.save().await;
         if let Err(error) = &saved {
-            tracing::warn!(%error, "what tenants used cannot be written down");
+            tracing::warn!(%error, "what tenants used cannot be written down; a crash now would forget it");
         }
         saved.is_ok()
     }

@@ -36,7 +36,7 @@ impl Cluster {
             let cluster = Self {
                 bucket: fields.optional("bucket", "that of the blocks; for a directory, `PATH-cluster` beside it", "The bucket, container or shared directory for journals and for the backup of the control plane. It is reached like that of the blocks."),
                 prefix: fields.value("prefix", "takt-cluster", "Below which they are there. It must lie outside the prefix of the blocks, where every name is taken for a tenant's."),
-                ack: fields.value("ack", "bucket", "`bucket`: spans are acknowledged when the bucket has them, after some 200 ms, and no machine's loss loses any. `disk`: when `journal.dir` has them, after some 5 ms and also while the bucket is away; a lost disk takes what was not sent yet. For SDKs that export without a collector."),
+                ack: fields.value("ack", "bucket", "`bucket`: spans are acknowledged when the bucket has them, after up to `interval` and one request, and no machine's loss loses any. `disk`: when `journal.dir` has them, also while the bucket is away; a lost disk takes what was not sent yet. For SDKs that export without a collector."),
                 interval: fields.value("interval", "250ms", "The shortest time between two entries of a journal. Half of it makes answers come sooner, and requests to the bucket cost twice as much."),
                 max_lanes: fields.value("max_lanes", "4", "How many journals of processes that are gone this one brings into blocks at once. Together they may take `ingest.max_live_bytes` once more."),
                 restore_after: fields.value("restore_after", "2m", "How long the control plane must have shown no life, with no voter that has its disk, until a process restores it from the bucket."),

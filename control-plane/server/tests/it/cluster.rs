@@ -416,7 +416,7 @@ impl Node {
         let guard = Guard::open_to_all(log.clone(), clock.clone(), &tasks).await;
         let services = Services::new(log.clone(), views, clock.clone(), Limits::default());
         let serving = Server::builder()
-            .add_routes(services.for_nodes(Voters::default()))
+            .add_routes(services.for_nodes(Voters::default(), |routes| routes))
             .serve_with_incoming_shutdown(TcpListenerStream::new(listener), tasks.stopped());
         tasks.spawn("nodes", async move {
             serving.await.unwrap();

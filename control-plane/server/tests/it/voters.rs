@@ -180,7 +180,7 @@ impl Port {
             .client_ca_root(Certificate::from_pem(authority.pem()));
         let mut server = Server::builder().tls_config(tls).unwrap();
         let serving = server
-            .add_routes(services.for_nodes(Voters::named(&names)))
+            .add_routes(services.for_nodes(Voters::named(&names), |routes| routes))
             .serve_with_incoming_shutdown(TcpListenerStream::new(listener), tasks.stopped());
         tasks.spawn("nodes", async move {
             serving.await.unwrap();

@@ -599,7 +599,7 @@ impl Voter {
         let services = Services::new(log.clone(), views, clock, Limits::default())
             .with_presence(presence.clone());
         let serving = Server::builder()
-            .add_routes(services.for_nodes(Voters::default()))
+            .add_routes(services.for_nodes(Voters::default(), |routes| routes))
             .serve_with_incoming_shutdown(TcpListenerStream::new(listener), tasks.stopped());
         tasks.spawn("nodes", async move {
             serving.await.unwrap();

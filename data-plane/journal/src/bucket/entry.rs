@@ -14,7 +14,7 @@ const MAGIC: &[u8; 8] = b"TAKTLOG1";
 /// All versions begin like this.
 const FAMILY: &[u8] = b"TAKTLOG";
 const BEFORE_HEAD: usize = MAGIC.len() + record::HEADER;
-/// Packs OTLP almost as well as the default, in two thirds of the time.
+/// A fast one: every span is packed before it is acknowledged.
 const LEVEL: i32 = 1;
 
 /// What an entry is.
@@ -88,8 +88,7 @@ impl Head {
 /// Why bytes are no entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unreadable {
-    /// They may be the beginning of one.
-    Short,
+    /// Or cut short.
     Damaged,
     /// Of another version.
     Newer,
@@ -110,7 +109,7 @@ impl Entry {
     }
 
     pub(super) fn parse(bytes: &Bytes) -> Result<Self, Unreadable> {
-        let (magic, rest) = bytes.split_first_chunk::<8>().ok_or(Unreadable::Short)?;
+        let (magic, rest) = bytes.split_first_chunk::<8>().ok_or(Unreadable::Damaged)?;
         if magic != MAGIC {
             let is_newer = magic.starts_with(FAMILY) && magic[7].is_ascii_digit();
             return Err(if is_newer {
@@ -119,9 +118,9 @@ impl Entry {
                 Unreadable::Damaged
             });
         }
-        let (header, rest) = rest.split_first_chunk().ok_or(Unreadable::Short)?;
+        let (header, rest) = rest.split_first_chunk().ok_or(Unreadable::Damaged)?;
         let (length, crc) = record::header(*header);
-        let head = rest.get(..length).ok_or(Unreadable::Short)?;
+        let head = rest.get(..length).ok_or(Unreadable::Damaged)?;
         if crc32fast::hash(head) != crc {
             return Err(Unreadable::Damaged);
         }

@@ -185,7 +185,7 @@ fn found(path: &Path, bytes: Result<Bytes, Error>) -> Result<Found, OpenError> {
     };
     match Entry::parse(&bytes) {
         Ok(entry) => Ok(Found::Entry(entry)),
-        Err(Unreadable::Short | Unreadable::Damaged) => Ok(Found::Damaged),
+        Err(Unreadable::Damaged) => Ok(Found::Damaged),
         Err(Unreadable::Newer) => Err(OpenError::Newer(path.to_string())),
     }
 }

@@ -64,15 +64,27 @@ async fn read(taken: &Taken) -> Vec<u8> {
 async fn all_that_wait_share_one_entry_and_more_than_the_bound_are_refused() {
     let world = World::new();
     let (held, taken) = world.begin().await;
+    tokio::time::sleep(LISTING_HOLDS).await;
     let began = Instant::now();
     append(&taken, 0).await.unwrap();
-    assert_eq!(began.elapsed(), LISTING_HOLDS);
-    let began = Instant::now();
+    assert_eq!(
+        began.elapsed(),
+        Duration::ZERO,
+        "after a pause nobody waits"
+    );
     let answers = join_all((1..=11).map(|byte| append(&taken, byte))).await;
     assert_eq!(began.elapsed(), Settings::default().interval);
     assert_eq!(answers[9..], [Ok(()), Err(AppendError::Busy)]);
     assert_eq!(world.spans(&held).numbers().await.unwrap(), [0, 1]);
     assert_eq!(read(&taken).await, (0..=10).collect::<Vec<u8>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_log_stores_nothing_while_a_listing_without_it_holds() {
+    let (_held, taken) = World::new().begin().await;
+    let began = Instant::now();
+    append(&taken, 0).await.unwrap();
+    assert_eq!(began.elapsed(), LISTING_HOLDS);
 }
 
 #[tokio::test(start_paused = true)]

@@ -142,6 +142,14 @@ fn a_budget_holds_in_every_second_and_weights_are_true_for_small_and_large_trace
 }
 
 #[test]
+fn one_of_four_samplers_has_a_quarter_of_a_budget() {
+    let mut tenant = Tenant::with(&[limited(40)]);
+    tenant.traffic.share(4);
+    let [kept] = tenant.send(0..100, [(&calls(&["a"]), 100)]);
+    about(kept.traces, 1000.0, 0.01);
+}
+
+#[test]
 fn a_budget_that_is_smaller_than_a_trace_holds_on_average() {
     let [kept] = Tenant::with(&[limited(5)]).send(0..10_000, [(&calls(&["a"; 20]), 3)]);
     about(20.0 * kept.traces, 50_000.0, 0.06);

@@ -170,25 +170,25 @@ impl Trial<'_> {
     async fn pause_and_cut_off(&mut self) -> anyhow::Result<()> {
         let (paused, cut) = (&self.servers[0], self.servers.len() - 1);
         let pid = self.servers[cut].pid().context("it runs")?;
+        // Kills have left takeovers in the logs already.
+        let takeovers = |of: usize| -> usize {
+            let taken = format!("taking a log over log=takt-{of}.");
+            let others = self.servers.iter().enumerate().filter(|(at, _)| *at != of);
+            others.map(|(_, it)| it.log().matches(&taken).count()).sum()
+        };
+        let before = [0, cut].map(|of| (of, takeovers(of)));
         paused.signal(Signal::Stop)?;
         self.switch.cut_off(Some((cut, pid)));
         sleep(LONG).await;
-        for server in [paused, &self.servers[cut]] {
-            let node = server
-                .data("")
-                .parent()
-                .and_then(|it| it.file_name())
-                .map(|it| it.display().to_string());
-            let taken = format!("taking a log over log={}.", node.context("it has a name")?);
-            let is_taken = || {
-                self.servers
-                    .iter()
-                    .any(|it| it.pid() != server.pid() && it.log().contains(&taken))
-            };
-            let waited = eventually(WHOLE_WITHIN, || async {
-                is_taken().then_some(()).context(taken.clone())
+        for (of, before) in before {
+            let taken = eventually(WHOLE_WITHIN, || async {
+                ensure!(
+                    takeovers(of) > before,
+                    "the log of takt-{of} is not taken over"
+                );
+                Ok(())
             });
-            waited.await?;
+            taken.await?;
         }
         paused.signal(Signal::Continue)?;
         self.switch.cut_off(None);

@@ -3,9 +3,9 @@
 //! Distributor, bucket log, keeper, live store, block builder, catalogue and census run as they are shipped, on one thread and a clock that
 //! jumps. They know of each other through a bucket in memory that delays, refuses, loses answers, tells of conflicts that were none, and carries
 //! requests out twice and late. Processes are killed, stopped, put to sleep and cut off, and logs are taken from those that are well.
-//! Leases and greetings are played by [`process`]; questions are put together from segments and blocks by [`run`], not by a frontend.
+//! Leases and greetings are played by `process.rs`; questions are put together from segments and blocks by `run.rs`, not by a frontend.
 //!
-//! [`oracle`] sees every change of the bucket, and has the invariants J1 to J10. Start reading at [`run`].
+//! `oracle.rs` sees every change of the bucket, and has the invariants J1 to J10. Start reading at `run.rs`.
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
 #[cfg(all(debug_assertions, tokio_unstable))]

@@ -206,12 +206,23 @@ impl Run {
         }
     }
 
-    /// As a frontend does it: all who answer, then the census, then blocks.
+    /// A question ends with the process that was asked: the requests of a dead one never do.
     async fn ask(self) {
-        let (tenant, living) = (TenantId::single(), self.world.living());
+        let living = self.world.living();
         let Some(frontend) = self.pick(&living).filter(|it| it.serving().is_some()) else {
             return;
         };
+        let mut life = frontend.link.life.subscribe();
+        tokio::select! {
+            biased;
+            _ = life.wait_for(|life| *life == Life::Dead) => {}
+            () = self.answer(frontend, living) => {}
+        }
+    }
+
+    /// As a frontend does it: all who answer, then the census, then blocks.
+    async fn answer(&self, frontend: Arc<Process>, living: Vec<Arc<Process>>) {
+        let tenant = TenantId::single();
         let mut wanted = self.bucket().oracle.known().acknowledged.clone();
         let (mut answered, mut news) = (Vec::new(), News::default());
         let mut found: Vec<(Name, Vec<Span>)> = Vec::new();
@@ -439,7 +450,7 @@ mod tests {
     /// The search begins with the seed that caught it last, and goes on when the simulation has changed.
     #[test]
     fn each_rule_that_is_left_out_is_missed() {
-        for ((name, flaw), first) in Flaw::ALL.into_iter().zip([0, 1, 0, 0, 0, 0, 0, 0]) {
+        for ((name, flaw), first) in Flaw::ALL.into_iter().zip([0, 1, 209, 0, 137, 2, 0, 3]) {
             let caught = (first..first + 1000).find(|it| seed(*it, Some(flaw), false).is_err());
             let caught =
                 caught.unwrap_or_else(|| panic!("`{name}` is caught by none of 1,000 seeds"));
