@@ -190,6 +190,37 @@ async fn what_is_kept_is_the_same_however_often_the_process_dies() {
     assert_eq!(stored.spans, kept, "nothing is stored twice");
 }
 
+/// The next start goes on behind what is copied, and does not read that again to count it.
+#[tokio::test]
+async fn spans_are_billed_when_the_process_dies_as_soon_as_they_are_copied() {
+    let (dir, mut sent) = (directory(), BTreeMap::new());
+    let options = "ingest: { decision_wait: 2500ms }\nmetering: { report_every: 1h }\n";
+    let mut server = start(&dir, options).await;
+    keep_errors_and_half(&server).await;
+    send(&server, &shop(), 1, &mut sent).await;
+    server.kill().expect("the server runs");
+    server.run().await.expect("the server starts again");
+    let kept: usize = sent.values().map(|trace| trace.kept()).sum();
+    let copied = eventually(SOON, || async {
+        ensure!(found(&server, sent.len()).await.values().sum::<usize>() == kept);
+        Ok(())
+    });
+    copied.await.expect("all is decided");
+    server.kill().expect("the server runs");
+    server.configure(QUICK).expect("its file can be written");
+    server.run().await.expect("the server starts again");
+    let all: u64 = sent.values().map(|trace| trace.spans as u64).sum();
+    let metered = eventually(SOON, || async {
+        let used = used(&server);
+        ensure!(
+            used.get("received_spans") == Some(&all),
+            "{used:?} of {all}"
+        );
+        Ok(())
+    });
+    metered.await.expect("all is reported");
+}
+
 #[tokio::test]
 async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     let dir = directory();

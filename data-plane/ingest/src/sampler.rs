@@ -79,6 +79,8 @@ pub struct Sampler {
     /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
     unsettled: VecDeque<(Offset, usize)>,
     forgotten: watch::Sender<Offset>,
+    /// How far the arrivals were read, and so counted, when the meter last wrote that down.
+    metered: Offset,
     allowances: Arc<Mutex<Allowances>>,
 }
 
@@ -109,6 +111,7 @@ impl Sampler {
             copied: watch::Sender::new(from),
             unsettled: VecDeque::new(),
             forgotten: watch::Sender::new(from),
+            metered: from,
             allowances: Arc::default(),
             parts,
         };
@@ -269,6 +272,11 @@ impl Sampler {
             let copier = self.copier();
             let copies = takt_kit::spawn_blocking(move || copier.due(&records));
             let Copies { kept, dropped } = copies.await?;
+            // The next start reads nothing again that is copied. Reading is ahead by the wait for a decision, so this is seldom.
+            if let Some(meter) = self.parts.meter.as_ref().filter(|_| next > self.metered) {
+                self.metered = *self.read.borrow();
+                meter.write_down().await;
+            }
             self.keep_dropped(dropped).await;
             if !append(&*self.parts.spans.intake, kept, tasks).await {
                 return Ok(false);
@@ -309,9 +317,6 @@ impl Sampler {
         let copied = *self.copied.borrow();
         if copied <= *self.forgotten.borrow() {
             return;
-        }
-        if let Some(meter) = &self.parts.meter {
-            meter.write_down().await;
         }
         let next = *decisions.watch().borrow();
         let of_no_use = self.window.lock().forget(self.parts.clock.now(), next.0);
