@@ -7,6 +7,7 @@ const needs: Record<string, { right: string; each?: true }> = {
   "/sampling": { right: "resource:read" },
   "/ring": { right: "ring:read" },
   "/nodes": { right: "node:read" },
+  "/lanes": { right: "node:read" },
   "/jobs": { right: "job:read" },
   "/members": { right: "cluster:read" },
   "/history": { right: "audit:read" },
