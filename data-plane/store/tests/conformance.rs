@@ -461,6 +461,38 @@ async fn a_block_that_goes_while_others_look_stays_gone() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn who_writes_the_index_slowly_loses_no_block_that_was_merged_meanwhile() {
+    let tenant = TenantId::new("a").unwrap();
+    let old = block(1, "a", 3);
+    let spec = Spec {
+        compaction_level: 1,
+        replaces: vec![old.meta.block],
+        ..Spec::new(BlockId(uuid::Uuid::from_u128(2)), tenant.clone())
+    };
+    let merged = block_of(&spec, 3);
+    // Between any two of its requests.
+    for after in (5..60).step_by(10) {
+        let objects = Arc::new(InMemory::new());
+        let [fast, slow] = [0, 10].map(|delay| {
+            let shim = Shim::new(objects.clone(), Duration::from_secs(delay));
+            Store::over(Arc::new(shim), Path::default(), 1 << 20, Metrics::default())
+        });
+        fast.put_block(&old).await.unwrap();
+        let (first, second, grace) = (catalogue(&slow), catalogue(&fast), Duration::from_hours(1));
+        second.tidy(&tenant, grace).await.unwrap();
+        let merge = async {
+            tokio::time::sleep(Duration::from_secs(after)).await;
+            let replace = second.replace(&tenant, Some(&merged), vec![old.meta.block]);
+            replace.await.unwrap();
+            second.tidy(&tenant, grace).await
+        };
+        tokio::try_join!(first.tidy(&tenant, grace), merge).unwrap();
+        let listed = catalogue(&fast).refresh(&tenant).await.unwrap();
+        assert_eq!(ids(&listed), [merged.meta.block], "after {after} s");
+    }
+}
+
 #[tokio::test]
 async fn a_store_that_is_away_leaves_what_was_known() {
     let (shim, store) = counted(Duration::ZERO);

@@ -100,6 +100,23 @@ struct Found {
     changes: BTreeMap<u64, Arc<Change>>,
 }
 
+/// A listing of all that a tenant has.
+struct Everything<'a> {
+    names: &'a Names,
+    /// Only of these, which were stored before it began, does it show that they are gone. Others may be newer than it.
+    known: BTreeSet<BlockId>,
+}
+
+impl Everything<'_> {
+    fn has_no_meta(&self, block: BlockId) -> bool {
+        self.known.contains(&block) && !self.names.blocks.contains(&block)
+    }
+
+    fn has_nothing(&self, block: BlockId) -> bool {
+        self.known.contains(&block) && !self.names.objects.contains_key(&block)
+    }
+}
+
 impl Entry {
     pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
@@ -251,11 +268,8 @@ impl Entry {
 
     /// Reads what is newer than the index.
     pub(super) async fn look(&self, store: &Store, tenant: &TenantId) -> Result<(), Error> {
-        let (known, began) = (self.state.lock().index.clone(), Instant::now());
-        let index = match known {
-            Some(known) => Some(known),
-            None => store.index(tenant).await?,
-        };
+        let began = Instant::now();
+        let index = self.any_index(store, tenant).await?;
         let from = index.as_ref().map(|(_, index)| index.listed);
         let names = store.names(tenant, from).await?;
         let found = self.read(store, tenant, index, &names, began).await?;
@@ -270,11 +284,33 @@ impl Entry {
         tenant: &TenantId,
     ) -> Result<Names, Error> {
         let began = Instant::now();
+        let index = self.any_index(store, tenant).await?;
+        let mut known = self.state.lock().known();
+        if let Some((_, index)) = &index {
+            known.extend(index.blocks.iter().map(|meta| meta.block));
+            known.extend(index.removed.keys());
+        }
         let names = store.names(tenant, None).await?;
-        let index = self.state.lock().index.clone();
         let found = self.read(store, tenant, index, &names, began).await?;
-        self.join(found, Some(&names));
+        let all = Everything {
+            names: &names,
+            known,
+        };
+        self.join(found, Some(&all));
         Ok(names)
+    }
+
+    /// The index that was read last, or else the one that is there.
+    async fn any_index(
+        &self,
+        store: &Store,
+        tenant: &TenantId,
+    ) -> Result<Option<(String, Arc<Index>)>, Error> {
+        let known = self.state.lock().index.clone();
+        match known {
+            Some(known) => Ok(Some(known)),
+            None => store.index(tenant).await,
+        }
     }
 
     /// Reads the objects behind the names that are not known yet.
@@ -351,7 +387,7 @@ impl Entry {
 
     /// Puts together what was found and what this process did meanwhile. With the names of everything there is, what
     /// has none is gone.
-    fn join(&self, found: Found, all: Option<&Names>) {
+    fn join(&self, found: Found, all: Option<&Everything<'_>>) {
         let Found {
             began,
             index,
@@ -367,7 +403,7 @@ impl Entry {
             if all.is_none() {
                 state.unreadable.clone_from(&index.unreadable);
             }
-            let is_there = |meta: &&Meta| all.is_none_or(|all| all.blocks.contains(&meta.block));
+            let is_there = |meta: &&Meta| all.is_none_or(|all| !all.has_no_meta(meta.block));
             for meta in index.blocks.iter().filter(is_there) {
                 let known = before.metas.get(&meta.block).cloned();
                 let known = known.unwrap_or_else(|| Arc::new(meta.clone()));
@@ -419,9 +455,7 @@ impl Entry {
         state.changes = changes;
         if let Some(all) = all {
             // Of the others nothing is left to be deleted.
-            state
-                .removed
-                .retain(|block, _| all.objects.contains_key(block));
+            state.removed.retain(|block, _| !all.has_nothing(*block));
         }
         state.keep_own(before.own, began, all.is_some());
         self.publish(&state);
@@ -499,6 +533,12 @@ impl Drop for Entry {
 }
 
 impl State {
+    /// Blocks that count, and those that did.
+    fn known(&self) -> BTreeSet<BlockId> {
+        let removed = self.removed.keys();
+        self.metas.keys().chain(removed).copied().collect()
+    }
+
     /// Keeps the blocks that a look which `began` then cannot have met. Others that it did not meet are gone: somebody merged them.
     fn keep_own(
         &mut self,
