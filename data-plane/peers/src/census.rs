@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use takt_journal::Topic;
 use takt_journal::bucket::{Bucket, LISTING_HOLDS, Name};
 use takt_store::Catalogue;
 use tokio::time::{Instant, timeout};
@@ -72,8 +73,8 @@ struct State {
 
 #[derive(Debug)]
 struct Open {
-    /// The latest in which it was read to its end.
-    term: u64,
+    /// The latest in which each topic was read to its end: only then is it settled which of its blocks there are.
+    terms: BTreeMap<Topic, u64>,
     /// When somebody last said that they answer for it, or it was found.
     heard: Instant,
     was_answered: bool,
@@ -187,8 +188,8 @@ impl Census {
         }
     }
 
-    /// Holds who answered a question against the open logs; each with whether all of its log is read. Ask for blocks after this.
-    pub async fn account(&self, answered: &[(Tenure, bool)]) -> Account {
+    /// Holds who answered a question against the open logs; each with whether all of `topic` is read. Ask for blocks after this.
+    pub async fn account(&self, topic: Topic, answered: &[(Tenure, bool)]) -> Account {
         let logs: BTreeSet<&Name> = answered.iter().map(|(tenure, _)| &tenure.log).collect();
         let is_as_known = {
             let mut state = self.0.state.lock();
@@ -199,12 +200,10 @@ impl Census {
         let mut state = self.0.state.lock();
         for (tenure, _) in answered.iter().filter(|(_, is_read)| *is_read) {
             // What its earlier owners stored, the new one does not tell of.
-            if let Some(open) = state
-                .open
-                .get_mut(&tenure.log)
-                .filter(|it| it.term < tenure.term)
+            if let Some(open) = state.open.get_mut(&tenure.log)
+                && open.terms.get(&topic).unwrap_or(&0) < &tenure.term
             {
-                open.term = tenure.term;
+                open.terms.insert(topic, tenure.term);
                 self.outdate();
             }
         }
@@ -278,7 +277,7 @@ impl State {
 impl Open {
     fn found(since: u64) -> Self {
         Self {
-            term: 0,
+            terms: BTreeMap::new(),
             heard: Instant::now(),
             was_answered: false,
             since,

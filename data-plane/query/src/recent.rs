@@ -14,6 +14,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use takt_block::TraceFilter;
 use takt_ingest::Lane;
+use takt_journal::Topic;
 use takt_journal::bucket::Name;
 use takt_live::{Live, Segment};
 use takt_model::{BlockId, TenantId, TraceId};
@@ -126,7 +127,11 @@ impl Frontend {
                     .into_iter()
                     .flatten()
                     .for_each(|other| all.join(other));
-                account(peers, all, running).await
+                let topic = match self.is_of_dropped() {
+                    true => Topic::DROPPED,
+                    false => Topic::SPANS,
+                };
+                account(peers, topic, all, running).await
             }
         };
         let is_read = |tenure: &Option<Tenure>| {
@@ -220,10 +225,16 @@ impl Frontend {
 }
 
 /// Says which logs nobody answered for, and leaves out those that have ended.
-async fn account(peers: &Peers, mut all: Snapshot, running: &RunningQuery) -> Snapshot {
+async fn account(
+    peers: &Peers,
+    topic: Topic,
+    mut all: Snapshot,
+    running: &RunningQuery,
+) -> Snapshot {
     let lanes = all.lanes.iter();
     let answered = lanes.filter_map(|(tenure, is_read)| Some((tenure.clone()?, *is_read)));
-    let account = peers.census().account(&answered.collect::<Vec<_>>()).await;
+    let answered: Vec<_> = answered.collect();
+    let account = peers.census().account(topic, &answered).await;
     if !account.missing.is_empty() {
         running.lacks(unanswered(&account.missing));
     } else if account.is_unsure {
