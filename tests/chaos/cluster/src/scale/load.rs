@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use takt_testkit::{Client, Sender, Server};
 use tokio::time::{sleep, timeout};
@@ -17,6 +17,9 @@ use crate::server::ledger::{Ledger, Number, SPANS_PER_TRACE, TRACES_PER_NUMBER, 
 use crate::server::writer::request;
 
 const WRITERS: u64 = 6;
+const READERS: u64 = 3;
+/// So many numbers count as the last ones: their spans are in journals, or on the way out of them.
+const LAST: usize = 24;
 /// Of OpenTelemetry's exporters.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -53,7 +56,8 @@ impl Load {
     /// Ends only when something is wrong.
     pub(super) async fn run(&self) -> anyhow::Result<()> {
         let writers = try_join_all((0..WRITERS).map(|_| self.write()));
-        futures::try_join!(writers, self.read()).map(drop)
+        let readers = try_join_all((0..READERS).map(|seed| self.read(seed)));
+        futures::try_join!(writers, readers).map(drop)
     }
 
     /// Lets every writer finish its traces.
@@ -131,51 +135,68 @@ impl Load {
         }
     }
 
-    /// Asks for the trace that was acknowledged last, and for any, in turns.
-    async fn read(&self) -> anyhow::Result<()> {
-        let mut random = Random::new(0);
+    /// Asks for one of the traces that were acknowledged last, and for any, in turns.
+    async fn read(&self, seed: u64) -> anyhow::Result<()> {
+        let mut random = Random::new(seed);
         loop {
             sleep(PAUSE).await;
-            let number = {
+            let (number, acknowledged) = {
                 let all = &self.0.lock().acknowledged;
-                if random.chance(50) {
-                    all.last().copied()
-                } else {
-                    random.pick(all)
-                }
+                let from = match random.chance(50) {
+                    true => all.len().saturating_sub(LAST),
+                    false => 0,
+                };
+                (random.pick(&all[from..]), all.len())
             };
             let Some(number) = number else { continue };
             let id = u128::from_be_bytes(trace_id(number, random.below(TRACES_PER_NUMBER)));
             let (_, client) = self.target().await;
-            let Ok(Ok(answer)) = timeout(
-                Duration::from_secs(3),
-                client.get(&format!("/api/traces/{id:x}")),
-            )
-            .await
-            else {
-                self.0.lock().failed += 1;
-                continue;
-            };
-            // Where no block at all can be read.
-            if answer.status == 500 {
-                self.0.lock().failed += 1;
-                continue;
+            match ask(&client, id).await {
+                Found::Failed => self.0.lock().failed += 1,
+                Found::Partial => self.0.lock().partial += 1,
+                Found::Spans(SPANS_PER_TRACE) => self.0.lock().whole += 1,
+                wrong => bail!(
+                    "trace {id:x}, of number {number} of {acknowledged}: {wrong:?} at {}, which says nothing; {}",
+                    client.base(),
+                    self.ask_again(id).await
+                ),
             }
-            if answer.partial.is_some() {
-                self.0.lock().partial += 1;
-                continue;
-            }
-            answer
-                .json()
-                .with_context(|| format!("trace {id:x} at {}", client.base()))?;
-            let spans = answer.text().matches("\"spanId\"").count() as u64;
-            ensure!(
-                spans == SPANS_PER_TRACE,
-                "trace {id:x} has {spans} spans at {}, which says nothing",
-                client.base()
-            );
-            self.0.lock().whole += 1;
         }
+    }
+
+    /// What each process says of a trace now and later, which tells one that is lost from one that was missed.
+    async fn ask_again(&self, id: u128) -> String {
+        let mut said = Vec::new();
+        for pause in [0, 2, 20] {
+            sleep(Duration::from_secs(pause)).await;
+            let targets = self.0.lock().targets.clone();
+            let found = join_all(targets.iter().map(|(_, client)| ask(client, id))).await;
+            said.push(format!("after {pause} s more {found:?}"));
+        }
+        said.join("; ")
+    }
+}
+
+#[derive(Debug)]
+enum Found {
+    /// In an answer that claims to be whole.
+    Spans(u64),
+    Partial,
+    Failed,
+    Unexpected(#[expect(dead_code, reason = "for the report")] u16),
+}
+
+async fn ask(client: &Client, id: u128) -> Found {
+    let path = format!("/api/traces/{id:x}");
+    let Ok(Ok(answer)) = timeout(Duration::from_secs(3), client.get(&path)).await else {
+        return Found::Failed;
+    };
+    match answer.status {
+        // Where no block at all can be read.
+        500 => Found::Failed,
+        _ if answer.partial.is_some() => Found::Partial,
+        200 | 404 => Found::Spans(answer.text().matches("\"spanId\"").count() as u64),
+        status => Found::Unexpected(status),
     }
 }
 
