@@ -19,7 +19,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use takt_block::{Encoded, Spec};
 use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
-use takt_kit::{SystemClock, Tasks};
+use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_store::catalogue::{self, CommitError};
 use takt_store::{Azure, Backend, Blocks, Catalogue, Gcs, Metrics, S3, Settings, Store};
@@ -490,6 +490,23 @@ async fn who_writes_the_index_slowly_loses_no_block_that_was_merged_meanwhile() 
         tokio::try_join!(first.tidy(&tenant, grace), merge).unwrap();
         let listed = catalogue(&fast).refresh(&tenant).await.unwrap();
         assert_eq!(ids(&listed), [merged.meta.block], "after {after} s");
+    }
+}
+
+#[tokio::test]
+async fn a_block_that_is_being_written_stays_though_the_clock_of_the_store_is_days_behind() {
+    let (shim, store) = counted(Duration::ZERO);
+    let (days, tenant) = (Duration::from_hours(48), TenantId::new("a").unwrap());
+    let clock = ManualClock::at(SystemClock.now().plus(days));
+    let id = takt_kit::ids::block(&clock);
+    let data = Path::from(format!("a/{id}/data"));
+    shim.put(&data, "spans".into()).await.unwrap();
+    let (settings, metrics) = (catalogue::Settings::default(), Metrics::default());
+    let catalogue = Catalogue::new(store, settings, Arc::new(clock.clone()), metrics);
+    for deleted in [0, 1] {
+        let tidied = catalogue.tidy(&tenant, Duration::ZERO).await.unwrap();
+        assert_eq!(tidied.deleted, deleted);
+        clock.advance(days);
     }
 }
 

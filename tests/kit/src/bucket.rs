@@ -14,15 +14,15 @@ use axum::body::{Body, to_bytes};
 use axum::extract::{Query, Request, State};
 use axum::response::Response;
 use bytes::Bytes;
+use chrono::{DateTime, SecondsFormat, Utc};
 use futures::{StreamExt as _, stream};
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RANGE};
 use http::{HeaderMap, Method, StatusCode};
+use takt_kit::{Clock as _, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-/// When everything was last modified: nobody looks.
-const MODIFIED: &str = "Tue, 22 Dec 2026 00:00:00 GMT";
 /// Names on one page of a list.
 const PAGE: usize = 100;
 
@@ -36,7 +36,8 @@ pub struct Bucket {
 
 #[derive(Debug)]
 struct Objects {
-    objects: Mutex<BTreeMap<String, Bytes>>,
+    /// Each with when it was stored: what seems old and unfinished is swept up.
+    objects: Mutex<BTreeMap<String, (Bytes, DateTime<Utc>)>>,
     requests: AtomicUsize,
     is_away: AtomicBool,
     /// Takes "if absent" and does not keep it.
@@ -130,7 +131,7 @@ impl Bucket {
     pub async fn ending(&self, name: &str) -> Vec<Bytes> {
         let objects = self.state.objects.lock().await;
         let found = objects.iter().filter(|(key, _)| key.ends_with(name));
-        found.map(|(_, object)| object.clone()).collect()
+        found.map(|(_, (object, _))| object.clone()).collect()
     }
 
     /// Requests so far.
@@ -258,13 +259,14 @@ impl Objects {
                 "<Error><Code>PreconditionFailed</Code></Error>",
             );
         }
-        let tag = tag(&body);
-        objects.insert(key, body);
-        with_tag(said(StatusCode::OK, ""), &tag)
+        let (tag, now) = (tag(&body), SystemClock.now().0.cast_signed());
+        let now = DateTime::from_timestamp_nanos(now);
+        objects.insert(key, (body, now));
+        described(said(StatusCode::OK, ""), &tag, now)
     }
 
     async fn get(&self, key: &str, headers: &HeaderMap) -> Response {
-        let Some(object) = self.objects.lock().await.get(key).cloned() else {
+        let Some((object, modified)) = self.objects.lock().await.get(key).cloned() else {
             return said(
                 StatusCode::NOT_FOUND,
                 "<Error><Code>NoSuchKey</Code></Error>",
@@ -274,7 +276,7 @@ impl Objects {
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
         let range = range.and_then(|range| range.strip_prefix("bytes=")?.split_once('-'));
         let Some((from, to)) = range else {
-            let mut answer = with_tag(Response::new(Body::from(object.clone())), &tag);
+            let mut answer = described(Response::new(Body::from(object.clone())), &tag, modified);
             answer
                 .headers_mut()
                 .insert(CONTENT_LENGTH, object.len().into());
@@ -293,7 +295,7 @@ impl Objects {
         let sent = format!("bytes {from}-{to}/{}", object.len());
         let sent = sent.parse().expect("numbers are a header");
         answer.headers_mut().insert(CONTENT_RANGE, sent);
-        with_tag(answer, &tag)
+        described(answer, &tag, modified)
     }
 
     async fn delete(&self, body: &[u8]) -> Response {
@@ -316,7 +318,7 @@ impl Objects {
         let mut answer = "<ListBucketResult>".to_owned();
         let (mut listed, mut last) = (0, "");
         let mut group = None;
-        for (key, object) in objects.range(prefix.to_owned()..) {
+        for (key, (object, modified)) in objects.range(prefix.to_owned()..) {
             let Some(rest) = key.strip_prefix(prefix) else {
                 break;
             };
@@ -347,9 +349,10 @@ impl Objects {
                 ),
                 None => write!(
                     answer,
-                    "<Contents><Key>{}</Key><Size>{}</Size><LastModified>2026-12-22T00:00:00.000Z</LastModified><ETag>{}</ETag></Contents>",
+                    "<Contents><Key>{}</Key><Size>{}</Size><LastModified>{}</LastModified><ETag>{}</ETag></Contents>",
                     escaped(key),
                     object.len(),
+                    modified.to_rfc3339_opts(SecondsFormat::Millis, true),
                     tag(object)
                 ),
             };
@@ -358,10 +361,11 @@ impl Objects {
     }
 }
 
-fn with_tag(mut answer: Response, tag: &str) -> Response {
+fn described(mut answer: Response, tag: &str, modified: DateTime<Utc>) -> Response {
+    let modified = modified.format("%a, %d %b %Y %T GMT").to_string();
     let headers = answer.headers_mut();
     headers.insert(ETAG, tag.parse().expect("digits are a header"));
-    headers.insert(LAST_MODIFIED, MODIFIED.parse().expect("a date is a header"));
+    headers.insert(LAST_MODIFIED, modified.parse().expect("a date is a header"));
     headers.insert(
         "x-goog-generation",
         "1".parse().expect("a digit is a header"),

@@ -462,7 +462,7 @@ impl Entry {
     }
 
     /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted before `removed`,
-    /// last written to before `begun` and never finished, or a void from before `voided`.
+    /// cut and last written to before `begun` and never finished, or a void from before `voided`.
     pub(super) fn leftovers(
         &self,
         all: &Names,
@@ -478,7 +478,11 @@ impl Entry {
                 None if state.voids.contains(block) => {
                     (*modified <= voided).then_some((*block, true))
                 }
-                None => (!counts).then(|| (*block, *modified <= begun)),
+                // By the store's clock alone, one that is behind would have blocks deleted under their writers' hands.
+                None => {
+                    let is_young = block.0.get_timestamp().is_some() && cut(*block) > begun;
+                    (!counts).then_some((*block, *modified <= begun && !is_young))
+                }
             }
         };
         all.objects.iter().filter_map(left).collect()
