@@ -421,8 +421,14 @@ impl Catalogue {
         let entry = self.entry(tenant);
         let now = self.clock.now();
         let (index, found) = self.write_index(tenant).await?;
+        let is_old = |at: UnixNano| now.since(at) >= KEPT;
         for change in &found.changes {
-            if change.number < index.next_change && now.since(change.modified) >= KEPT {
+            if change.number >= index.next_change || !is_old(change.modified) {
+                continue;
+            }
+            // The store's clock may be behind.
+            let read = self.store.change(tenant, change.number).await;
+            if read.ok().is_none_or(|change| is_old(change.at)) {
                 self.store.delete_change(tenant, change.number).await?;
             }
         }

@@ -473,16 +473,17 @@ impl Entry {
         let state = self.state.lock();
         let left = |(block, modified): (&BlockId, &UnixNano)| {
             let counts = state.metas.contains_key(block) || state.unreadable.contains_key(block);
+            // The store's clock may be behind, and a block must not be deleted while it is written.
+            let touched = match block.0.get_timestamp() {
+                Some(_) => cut(*block).max(*modified),
+                None => *modified,
+            };
             match state.removed.get(block) {
                 Some(at) => Some((*block, *at <= removed)),
                 None if state.voids.contains(block) => {
-                    (*modified <= voided).then_some((*block, true))
+                    (touched <= voided).then_some((*block, true))
                 }
-                // By the store's clock alone, one that is behind would have blocks deleted under their writers' hands.
-                None => {
-                    let is_young = block.0.get_timestamp().is_some() && cut(*block) > begun;
-                    (!counts).then_some((*block, *modified <= begun && !is_young))
-                }
+                None => (!counts).then_some((*block, touched <= begun)),
             }
         };
         all.objects.iter().filter_map(left).collect()
