@@ -265,6 +265,12 @@ impl Handle {
         }
     }
 
+    /// Whether this node has lately heard from the leader or, if it leads, from a majority: what it has is current then.
+    #[must_use]
+    pub fn is_led(&self) -> bool {
+        self.members.is_led()
+    }
+
     /// Who leads, waiting for somebody to.
     pub fn leader_within(&self, deadline: Instant) -> BoxFuture<'_, Leader> {
         async move {

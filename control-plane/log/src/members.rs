@@ -161,6 +161,9 @@ pub(crate) struct Members {
     /// See [`crate::Settings::elastic`].
     pub(crate) elastic: bool,
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
+    /// When a leader last sent entries or a heartbeat.
+    pub(crate) heard: Arc<parking_lot::Mutex<Option<tokio::time::Instant>>>,
+    pub(crate) election_timeout: Duration,
 }
 
 impl std::fmt::Debug for Members {

@@ -344,6 +344,8 @@ async fn assemble(
         timeout: settings.timeout,
         elastic: settings.elastic,
         changing: Arc::default(),
+        heard: Arc::default(),
+        election_timeout: settings.election_timeout,
     })
 }
 

@@ -3,6 +3,7 @@
 use std::io;
 
 use openraft::errors::{Fatal, RaftError};
+use openraft::raft::AppendEntriesResponse;
 use sha2::{Digest as _, Sha256};
 use takt_domain::cluster::ClusterId;
 use takt_kit::Tasks;
@@ -114,6 +115,9 @@ impl PeerService for Peers {
         let raft = self.raft(request.route.take())?;
         let request = request_from(request).map_err(|error| self.unreadable(error))?;
         let answer = raft.append_entries(request).await.map_err(failed)?;
+        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+            *self.members.heard.lock() = Some(tokio::time::Instant::now());
+        }
         Ok(Response::new(appended_to(answer)))
     }
 

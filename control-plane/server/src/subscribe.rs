@@ -173,7 +173,7 @@ impl Telling {
     }
 
     fn tell(&mut self, mut told: wire::SubscribeResponse) -> wire::SubscribeResponse {
-        told.led = self.plane.shared.log.status().leader.is_some();
+        told.led = self.plane.shared.log.is_led();
         self.quiet_until = Instant::now() + QUIET_MAX;
         self.last = wire::SubscribeResponse {
             position: told.position.clone(),

@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use takt_model::{NodeId, Term};
 
 use super::{Cluster, DESCRIBE_WITHIN, Member, Members, Role};
 use crate::calls::Description;
+
+/// After so many election timeouts of silence, others may well have decided something.
+const SILENT_ELECTIONS: u32 = 5;
 
 impl Members {
     /// Who is a member, and what each says of itself.
@@ -86,6 +90,19 @@ impl Members {
             .borrow_watched()
             .current_leader
             .map(NodeId)
+    }
+
+    /// Raft alone does not tell: who is cut off keeps the leader that it had, be it itself.
+    pub(crate) fn is_led(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let raft = metrics.borrow_watched();
+        let silence = match raft.current_leader {
+            None => None,
+            Some(leader) if leader != self.node.0 => self.heard.lock().map(|at| at.elapsed()),
+            Some(_) if raft.membership_config.voter_ids().eq([self.node.0]) => return true,
+            Some(_) => raft.last_quorum_acked.map(|at| at.elapsed()),
+        };
+        silence.is_some_and(|it| it < self.election_timeout.saturating_mul(SILENT_ELECTIONS))
     }
 
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {

@@ -327,6 +327,25 @@ async fn without_a_majority_a_change_is_refused_with_a_hint_to_retry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn who_is_left_alone_does_not_say_that_it_is_current_whether_it_led_or_followed() {
+    let left_alone = async |leads: bool| {
+        let mut nodes = cluster(3).await;
+        for node in &nodes {
+            eventually("all are led", || async { node.log.is_led() }).await;
+        }
+        let is_it = |node: &Node| (node.log.leader() == takt_log::Leader::Here) == leads;
+        let last = nodes.remove(nodes.iter().position(is_it).unwrap());
+        // The leader last, so that it finds nobody to hand over to.
+        nodes.sort_by_key(|node| node.log.leader() == takt_log::Leader::Here);
+        for node in nodes {
+            node.stop().await;
+        }
+        eventually("it notices", || async { !last.log.is_led() }).await;
+    };
+    tokio::join!(left_alone(true), left_alone(false));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_members_can_be_seen_and_changed_from_any_node() {
     let nodes = cluster(3).await;
     let follower = follower(&nodes).await;
