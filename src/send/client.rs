@@ -292,9 +292,16 @@ fn failure(status: &tonic::Status) -> Failure {
             ResourceExhausted if hint.is_none() => Retry::Never,
             ResourceExhausted | Aborted | Cancelled | DataLoss | DeadlineExceeded | OutOfRange
             | Unavailable => Retry::After(hint),
+            _ if is_of_the_way(status) => Retry::After(None),
             _ => Retry::Never,
         },
     }
+}
+
+/// The connection broke, or a balancer has nobody to ask. Where that says so in a page, tonic takes the page for a broken message.
+fn is_of_the_way(status: &tonic::Status) -> bool {
+    let said = |http: &u16| status.message().contains(&format!("with status: {http}"));
+    std::error::Error::source(status).is_some() || [429, 502, 503, 504].iter().any(said)
 }
 
 /// Sends requests that are encoded already.
@@ -335,5 +342,25 @@ impl Decoder for Encoded {
         ExportTraceServiceResponse::decode(bytes)
             .map(Some)
             .map_err(|error| tonic::Status::internal(error.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_error_page_of_a_balancer_is_a_reason_to_try_again() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("grpc://{}", listener.local_addr().unwrap());
+        let page = async || (StatusCode::SERVICE_UNAVAILABLE, "<html>No server</html>");
+        let balancer = axum::serve(listener, axum::Router::new().fallback(page));
+        let client = Client::new(&endpoint, &BTreeMap::new(), None, Duration::ZERO).unwrap();
+        let failure = tokio::select! {
+            _ = balancer => panic!("it serves for ever"),
+            answer = client.attempt(Bytes::new()) => answer.err().unwrap(),
+        };
+        let is_retried = matches!(failure.retry, Retry::After(None));
+        assert!(is_retried, "{}", failure.message);
     }
 }
