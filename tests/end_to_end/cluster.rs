@@ -175,6 +175,32 @@ async fn traces_live_in_one_place_and_a_dead_process_is_missed_taken_over_and_bi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_block_is_read_by_one_process_whoever_is_asked() {
+    let more = "ingest: { max_block_age: 200ms, trace_idle: 0s }\ncompaction: { enabled: false }";
+    let world = World::new(more).await;
+    let cluster = world.cluster(QUICK);
+    let [a, b] = cluster.start(["a", "b"]).await.expect("they start");
+    let sum = async |name| metric(&a, name).await + metric(&b, name).await;
+    let (mut sender, mut spans) = (a.sender().await.expect("OTLP is served"), 0);
+    // Other traces each time: one that lies in two blocks is put together by who is asked.
+    for salt in 1..=4 {
+        let request = world.corpus.request(0, Replay { salt, shift: 0 });
+        sender.send(request).await.expect("it is taken");
+        spans += world.corpus.spans_of(0) as u64;
+        let stored = eventually(SOON, || async {
+            ensure!(sum("takt_ingest_spans_stored").await == spans, "not yet");
+            Ok(())
+        });
+        stored.await.expect("they come into blocks");
+    }
+    for server in [&a, &b] {
+        finds(server, "", spans).await;
+    }
+    let blocks = world.bucket.ending("meta.json").await.len() as u64;
+    assert_eq!(sum("takt_store_blocks_opened").await, blocks);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sampling_shards_and_redaction_reach_all_processes() {
     let world = World::new("ingest: { decision_wait: 3s }\ncompaction: { cycle: 1s }").await;
     let [a, mut b] = world

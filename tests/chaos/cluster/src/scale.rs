@@ -167,32 +167,36 @@ impl Trial<'_> {
         self.whole(&format!("{times} kills")).await
     }
 
+    /// One after the other: two of three voters away would leave nobody to say who takes over.
     async fn pause_and_cut_off(&mut self) -> anyhow::Result<()> {
-        let (paused, cut) = (&self.servers[0], self.servers.len() - 1);
+        self.servers[0].signal(Signal::Stop)?;
+        self.taken_over(0).await?;
+        self.servers[0].signal(Signal::Continue)?;
+        self.whole("one paused").await?;
+
+        let cut = self.servers.len() - 1;
         let pid = self.servers[cut].pid().context("it runs")?;
-        // Kills have left takeovers in the logs already.
-        let takeovers = |of: usize| -> usize {
-            let taken = format!("taking a log over log=takt-{of}.");
+        self.switch.cut_off(Some((cut, pid)));
+        self.taken_over(cut).await?;
+        self.switch.cut_off(None);
+        self.whole("one cut off").await
+    }
+
+    /// Waits longer than every lease, and until the log of a process is another's.
+    async fn taken_over(&self, of: usize) -> anyhow::Result<()> {
+        let taken = format!("taking a log over log=takt-{of}.");
+        let takeovers = || -> usize {
             let others = self.servers.iter().enumerate().filter(|(at, _)| *at != of);
             others.map(|(_, it)| it.log().matches(&taken).count()).sum()
         };
-        let before = [0, cut].map(|of| (of, takeovers(of)));
-        paused.signal(Signal::Stop)?;
-        self.switch.cut_off(Some((cut, pid)));
+        // Kills have left takeovers in the logs already.
+        let before = takeovers();
         sleep(LONG).await;
-        for (of, before) in before {
-            let taken = eventually(WHOLE_WITHIN, || async {
-                ensure!(
-                    takeovers(of) > before,
-                    "the log of takt-{of} is not taken over"
-                );
-                Ok(())
-            });
-            taken.await?;
-        }
-        paused.signal(Signal::Continue)?;
-        self.switch.cut_off(None);
-        self.whole("one paused, one cut off").await
+        let is_taken = || async {
+            ensure!(takeovers() > before, "nobody takes over from takt-{of}");
+            Ok(())
+        };
+        eventually(WHOLE_WITHIN, is_taken).await
     }
 
     async fn harm_bucket(&mut self, away: Duration) -> anyhow::Result<()> {

@@ -251,10 +251,7 @@ impl Run {
             sleep(self.bucket().millis(0..100)).await;
         }
         news.changes = news.changes.max(self.catalogue.news(&tenant).changes);
-        let account = frontend
-            .census
-            .account(takt_journal::Topic::SPANS, &answered)
-            .await;
+        let account = frontend.census.account(Topic::SPANS, &answered).await;
         let listed = frontend.catalogue.blocks_with(&tenant, &news).await;
         let is_read = |log: &Name| {
             account.ended.contains(log) || answered.iter().any(|(it, is)| *is && it.log == *log)
