@@ -1,5 +1,6 @@
 //! The corpus, over and over, as fast as the server takes it.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -22,22 +23,23 @@ pub(crate) struct Sent {
     pub(crate) traces: Vec<String>,
 }
 
-/// Sends the corpus until there are at least `spans` spans; each time over, `apart` later than before, the
-/// last one until now. The senders are spread over the addresses.
+/// Sends the corpus until there are as many spans as in the range, or more; each time over, `apart` later than before, the
+/// last one until now. Ranges that lie apart have other traces. The senders are spread over the addresses.
 pub(crate) async fn send(
     otlp: &[String],
     corpus: &Corpus,
-    spans: usize,
+    spans: Range<usize>,
     concurrency: usize,
     apart: Duration,
 ) -> anyhow::Result<Sent> {
-    let rounds = spans.div_ceil(corpus.spans());
+    let rounds = spans.len().div_ceil(corpus.spans());
     let requests = rounds * corpus.len();
     let next = Arc::new(AtomicUsize::new(0));
     let apart = i64::try_from(apart.as_nanos())?;
     let shift = Shift {
         first: shift_to_now(corpus.newest())? - apart * i64::try_from(rounds - 1)?,
         apart,
+        salt: spans.start as u64 + 1,
     };
     let bytes = (0..corpus.len()).map(|at| corpus.request(at, Replay::default()).len());
     let bytes = rounds * bytes.sum::<usize>();
@@ -59,11 +61,12 @@ pub(crate) async fn send(
     Ok(sent)
 }
 
-/// What is added to the times of each round, in nanoseconds.
+/// What is added to the times of each round, in nanoseconds, and to its number for other trace ids.
 #[derive(Debug, Clone, Copy)]
 struct Shift {
     first: i64,
     apart: i64,
+    salt: u64,
 }
 
 async fn worker(
@@ -82,7 +85,7 @@ async fn worker(
         }
         let round = number / corpus.len();
         let replay = Replay {
-            salt: round as u64 + 1,
+            salt: shift.salt + round as u64,
             shift: shift.first + shift.apart * i64::try_from(round)?,
         };
         let request = corpus.request(number % corpus.len(), replay);

@@ -123,7 +123,7 @@ async fn fill(target: &Target, arguments: &Arguments, corpus: &Corpus) -> anyhow
     let sent = load::send(
         &[target.otlp()],
         corpus,
-        arguments.scan_spans,
+        0..arguments.scan_spans,
         arguments.concurrency,
         APART,
     )
@@ -151,7 +151,7 @@ async fn measure(
     let sent = load::send(
         &[target.otlp()],
         corpus,
-        arguments.spans,
+        0..arguments.spans,
         arguments.concurrency,
         Duration::ZERO,
     )

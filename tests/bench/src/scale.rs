@@ -2,6 +2,7 @@
 //! on the same cores. They take turns, and each figure is the median of the turns.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ const SENDERS: usize = 96;
 /// What S3 takes for a small request.
 const BUCKET_MILLIS: u64 = 30;
 /// Fewer than make a block.
-const LIVE_SPANS: usize = 80_000;
+const LIVE_SPANS: usize = 50_000;
+const STORED_SPANS: usize = 500_000;
 /// Questions are asked for so long: the kernel counts in hundredths of a second.
 const ASK_FOR: Duration = Duration::from_secs(3);
 
@@ -99,25 +101,31 @@ pub(crate) async fn run(
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
 async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Result<Figures> {
     let live = Processes::start(setup, "1h").await?;
-    let mut acknowledged = live.send(corpus, LIVE_SPANS, 8).await?.acknowledged;
+    let mut acknowledged = live.send(corpus, 0..LIVE_SPANS, 8).await?.acknowledged;
     acknowledged.sort_unstable();
     let within = |part: usize| acknowledged[acknowledged.len() * part / 100].as_secs_f64() * 1e3;
     let (live_cpu, live_wait) = live.ask().await?;
     drop(live);
 
-    let stored = Processes::start(setup, "10s").await?;
-    let (cpu, requests) = (stored.cpu()?, stored.bucket.requests());
-    let sent = stored.send(corpus, spans, SENDERS).await?;
-    let requests = (stored.bucket.requests() - requests) as f64;
+    let stored = Processes::start(setup, "5s").await?;
+    let sent = stored.send(corpus, 0..STORED_SPANS, SENDERS).await?;
     eventually(SETTLE_BUDGET, || async {
-        tokio::time::sleep(Duration::from_millis(500)).await;
         let in_blocks = stored.metric("takt_ingest_spans_stored").await?;
         ensure!(in_blocks >= sent.spans as f64, "{in_blocks} are in blocks");
         Ok(())
     })
     .await?;
-    let cpu = stored.cpu()? - cpu;
     let (stored_cpu, stored_wait) = stored.ask().await?;
+    drop(stored);
+
+    // Memory costs most when it is first used, so each process has written several blocks before anything counts. From then on as many
+    // spans leave for blocks as come.
+    let busy = Processes::start(setup, "1h").await?;
+    let before = busy.send(corpus, 0..spans, SENDERS).await?;
+    let (cpu, requests) = (busy.cpu()?, busy.bucket.requests());
+    let sent = busy.send(corpus, spans..3 * spans, SENDERS).await?;
+    let (cpu, requests) = (busy.cpu()? - cpu, busy.bucket.requests() - requests);
+    let bytes = (before.bytes + sent.bytes) as f64;
     Ok([
         cpu / sent.spans as f64 * 1e6,
         stored_cpu,
@@ -126,9 +134,9 @@ async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Res
         live_wait,
         within(50),
         within(99),
-        requests / sent.elapsed.as_secs_f64() / stored.servers.len() as f64,
-        stored.metric("takt_journal_put_bytes").await? / sent.bytes as f64,
-        stored.metric("takt_distributor_handed_bytes").await? / sent.bytes as f64,
+        requests as f64 / sent.elapsed.as_secs_f64() / busy.servers.len() as f64,
+        busy.metric("takt_journal_put_bytes").await? / bytes,
+        busy.metric("takt_distributor_handed_bytes").await? / bytes,
     ])
 }
 
@@ -164,7 +172,12 @@ impl Processes {
         })
     }
 
-    async fn send(&self, corpus: &Corpus, spans: usize, senders: usize) -> anyhow::Result<Sent> {
+    async fn send(
+        &self,
+        corpus: &Corpus,
+        spans: Range<usize>,
+        senders: usize,
+    ) -> anyhow::Result<Sent> {
         let otlp: Vec<String> = self.servers.iter().map(Server::otlp_grpc).collect();
         load::send(&otlp, corpus, spans, senders, Duration::ZERO).await
     }
