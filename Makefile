@@ -22,14 +22,14 @@ DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
 console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
 
-test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, the OpenTelemetry SDK and a browser
+test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, the OpenTelemetry SDK and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked
 	$(MAKE) test-console
 
@@ -159,7 +159,13 @@ web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-ad
 $(CHROMIUM) $(HAPROXY):
 	apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends $(@F)
 
-tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW)
+tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) memcached
+
+# Debian's, unpacked: installed, it would be started as a service.
+memcached:
+	mkdir -p $(TOOLS)/$@ && cd $(TOOLS)/$@ && ! usr/bin/$@ -V 2>/dev/null || exit 0; \
+		rm -rf ./* && apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
+		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"
 
 # A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day. Its installer
 # has crashed once, and goes on where it was.

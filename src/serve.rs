@@ -36,6 +36,7 @@ use takt_receive::Receiver;
 use takt_reconcile::budgets::Budgets;
 use takt_rules::Ruler;
 use takt_server::auth::{Guard, HttpKeys};
+use takt_store::shared::{self, SharedCaches};
 use takt_store::{Catalogue, Store};
 use tokio::net::TcpListener;
 use tonic::service::Routes;
@@ -329,7 +330,10 @@ impl<'a> Server<'a> {
     /// Opens the object store: what lanes work with.
     fn blocks(&mut self, view: ViewHandle) -> Result<pipeline::Parts> {
         let metrics = takt_store::Metrics::register(&mut self.registry);
-        let store = Store::open(&wire::store(self.settings), metrics.clone())?;
+        let of_caches = shared::Metrics::register(&mut self.registry);
+        let caches =
+            SharedCaches::start(self.settings.caches.clone(), &of_caches, &self.stages.api);
+        let store = Store::open(&wire::store(self.settings), metrics.clone())?.sharing(caches);
         let settings = wire::catalogue(self.settings);
         let catalogue =
             |store, metrics| Catalogue::new(store, settings, Arc::clone(&self.clock), metrics);

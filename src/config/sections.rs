@@ -3,6 +3,7 @@
 //! Within a section, fields stand before sections.
 
 mod auth;
+mod cache;
 mod canary;
 mod cluster;
 mod compaction;
@@ -49,6 +50,7 @@ pub(crate) struct Settings {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) ingest: Ingest,
     pub(crate) storage: Storage,
+    pub(crate) caches: Vec<takt_store::shared::Settings>,
     pub(crate) compaction: Option<takt_compact::Settings>,
     /// How often the ledger is told what was used.
     pub(crate) report_every: Duration,
@@ -81,6 +83,7 @@ impl Settings {
         if let Some(cluster) = &cluster {
             cluster.check(fields, &storage.backend, &data);
         }
+        let caches = cache::read(fields);
         let compaction = compaction::read(fields, &server);
         let report_every = metering::read(fields);
         let query = query::read(fields, &server, &multitenancy);
@@ -124,6 +127,7 @@ impl Settings {
             cluster,
             ingest,
             storage,
+            caches,
             compaction,
             report_every,
             query,

@@ -62,6 +62,41 @@ fn a_cluster_needs_a_port_a_shared_store_and_a_place_where_names_are_no_tenants(
     assert!(bare.contains("such as `0.0.0.0:9096`") && bare.contains("all its processes share"));
 }
 
+#[test]
+fn the_caches_of_the_guide_are_read_as_meant() {
+    use takt_store::shared::{Servers, Topology};
+    let guide = include_str!("../../docs/caches.md");
+    let lines = guide.lines().skip_while(|it| *it != "    cache:");
+    let lines: Vec<_> = lines.map_while(|it| it.strip_prefix("    ")).collect();
+    let caches = read(&lines.join("\n")).unwrap().settings.caches;
+    assert!(matches!(&caches[1].servers, Servers::Memcached(all) if all.len() == 1));
+    let is_cluster = |topology: &Topology| matches!(topology, Topology::Cluster);
+    assert!(matches!(&caches[0].servers, Servers::Redis(it) if is_cluster(&it.topology)));
+}
+
+#[test]
+fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
+    for (caches, said) in [
+        ("a: { ttl: 1h }", "either `redis.endpoint` or"),
+        ("a: { roles: [bloom] }", "Leave Tempo's others out"),
+        (
+            "a: { redis: { endpoint: 'redis://:word@b:1' } }",
+            "nothing before it",
+        ),
+        (
+            "a: { redis: { endpoint: 'b:1,c:1', db: 1 } }",
+            "another `db`",
+        ),
+        (
+            "a: { redis: { endpoint: 'b:1' } }, c: { redis: { endpoint: 'd:1' } }",
+            "both have the role",
+        ),
+    ] {
+        let problems = problems(&format!("cache: {{ caches: {{ {caches} }} }}"));
+        assert!(problems.contains(said), "{problems}");
+    }
+}
+
 fn definition() -> Vec<Entry> {
     let surroundings = surroundings(&|_| None);
     let mut notes = Notes::new(&surroundings);

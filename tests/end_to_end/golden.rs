@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::Value;
-use takt_testkit::Server;
+use takt_testkit::{CacheServer, Server, Signal, eventually};
 use tempfile::TempDir;
 
 use super::{AT_ONCE, GOLDEN, LIVE, UNBOUNDED, directory, send, shop, start};
@@ -40,6 +40,42 @@ async fn answers_agree_with_tempo_from_the_live_store_and_from_blocks() {
     assert_eq!(stored.spans, corpus.spans(), "nothing is stored twice");
     restart(&mut server, AT_ONCE).await;
     agree(&server, &golden, "blocks");
+    agree_through_caches(&mut server, &dir, &golden).await;
+}
+
+/// Each start is as another process: it has nothing but what the caches have.
+async fn agree_through_caches(server: &mut Server, dir: &TempDir, golden: &Path) {
+    let (redis, memcached) = (CacheServer::redis(dir.path(), ""), CacheServer::memcached());
+    let servers = tokio::try_join!(redis, memcached).expect("they start");
+    let (Some(redis), Some(memcached)) = servers else {
+        return;
+    };
+    let caches = format!(
+        "cache: {{ caches: {{
+           blocks: {{ roles: [trace-id-index, parquet-footer], timeout: 1s, memcached: {{ addresses: [\"{}\"] }} }},
+           jobs: {{ roles: [frontend-search], timeout: 1s, redis: {{ endpoint: \"{}\" }} }} }} }}",
+        memcached.address(),
+        redis.address()
+    );
+    for (from, answered) in [("blocks, into caches", 2), ("caches", 4)] {
+        restart(server, &caches).await;
+        let connected = eventually(Duration::from_secs(20), || async {
+            anyhow::ensure!(server.log().matches("a cache answers").count() == answered);
+            Ok(())
+        });
+        connected.await.expect("both answer");
+        agree(server, golden, from);
+    }
+    for role in ["trace-id-index", "parquet-footer", "frontend-search"] {
+        let hits = format!("tempodb_cache_requests_total{{role=\"{role}\",outcome=\"hit\"}}");
+        assert!(server.metric(&hits).await.expect("an answer") > 0, "{role}");
+    }
+    for cache in [&redis, &memcached] {
+        cache.signal(Signal::Stop).expect("it runs");
+    }
+    restart(server, &caches).await;
+    let found = server.client().search("{ status = error }", 5, 1).await;
+    assert_eq!(found.expect("caches that hang stop nothing").len(), 5);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ from datetime import datetime, timezone
 
 from rattler import VirtualPackage, install, solve
 
-PACKAGES = ["python=3.12.9", "cargo-deny=0.19.0"]
+PACKAGES = ["python=3.12.9", "cargo-deny=0.19.0", "redis-server=7.2.11"]
 
 
 async def main(day: str, directory: str) -> None:

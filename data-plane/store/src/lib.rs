@@ -4,7 +4,7 @@
 //!   last, so a block that is listed is complete.
 //! - Which blocks there are is known tenant by tenant ([`Catalogue`]), when somebody asks.
 //! - Reads fetch the bytes a query names, close ranges together in one request.
-//! - Caches are bounded by bytes; every request has a deadline and is retried with jitter within it.
+//! - Caches are bounded by bytes, and may have [shared] ones behind them; every request has a deadline and is retried with jitter within it.
 //!
 //! Start reading at [`Store`], then [`Catalogue`].
 
@@ -13,6 +13,7 @@ pub mod catalogue;
 mod metrics;
 mod objects;
 mod open;
+pub mod shared;
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -33,6 +34,7 @@ pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
 
 use cache::Caches;
 use objects::persist;
+use shared::{Key, Role, SharedCaches};
 
 const DATA: &str = "data.parquet";
 const INDEX: &str = "index";
@@ -95,6 +97,7 @@ pub struct Store {
     /// See [`Settings::merged_class`].
     merged: Attributes,
     caches: Caches,
+    shared: SharedCaches,
     metrics: Metrics,
 }
 
@@ -141,8 +144,21 @@ impl Store {
             files: None,
             merged: Attributes::default(),
             caches: Caches::new(cache_bytes),
+            shared: SharedCaches::default(),
             metrics,
         }
+    }
+
+    /// The same store, which looks for indexes and footers in shared caches first.
+    #[must_use]
+    pub fn sharing(self, shared: SharedCaches) -> Self {
+        Self { shared, ..self }
+    }
+
+    /// For what others have to keep of its blocks.
+    #[must_use]
+    pub fn shared(&self) -> &SharedCaches {
+        &self.shared
     }
 
     /// The same store for blocks of another kind, which no tenant has beside its own: `@` is in no tenant's name.
@@ -282,7 +298,7 @@ impl Store {
             let block = meta.block;
             return Err(Error::Block { block, source });
         }
-        let opened = self.open_block(meta).await?;
+        let opened = self.open_block(meta, &SharedCaches::default()).await?;
         if meta.takt.crc.is_some() && self.crc(meta).await? == meta.takt.crc {
             return Ok(());
         }
@@ -301,7 +317,7 @@ impl Store {
     /// # Errors
     /// When they cannot be read.
     pub async fn spans(&self, meta: &Meta) -> Result<SpanColumns, Error> {
-        let opened = self.open_block(meta).await?;
+        let opened = self.open_block(meta, &SharedCaches::default()).await?;
         let first = self.group(&opened, 0).await?;
         let mut all = Arc::unwrap_or_clone(first);
         for group in 1..opened.groups() {
@@ -369,29 +385,56 @@ impl Store {
     /// # Errors
     /// When they cannot be read or are damaged.
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Opened>, Error> {
-        self.caches.opened(meta.block, self.open_block(meta)).await
+        let read = Box::pin(self.open_block(meta, &self.shared));
+        self.caches.opened(meta.block, read).await
     }
 
-    async fn open_block(&self, meta: &Meta) -> Result<Arc<Opened>, Error> {
-        let path = self.path(&meta.tenant, meta.block, INDEX);
-        let index = async {
-            let found = self
-                .objects
-                .get(&path)
-                .await
-                .map_err(|source| failed(&path, source))?;
-            found.bytes().await.map_err(|source| failed(&path, source))
-        };
-        let footer = self.data(meta, vec![Opened::footer_range(meta)]);
-        let (index, mut footer) = futures::try_join!(index, footer)?;
-        let footer = footer.pop().unwrap_or_default();
+    async fn open_block(&self, meta: &Meta, shared: &SharedCaches) -> Result<Arc<Opened>, Error> {
+        let ((index, of_index), (footer, of_footer)) = futures::try_join!(
+            self.part(shared, Role::Index, meta, self.index_of(meta)),
+            self.part(shared, Role::Footer, meta, self.footer_of(meta)),
+        )?;
         self.metrics.opens.inc();
-        self.metrics.read(index.len() + footer.len());
-        let (meta, block) = (meta.clone(), meta.block);
-        let opened = takt_kit::spawn_blocking(move || Opened::parse(meta, &index, &footer)).await?;
-        opened
-            .map(Arc::new)
-            .map_err(|source| Error::Block { block, source })
+        let (block, parts) = (meta.block, (meta.clone(), index.clone(), footer.clone()));
+        let parse = move || Opened::parse(parts.0, &parts.1, &parts.2);
+        let opened = takt_kit::spawn_blocking(parse).await?;
+        let opened = opened.map_err(|source| Error::Block { block, source })?;
+        // Only now: what is damaged may be mended.
+        for (key, bytes) in [(of_index, index), (of_footer, footer)] {
+            if let Some(key) = key {
+                shared.put(key, || bytes);
+            }
+        }
+        Ok(Arc::new(opened))
+    }
+
+    /// From a shared cache; or by `read`, with the key under which it was missed.
+    async fn part(
+        &self,
+        shared: &SharedCaches,
+        role: Role,
+        meta: &Meta,
+        read: impl Future<Output = Result<Bytes, Error>>,
+    ) -> Result<(Bytes, Option<Key>), Error> {
+        let key = Key::new(role, meta, &[]);
+        if let Some(bytes) = shared.get(&key).await {
+            return Ok((bytes, None));
+        }
+        let bytes = read.await?;
+        self.metrics.read(bytes.len());
+        Ok((bytes, Some(key)))
+    }
+
+    async fn index_of(&self, meta: &Meta) -> Result<Bytes, Error> {
+        let path = self.path(&meta.tenant, meta.block, INDEX);
+        let error = |source| failed(&path, source);
+        let found = self.objects.get(&path).await.map_err(error)?;
+        found.bytes().await.map_err(error)
+    }
+
+    async fn footer_of(&self, meta: &Meta) -> Result<Bytes, Error> {
+        let mut ranges = self.data(meta, vec![Opened::footer_range(meta)]).await?;
+        Ok(ranges.pop().unwrap_or_default())
     }
 
     /// Spans of a row group, with the columns that were named. Whole groups are kept in memory for the

@@ -7,6 +7,8 @@
 )]
 #![expect(clippy::print_stderr, reason = "a test that has no server says so")]
 
+mod fixture;
+
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +16,6 @@ use std::time::Duration;
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message as _;
 use takt_block::{Encoded, Spec};
 use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
 use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
@@ -24,45 +23,9 @@ use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_store::catalogue::{self, CommitError};
 use takt_store::{Azure, Backend, Blocks, Catalogue, Gcs, Metrics, S3, Settings, Store};
 use takt_testkit::{Bucket, Shim};
-use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{Column, Projection, SpanColumns};
+use takt_trace::{Column, Projection};
 
-fn block(id: u128, tenant: &str, traces: u8) -> Encoded {
-    let block = BlockId(uuid::Uuid::from_u128(id));
-    block_of(&Spec::new(block, TenantId::new(tenant).unwrap()), traces)
-}
-
-fn block_of(spec: &Spec, traces: u8) -> Encoded {
-    let span = |trace: u8| Span {
-        trace_id: vec![trace; 16],
-        span_id: vec![trace; 8],
-        name: format!("span {trace}"),
-        start_time_unix_nano: u64::from(trace) * 1_000_000_000,
-        end_time_unix_nano: u64::from(trace) * 1_000_000_000 + 5,
-        ..Span::default()
-    };
-    let scope_spans = vec![ScopeSpans {
-        spans: (1..=traces).map(span).collect(),
-        ..ScopeSpans::default()
-    }];
-    let request = ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans {
-            scope_spans,
-            ..ResourceSpans::default()
-        }],
-    };
-    let mut columns = SpanColumns::default();
-    Decoder::default()
-        .append(
-            &mut columns,
-            &request.encode_to_vec(),
-            &DecodeLimits {
-                max_attribute_bytes: 0,
-            },
-        )
-        .unwrap();
-    takt_block::write(&columns, spec).unwrap()
-}
+use fixture::{block, block_of};
 
 /// What every store must do. Ids and tenants are fixed, so a store is given once.
 async fn suite(store: Store) {

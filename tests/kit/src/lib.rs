@@ -2,9 +2,10 @@
 //!
 //! [`Server`] starts, stops, kills and restarts it over one directory. [`Corpus`] reads recorded
 //! requests and replays them with fresh ids and times. [`Sender`] sends requests over gRPC;
-//! [`Client`] asks. [`Shim`] stands before an object store; [`Bucket`] is one that speaks HTTP, and fails. [`Cluster`] makes several servers one. [`outage()`] takes a control plane away. [`Usage`] is what the process has cost so far.
+//! [`Client`] asks. [`Shim`] stands before an object store; [`Bucket`] is one that speaks HTTP, and fails. [`CacheServer`] is a real Redis or memcached. [`Cluster`] makes several servers one. [`outage()`] takes a control plane away. [`Usage`] is what the process has cost so far.
 
 mod bucket;
+mod cache;
 mod client;
 mod cluster;
 mod corpus;
@@ -16,6 +17,7 @@ mod stored;
 mod usage;
 
 pub use bucket::Bucket;
+pub use cache::CacheServer;
 pub use client::{Answer, Client, eventually};
 pub use cluster::Cluster;
 pub use corpus::{Corpus, Replay, spans_by_trace};

@@ -40,6 +40,20 @@ pub enum Signal {
     Terminate,
 }
 
+impl Signal {
+    pub(crate) fn send(self, process: u32) -> anyhow::Result<()> {
+        let name = match self {
+            Self::Stop => "-STOP",
+            Self::Continue => "-CONT",
+            Self::Terminate => "-TERM",
+        };
+        let process = process.to_string();
+        let status = Command::new("kill").args([name, &process]).status()?;
+        ensure!(status.success(), "the signal {name} could not be sent");
+        Ok(())
+    }
+}
+
 impl Server {
     /// Starts a server with its data in `dir`; `more` is YAML with further sections of the configuration;
     /// indented lines at its beginning are fields of `server`.
@@ -191,17 +205,7 @@ impl Server {
     /// When it is not running.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         let child = self.process.as_ref().context("the server is not running")?;
-        let name = match signal {
-            Signal::Stop => "-STOP",
-            Signal::Continue => "-CONT",
-            Signal::Terminate => "-TERM",
-        };
-        let status = Command::new("kill")
-            .arg(name)
-            .arg(child.id().to_string())
-            .status()?;
-        ensure!(status.success(), "the signal {name} could not be sent");
-        Ok(())
+        signal.send(child.id())
     }
 
     /// Of the process, while it runs.

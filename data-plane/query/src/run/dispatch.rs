@@ -6,10 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::{Either, select};
 use moka::future::Cache;
+use prost::Message as _;
+use takt_block::Meta;
 use takt_model::BlockId;
 use takt_peers::Seat;
+use takt_store::shared::{self, Role};
 
 use super::job::{Done, Job};
+use super::wire;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::metrics::Metrics;
@@ -35,6 +39,16 @@ struct Key {
     block: BlockId,
     groups: (usize, usize),
     skip: Arc<Vec<crate::trace_index::Number>>,
+}
+
+impl Key {
+    /// Another version may find something else.
+    fn shared(&self, block: &Meta) -> shared::Key {
+        let groups = format!("{} {:?}", env!("CARGO_PKG_VERSION"), self.groups);
+        let skip: Vec<u8> = self.skip.iter().flat_map(|it| it.to_le_bytes()).collect();
+        let details = [groups.as_bytes(), self.question.as_bytes(), &skip];
+        shared::Key::new(Role::Jobs, block, &details)
+    }
 }
 
 impl Dispatch {
@@ -65,10 +79,10 @@ impl Dispatch {
         job: Job,
         context: &QueryContext,
     ) -> Result<Done, Failure> {
-        let key = key(&job);
-        if let Some(key) = &key
-            && let Some(known) = self.found.get(key).await
-        {
+        let Some(key) = key(&job) else {
+            return self.tried(frontend, &job, context).await;
+        };
+        if let Some(known) = self.known(frontend, &job, &key).await {
             self.metrics.job_cache_hits.inc();
             // What was read once is not read again.
             return Ok(Done {
@@ -80,11 +94,24 @@ impl Dispatch {
             });
         }
         let done = self.tried(frontend, &job, context).await?;
-        if let Some(key) = key {
-            self.metrics.job_cache_misses.inc();
-            self.found.insert(key, Arc::new(done.clone())).await;
-        }
+        self.metrics.job_cache_misses.inc();
+        let encoded = || wire::response(done.clone(), 0).encode_to_vec().into();
+        let shared = frontend.store().shared();
+        shared.put(key.shared(&job.meta), encoded);
+        self.found.insert(key, Arc::new(done.clone())).await;
         Ok(done)
+    }
+
+    /// What a job found before, here or in another process.
+    async fn known(&self, frontend: &Frontend, job: &Job, key: &Key) -> Option<Arc<Done>> {
+        if let Some(known) = self.found.get(key).await {
+            return Some(known);
+        }
+        let encoded = frontend.store().shared().get(&key.shared(&job.meta)).await;
+        let response = prost::Message::decode(encoded?).ok()?;
+        let known = Arc::new(wire::done(response, &job.question).ok()?);
+        self.found.insert(key.clone(), Arc::clone(&known)).await;
+        Some(known)
     }
 
     /// Tries again what may pass, elsewhere if there is an elsewhere.

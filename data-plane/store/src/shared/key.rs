@@ -1,0 +1,96 @@
+//! What an item is called, and what it is sealed with. Both follow from the meta of its block, which the cache never sees.
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::digest::{Context, Digest, SHA256};
+use bytes::Bytes;
+use takt_block::Meta;
+
+/// What is kept of a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Its object `index`.
+    Index,
+    /// The end of its Parquet file.
+    Footer,
+    /// What a question found in it.
+    Jobs,
+}
+
+impl Role {
+    pub const ALL: [Self; 3] = [Self::Index, Self::Footer, Self::Jobs];
+
+    /// Tempo's.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Index => "trace-id-index",
+            Self::Footer => "parquet-footer",
+            Self::Jobs => "frontend-search",
+        }
+    }
+}
+
+/// Stands for one value, for ever: blocks do not change.
+#[derive(Clone)]
+pub struct Key {
+    pub(super) role: Role,
+    secret: Digest,
+}
+
+impl std::fmt::Debug for Key {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name())
+    }
+}
+
+impl Key {
+    /// `details` are all that the value depends on besides the block.
+    #[must_use]
+    pub fn new(role: Role, block: &Meta, details: &[&[u8]]) -> Self {
+        let of_block: [&[u8]; 5] = [
+            role.name().as_bytes(),
+            block.tenant.as_str().as_bytes(),
+            block.block.0.as_bytes(),
+            &block.size.to_le_bytes(),
+            &block.takt.crc.unwrap_or(0).to_le_bytes(),
+        ];
+        let mut secret = Context::new(&SHA256);
+        for part in of_block.iter().chain(details) {
+            secret.update(&(part.len() as u64).to_le_bytes());
+            secret.update(part);
+        }
+        let secret = secret.finish();
+        Self { role, secret }
+    }
+
+    /// As `takt:1:parquet-footer:` and 32 hexadecimal digits; the number is that of this form.
+    pub(super) fn name(&self) -> String {
+        let hash = aws_lc_rs::digest::digest(&SHA256, self.secret.as_ref());
+        let first = hash.as_ref().first_chunk().copied().unwrap_or_default();
+        let (role, hash) = (self.role.name(), u128::from_be_bytes(first));
+        format!("takt:1:{role}:{hash:032x}")
+    }
+
+    /// The value under AES-256-GCM, its tag, and the nonce.
+    pub(super) fn seal(&self, value: &[u8]) -> Option<Vec<u8>> {
+        let mut sealed = Vec::with_capacity(value.len() + AES_256_GCM.tag_len() + NONCE_LEN);
+        sealed.extend_from_slice(value);
+        let cipher = self.cipher()?;
+        let nonce = cipher.seal_in_place_append_tag(Aad::empty(), &mut sealed);
+        sealed.extend_from_slice(nonce.ok()?.as_ref());
+        Some(sealed)
+    }
+
+    /// None unless these very bytes were sealed with this key.
+    pub(super) fn open(&self, mut sealed: Vec<u8>) -> Option<Bytes> {
+        let (value, nonce) = sealed.split_last_chunk_mut::<NONCE_LEN>()?;
+        let (cipher, nonce) = (self.cipher()?, Nonce::assume_unique_for_key(*nonce));
+        let length = cipher.open_in_place(nonce, Aad::empty(), value).ok()?.len();
+        sealed.truncate(length);
+        Some(sealed.into())
+    }
+
+    fn cipher(&self) -> Option<RandomizedNonceKey> {
+        RandomizedNonceKey::new(&AES_256_GCM, self.secret.as_ref()).ok()
+    }
+}

@@ -1,0 +1,121 @@
+//! A real Redis or memcached on loopback. `make test` says in the environment where the programs are.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use crate::server::free_ports;
+use crate::{Signal, eventually};
+
+/// Killed when dropped.
+#[derive(Debug)]
+pub struct CacheServer {
+    command: Command,
+    process: Child,
+    port: u16,
+}
+
+impl CacheServer {
+    /// With its files in `dir`; `more` are lines of its configuration, in which `{port}` is its port and `{spare}` another one.
+    /// Nothing without the program.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn redis(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
+        let (Some(program), [port, spare]) = (program("TAKT_TEST_REDIS"), free_ports()?) else {
+            return Ok(None);
+        };
+        let dir = dir.join(port.to_string());
+        std::fs::create_dir_all(&dir)?;
+        let config = format!("bind 127.0.0.1\nport {port}\nsave \"\"\n{more}\n");
+        let config = config.replace("{port}", &port.to_string());
+        std::fs::write(
+            dir.join("conf"),
+            config.replace("{spare}", &spare.to_string()),
+        )?;
+        let mut command = Command::new(program);
+        command.current_dir(dir).arg("conf");
+        if more.contains("sentinel monitor") {
+            command.arg("--sentinel");
+        }
+        Self::start(command, port).await.map(Some)
+    }
+
+    /// Nothing without the program.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn memcached() -> anyhow::Result<Option<Self>> {
+        let (Some(program), [port]) = (program("TAKT_TEST_MEMCACHED"), free_ports()?) else {
+            return Ok(None);
+        };
+        let mut command = Command::new(program);
+        command.args(["--user=nobody", "--listen=127.0.0.1", "--threads=1"]);
+        command.arg(format!("--port={port}"));
+        Self::start(command, port).await.map(Some)
+    }
+
+    async fn start(mut command: Command, port: u16) -> anyhow::Result<Self> {
+        let process = command.stdout(Stdio::null()).spawn()?;
+        let server = Self {
+            command,
+            process,
+            port,
+        };
+        server.listens().await?;
+        Ok(server)
+    }
+
+    async fn listens(&self) -> anyhow::Result<()> {
+        let connect = || async { Ok(TcpStream::connect(self.address()).await?) };
+        eventually(Duration::from_secs(20), connect).await.map(drop)
+    }
+
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    #[must_use]
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// # Errors
+    /// When it is not running.
+    pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        signal.send(self.process.id())
+    }
+
+    /// Whether it runs or not.
+    pub fn kill(&mut self) {
+        let _gone_already = self.process.kill().and_then(|()| self.process.wait());
+    }
+
+    /// Starts it again, empty.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn restart(&mut self) -> anyhow::Result<()> {
+        self.kill();
+        self.process = self.command.spawn()?;
+        self.listens().await
+    }
+}
+
+impl Drop for CacheServer {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+#[expect(clippy::print_stderr, reason = "a test that has no server says so")]
+fn program(variable: &str) -> Option<PathBuf> {
+    let found = std::env::var_os(variable);
+    if found.is_none() {
+        eprintln!("NOT RUN: {variable} is not set; `make test` installs the server and sets it");
+    }
+    found.map(PathBuf::from)
+}
