@@ -147,7 +147,17 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
   await expect(links).toHaveText(["Takt", "Attention", "Search", "Why was it dropped"]);
   // Pages that are not offered have an address all the same.
-  for (const path of ["history", "access", "invoices", "nodes", "lanes", "members", "defaults", "tenants/bank", "accounts/bank"])
+  for (const path of [
+    "history",
+    "access",
+    "invoices",
+    "nodes",
+    "lanes",
+    "members",
+    "defaults",
+    "tenants/bank",
+    "accounts/bank",
+  ])
     await test.step(path, async () => {
       await page.goto(takt.console + path);
       await expect(page.getByRole("alert").first()).toContainText("your token does not allow you");
