@@ -78,6 +78,10 @@ fn the_caches_of_the_guide_are_read_as_meant() {
 fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
     for (caches, said) in [
         ("a: { ttl: 1h }", "either `redis.endpoint` or"),
+        (
+            "a: { redis: { endpoint: 'b:1', username: u } }",
+            "goes with `password`",
+        ),
         ("a: { roles: [bloom] }", "Leave Tempo's others out"),
         (
             "a: { redis: { endpoint: 'redis://:word@b:1' } }",

@@ -11,7 +11,6 @@ mod redis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -20,7 +19,7 @@ use bytes::Bytes;
 use futures::future::select_ok;
 use futures::{StreamExt as _, stream};
 use takt_kit::Tasks;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 pub use self::key::{Key, Role};
@@ -28,16 +27,15 @@ pub use self::metrics::Metrics;
 use self::metrics::{Read, Write};
 pub use self::redis::{Credentials, Redis, Topology};
 
-/// After so many reads have failed in a row, a cache is not asked until it answers again.
-const FAILURES: u32 = 10;
 /// Between two attempts to connect.
 const REST: Duration = Duration::from_secs(1);
 /// To connect, and for a write.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How often names are resolved anew, and Sentinel is asked who the master is.
 const RECONNECT_EVERY: Duration = Duration::from_secs(60);
-/// So many keys are asked for to see whether any server answers.
+/// So many names are asked for at once to see whether any server answers in time, and so often.
 const PROBES: usize = 8;
+const ATTEMPTS: usize = 3;
 /// What may wait to be written; more is not.
 const QUEUE_BYTES: usize = 32 << 20;
 const QUEUE_ITEMS: usize = 10_000;
@@ -69,7 +67,8 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 #[async_trait]
 trait Client: Send + Sync {
-    async fn get(&self, name: &str) -> Result<Option<Vec<u8>>, Failure>;
+    /// Of a value that is longer than `most` bytes, it may be only the beginning.
+    async fn get(&self, name: &str, most: usize) -> Result<Option<Vec<u8>>, Failure>;
     async fn set(&self, name: &str, value: &[u8], ttl: Duration) -> Result<(), Failure>;
 }
 
@@ -91,9 +90,8 @@ type Item = (Key, Bytes, OwnedSemaphorePermit);
 
 struct Connection {
     client: Box<dyn Client>,
-    /// In a row.
-    failures: AtomicU32,
-    broken: Notify,
+    /// Why a read has failed last.
+    failure: watch::Sender<String>,
 }
 
 impl std::fmt::Debug for Connection {
@@ -154,17 +152,12 @@ impl SharedCaches {
 impl Cache {
     async fn read(&self, key: &Key) -> Result<Bytes, Read> {
         let connection = self.connection.load_full().ok_or(Read::Away)?;
+        let most = self.settings.max_item_bytes.saturating_add(key::OVERHEAD);
         let name = key.name();
-        match within(self.settings.timeout, connection.client.get(&name)).await {
-            Ok(found) => {
-                connection.failures.store(0, Ordering::Relaxed);
-                key.open(found.ok_or(Read::Miss)?).ok_or(Read::Invalid)
-            }
+        match within(self.settings.timeout, connection.client.get(&name, most)).await {
+            Ok(found) => key.open(found.ok_or(Read::Miss)?).ok_or(Read::Invalid),
             Err(error) => {
-                tracing::debug!(cache = self.settings.name, %error, "a cache is not read");
-                if connection.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES {
-                    connection.broken.notify_one();
-                }
+                connection.failure.send_replace(self.why(&error));
                 Err(Read::Failed)
             }
         }
@@ -197,7 +190,8 @@ impl Cache {
         match within(PATIENCE, connection.client.set(&name, &sealed, ttl)).await {
             Ok(()) => Write::Stored,
             Err(error) => {
-                tracing::debug!(cache = self.settings.name, %error, "a cache is not written");
+                let (cache, why) = (&self.settings.name, self.why(&error));
+                tracing::debug!(cache, why, "a cache is not written");
                 Write::Failed
             }
         }
@@ -207,40 +201,76 @@ impl Cache {
     async fn stay_connected(&self) {
         let (cache, mut answered) = (&self.settings.name, None);
         loop {
-            let why = match within(PATIENCE, self.connect()).await {
-                Ok(connection) => {
-                    self.connection.store(Some(Arc::clone(&connection)));
+            let error = match within(PATIENCE, self.connect()).await {
+                Ok(client) => {
                     if answered.replace(true) != Some(true) {
                         tracing::info!(cache, "a cache answers");
                     }
-                    match timeout(RECONNECT_EVERY, connection.broken.notified()).await {
-                        Ok(()) => format!("{FAILURES} reads in a row failed or came late"),
+                    match timeout(RECONNECT_EVERY, self.use_until_broken(client)).await {
+                        Ok(error) => error,
                         Err(_) => continue,
                     }
                 }
-                Err(error) => error.to_string(),
+                Err(error) => error,
             };
             self.connection.store(None);
             if answered.replace(false) != Some(false) {
+                let why = self.why(&error);
                 tracing::warn!(cache, why, "questions do without a cache until it answers");
             }
             sleep(REST).await;
         }
     }
 
-    async fn connect(&self) -> Result<Arc<Connection>, Failure> {
+    async fn connect(&self) -> Result<Box<dyn Client>, Failure> {
         let client = match &self.settings.servers {
             Servers::Redis(redis) => redis.connect().await?,
             Servers::Memcached(addresses) => memcached::connect(addresses).await?,
         };
         // One that accepts connections may hang all the same.
-        let probes: Vec<String> = (0..PROBES).map(|it| format!("takt:probe:{it}")).collect();
-        select_ok(probes.iter().map(|name| client.get(name))).await?;
-        Ok(Arc::new(Connection {
-            client,
-            failures: AtomicU32::new(0),
-            broken: Notify::new(),
-        }))
+        self.probe(&*client).await?;
+        Ok(client)
+    }
+
+    /// Ends when a read has failed, and then no server answers in time.
+    async fn use_until_broken(&self, client: Box<dyn Client>) -> Failure {
+        let (failure, mut failures) = watch::channel(String::new());
+        let connection = Arc::new(Connection { client, failure });
+        self.connection.store(Some(Arc::clone(&connection)));
+        let mut is_told = false;
+        loop {
+            let _never_closed = failures.changed().await;
+            if let Err(error) = self.probe(&*connection.client).await {
+                return error;
+            }
+            if !std::mem::replace(&mut is_told, true) {
+                let (cache, why) = (&self.settings.name, failures.borrow().clone());
+                tracing::warn!(cache, why, "some reads of a cache fail");
+            }
+            sleep(REST).await;
+        }
+    }
+
+    async fn probe(&self, client: &dyn Client) -> Result<(), Failure> {
+        let mut outcome = Ok(());
+        for _ in 0..ATTEMPTS {
+            let name = |_| format!("takt:probe:{:x}", takt_kit::ids::seed());
+            let names: Vec<String> = (0..PROBES).map(name).collect();
+            let any = select_ok(names.iter().map(|name| client.get(name, 1)));
+            outcome = within(self.settings.timeout, any).await.map(drop);
+            if outcome.is_ok() {
+                break;
+            }
+        }
+        outcome
+    }
+
+    /// For the log. A server may repeat what it was told.
+    fn why(&self, error: &Failure) -> String {
+        match &self.settings.servers {
+            Servers::Redis(redis) => redis.without_passwords(&error.to_string()),
+            Servers::Memcached(_) => error.to_string(),
+        }
     }
 }
 

@@ -210,7 +210,7 @@ async fn a_cache_reads_nothing_and_is_not_believed_when_it_lies_and_is_read_when
 
     let mut flipped = own.clone();
     flipped[3] ^= 1;
-    let lies = [others, flipped, own[1..].to_vec(), value(1).into(), vec![]];
+    let lies = [others, flipped, own[1..].to_vec(), value(1).into(), vec![0]];
     for lie in lies {
         let tell = async || {
             let () = line.clone().set(&names[0], &lie).await.unwrap();
@@ -219,6 +219,13 @@ async fn a_cache_reads_nothing_and_is_not_believed_when_it_lies_and_is_read_when
         user.sees("invalid", tell).await;
     }
     user.keeps([1]).await;
+
+    // Of a huge one no more is fetched than could be right.
+    tell(&server, &format!("SETRANGE {} 50000000 x", names[1])).await;
+    user.sees("invalid", async || _ = user.has(2).await).await;
+    let stats: redis::InfoDict =
+        redis::from_redis_value(tell(&server, "INFO stats").await).unwrap();
+    assert!(stats.get::<u64>("total_net_output_bytes").unwrap() < 10_000_000);
 
     tell(&server, "CONFIG SET maxmemory 1").await;
     for _ in 0..20 {
@@ -305,7 +312,7 @@ async fn over_tls_only_a_server_of_the_authority_is_used() {
     let certificate = names.signed_by(&key, &ours).unwrap().pem();
     std::fs::write(dir.path().join("pem"), certificate + &key.serialize_pem()).unwrap();
     let more = "port 0\ntls-port {port}\ntls-cert-file ../pem\ntls-key-file ../pem\ntls-auth-clients no\n\
-                user default off\nuser takt on >word ~takt:* +get +setex";
+                user default off\nuser takt on >word ~takt:* +getrange +setex";
     let Some(server) = CacheServer::redis(dir.path(), more).await.unwrap() else {
         return;
     };

@@ -1,6 +1,7 @@
 //! `cache`: what processes share of what they have read. Keys and roles have Tempo's names.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddrV6;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
 /// Nothing if it lacks something, which is a problem of the file.
 fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     let roles = roles(fields);
-    let timeout: Duration = fields.value("timeout", "100ms", "How long a read is waited for. Then it is a miss, and after ten in a row the cache is not asked until it answers again.");
+    let timeout: Duration = fields.value("timeout", "100ms", "How long a read is waited for. Then it is a miss; a cache that answers nothing within this time is not asked until it does.");
     let ttl: Duration = fields.value(
         "ttl",
         "24h",
@@ -43,6 +44,9 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     let max_item_size: ByteSize = fields.value("max_item_size", "1000KiB", "Larger items are not kept. Memcached refuses those beyond its `-I`, by default 1 MiB with the name.");
     if timeout.is_zero() {
         fields.refuse("timeout", "must be longer than zero");
+    }
+    if max_item_size.0 == 0 {
+        fields.refuse("max_item_size", "must be greater than zero");
     }
     if ttl < Duration::from_secs(1) {
         fields.refuse(
@@ -142,6 +146,15 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
                 "has neither a `master_name` nor another `db` than 0",
             );
         }
+        if to_sentinels.password.is_some() && master.is_none() {
+            fields.refuse("sentinel_password", "counts only with `master_name`");
+        }
+        if endpoints.is_none() && (tls || master.is_some() || shown.password.is_some()) {
+            fields.refuse(
+                "endpoint",
+                "is missing, and nothing else of this section counts without it",
+            );
+        }
         if several && !is_cluster {
             fields.refuse(
                 "endpoint",
@@ -149,9 +162,10 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
             );
         }
         let authority = authority.and_then(|path| {
-            let why = match std::fs::read(&path) {
-                Ok(pem) if tls => return Some(pem),
-                Ok(_) => "counts only with `tls_enabled: true`".to_owned(),
+            let why = match std::fs::read_to_string(&path) {
+                Ok(_) if !tls => "counts only with `tls_enabled: true`".to_owned(),
+                Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(pem.into()),
+                Ok(_) => format!("`{}` has no certificate", path.display()),
                 Err(error) => format!("`{}` cannot be read: {error}", path.display()),
             };
             fields.refuse("tls_ca_path", why);
@@ -177,8 +191,11 @@ fn credentials(
     names: [&'static str; 2],
     docs: [&'static str; 2],
 ) -> Credentials {
-    let username = fields.optional(names[0], "the default one", docs[0]);
+    let username: Option<String> = fields.optional(names[0], "the default one", docs[0]);
     let password: Option<Secret> = fields.optional(names[1], "none", docs[1]);
+    if username.is_some() && password.is_none() {
+        fields.refuse(names[0], format!("goes with `{}`", names[1]));
+    }
     let password = password.map(|it| it.reveal().to_owned());
     Credentials { username, password }
 }
@@ -190,11 +207,12 @@ fn addresses(
 ) -> Option<Vec<String>> {
     let all: Vec<String> = fields.optional(name, "not this kind", doc)?;
     let is_address = |address: &String| {
-        address.rsplit_once(':').is_some_and(|(host, port)| {
-            !host.is_empty() && !host.contains(['/', '@', '+']) && port.parse::<u16>().is_ok()
-        })
+        address.parse::<SocketAddrV6>().is_ok()
+            || address.rsplit_once(':').is_some_and(|(host, port)| {
+                let is_name = !host.is_empty() && !host.contains(['/', '@', '+', ' ', ':']);
+                is_name && port.parse::<u16>().is_ok_and(|port| port > 0)
+            })
     };
-    // It is not repeated: a URL may hold a password.
     if all.is_empty() || !all.iter().all(is_address) {
         fields.refuse(name, "must be `host:port` each, with nothing before it");
     }

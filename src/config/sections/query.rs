@@ -30,7 +30,7 @@ pub(super) fn read(
             "job_cache_bytes",
             server.share(64),
             "a 64th of `server.max_memory`",
-            "What is kept of the answers of pieces of queries, so that the same question is not asked again. 0 keeps nothing.",
+            "What is kept of the answers of pieces of queries, so that the same question is not asked again. 0 keeps nothing in this process.",
         );
         let index = fields.value_or(
             "trace_index_bytes",

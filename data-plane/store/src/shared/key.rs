@@ -5,6 +5,9 @@ use aws_lc_rs::digest::{Context, Digest, SHA256};
 use bytes::Bytes;
 use takt_block::Meta;
 
+/// Bytes that a sealed value is longer by: the tag and the nonce.
+pub(super) const OVERHEAD: usize = 16 + NONCE_LEN;
+
 /// What is kept of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
@@ -73,7 +76,7 @@ impl Key {
 
     /// The value under AES-256-GCM, its tag, and the nonce.
     pub(super) fn seal(&self, value: &[u8]) -> Option<Vec<u8>> {
-        let mut sealed = Vec::with_capacity(value.len() + AES_256_GCM.tag_len() + NONCE_LEN);
+        let mut sealed = Vec::with_capacity(value.len() + OVERHEAD);
         sealed.extend_from_slice(value);
         let cipher = self.cipher()?;
         let nonce = cipher.seal_in_place_append_tag(Aad::empty(), &mut sealed);

@@ -35,7 +35,8 @@ pub(super) async fn connect(addresses: &[String]) -> Result<Box<dyn Client>, Fai
 
 #[async_trait]
 impl Client for AsyncMemcache {
-    async fn get(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+    /// The server has a bound of its own.
+    async fn get(&self, name: &str, _most: usize) -> Result<Option<Vec<u8>>, Failure> {
         Ok(Self::get(self, name).await?)
     }
 

@@ -82,6 +82,17 @@ impl Redis {
         Ok(Box::new(Line(line.await?)))
     }
 
+    /// Of a command that it does not know, Redis repeats the beginning of each argument.
+    pub(super) fn without_passwords(&self, said: &str) -> String {
+        let of_sentinels = match &self.topology {
+            Topology::Sentinel(_, shown) => shown.password.as_ref(),
+            Topology::Single | Topology::Cluster => None,
+        };
+        let said = said.split(", with args").next().unwrap_or_default();
+        let passwords = self.credentials.password.iter().chain(of_sentinels);
+        passwords.fold(said.to_owned(), |said, it| said.replace(it, "<secret>"))
+    }
+
     fn info(&self, endpoint: &str) -> RedisResult<ConnectionInfo> {
         let Credentials { username, password } = &self.credentials;
         let shown = RedisConnectionInfo::default().set_db(self.db.into());
@@ -141,11 +152,27 @@ struct Line<C>(C);
 
 #[async_trait]
 impl<C: ConnectionLike + Clone + Send + Sync> Client for Line<C> {
-    async fn get(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
-        Ok(self.0.clone().get(name).await?)
+    async fn get(&self, name: &str, most: usize) -> Result<Option<Vec<u8>>, Failure> {
+        let last = isize::try_from(most).unwrap_or(isize::MAX);
+        let found: Vec<u8> = self.0.clone().getrange(name, 0, last).await?;
+        Ok(Some(found).filter(|found| !found.is_empty()))
     }
 
     async fn set(&self, name: &str, value: &[u8], ttl: Duration) -> Result<(), Failure> {
         Ok(self.0.clone().set_ex(name, value, ttl.as_secs()).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_server_repeats_of_a_password_is_not_told() {
+        let mut redis = Redis::default();
+        redis.credentials.password = Some("sesame".to_owned());
+        let unknown = "unknown command 'AUTH', with args beginning with: 'sesa";
+        assert_eq!(redis.without_passwords(unknown), "unknown command 'AUTH'");
+        assert_eq!(redis.without_passwords("no sesame"), "no <secret>");
     }
 }
