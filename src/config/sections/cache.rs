@@ -130,16 +130,7 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
             ["The user for the sentinels themselves.", "Its password."],
         );
         let db = fields.value("db", "0", "The number of the database.");
-        let tls: bool = fields.value(
-            "tls_enabled",
-            "false",
-            "Whether servers and sentinels are reached over TLS.",
-        );
-        let authority: Option<PathBuf> = fields.optional(
-            "tls_ca_path",
-            "those that the machine trusts",
-            "PEM file with the authority of their certificates.",
-        );
+        let (tls, authority) = tls(fields);
         if is_cluster && (master.is_some() || db != 0) {
             fields.refuse(
                 "cluster",
@@ -161,16 +152,6 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
                 "names several, which takes `cluster` or `master_name`",
             );
         }
-        let authority = authority.and_then(|path| {
-            let why = match std::fs::read_to_string(&path) {
-                Ok(_) if !tls => "counts only with `tls_enabled: true`".to_owned(),
-                Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(pem.into()),
-                Ok(_) => format!("`{}` has no certificate", path.display()),
-                Err(error) => format!("`{}` cannot be read: {error}", path.display()),
-            };
-            fields.refuse("tls_ca_path", why);
-            None
-        });
         Some(Redis {
             endpoints: endpoints?,
             topology: match master {
@@ -184,6 +165,31 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
             authority,
         })
     })
+}
+
+/// Whether it is used, and the PEM of whom to trust.
+fn tls(fields: &mut Fields<'_, '_, '_>) -> (bool, Option<Vec<u8>>) {
+    let tls: bool = fields.value(
+        "tls_enabled",
+        "false",
+        "Whether servers and sentinels are reached over TLS.",
+    );
+    let authority: Option<PathBuf> = fields.optional(
+        "tls_ca_path",
+        "those that the machine trusts",
+        "PEM file with the authority of their certificates.",
+    );
+    let authority = authority.and_then(|path| {
+        let why = match std::fs::read_to_string(&path) {
+            Ok(_) if !tls => "counts only with `tls_enabled: true`".to_owned(),
+            Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(pem.into()),
+            Ok(_) => format!("`{}` has no certificate", path.display()),
+            Err(error) => format!("`{}` cannot be read: {error}", path.display()),
+        };
+        fields.refuse("tls_ca_path", why);
+        None
+    });
+    (tls, authority)
 }
 
 fn credentials(
