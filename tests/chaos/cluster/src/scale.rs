@@ -31,6 +31,10 @@ query: { search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
 ";
 /// Longer than every lease: a node is lost after nine seconds here.
 const LONG: Duration = Duration::from_secs(14);
+const HANGS_FOR: Duration = Duration::from_secs(30);
+/// A question waits for a listing and for a look at the blocks, each behind one that is under way: ten seconds at worst. For a trace
+/// that is not found it does so twice, since that may have been dropped.
+const GIVES_UP_WITHIN: Duration = Duration::from_secs(22);
 const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
@@ -203,10 +207,10 @@ impl Trial<'_> {
         let bucket = self.cluster.bucket;
         bucket.delay(1500);
         sleep(away / 5).await;
-        bucket.delay(u64::try_from(LONG.as_millis())?);
+        bucket.delay(u64::try_from(HANGS_FOR.as_millis())?);
         sleep(LONG / 3).await;
         try_join_all(self.servers.iter().map(async |server| {
-            let answer = timeout(LONG / 3 * 2, server.client().get("/api/traces/1")).await;
+            let answer = timeout(GIVES_UP_WITHIN, server.client().get("/api/traces/1")).await;
             let answer = answer.context("a question hangs with the bucket")??;
             ensure!(
                 answer.partial.is_some() || answer.status == 500,
