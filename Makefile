@@ -163,9 +163,10 @@ tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) memcached
 
 # Debian's, unpacked: installed, it would be started as a service.
 memcached:
-	mkdir -p $(TOOLS)/$@ && cd $(TOOLS)/$@ && ! usr/bin/$@ -V 2>/dev/null || exit 0; \
-		rm -rf ./* && apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
-		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"
+	$(TOOLS)/$@/usr/bin/$@ -V 2>/dev/null || { \
+		rm -rf $(TOOLS)/$@ && mkdir -p $(TOOLS)/$@ && cd $(TOOLS)/$@ && \
+		apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
+		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"; }
 
 # A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day. Its installer
 # has crashed once, and goes on where it was.
