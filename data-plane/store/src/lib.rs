@@ -385,7 +385,8 @@ impl Store {
     /// # Errors
     /// When they cannot be read or are damaged.
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Opened>, Error> {
-        let read = Box::pin(self.open_block(meta, &self.shared));
+        // Mostly it is not needed, and then not allocated.
+        let read = async { Box::pin(self.open_block(meta, &self.shared)).await };
         self.caches.opened(meta.block, read).await
     }
 
