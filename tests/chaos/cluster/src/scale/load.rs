@@ -135,17 +135,15 @@ impl Load {
         }
     }
 
-    /// Asks for one of the traces that were acknowledged last, and for any, in turns.
+    /// Asks for the trace that was acknowledged last, for one of the last, or for any.
     async fn read(&self, seed: u64) -> anyhow::Result<()> {
         let mut random = Random::new(seed);
         loop {
             sleep(PAUSE).await;
             let (number, acknowledged) = {
                 let all = &self.0.lock().acknowledged;
-                let from = match random.chance(50) {
-                    true => all.len().saturating_sub(LAST),
-                    false => 0,
-                };
+                let among = random.pick(&[1, LAST, all.len()]).unwrap_or(1);
+                let from = all.len().saturating_sub(among);
                 (random.pick(&all[from..]), all.len())
             };
             let Some(number) = number else { continue };
@@ -195,7 +193,10 @@ async fn ask(client: &Client, id: u128) -> Found {
         // Where no block at all can be read.
         500 => Found::Failed,
         _ if answer.partial.is_some() => Found::Partial,
-        200 | 404 => Found::Spans(answer.text().matches("\"spanId\"").count() as u64),
+        404 => Found::Spans(0),
+        200 if answer.json().is_ok() => {
+            Found::Spans(answer.text().matches("\"spanId\"").count() as u64)
+        }
         status => Found::Unexpected(status),
     }
 }
