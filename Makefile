@@ -5,6 +5,7 @@ TOOLS ?= $(HOME)/.cache/takt/tools
 PYTHON := $(TOOLS)/python/.installed
 NODE_BIN := $(TOOLS)/node_modules/.bin
 VERSITYGW := $(TOOLS)/bin/versitygw
+KAFKA := $(TOOLS)/kafka/.installed
 BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64/x64/)/bin/buf
 # The console is part of the binary. Without npm it is left out, and `/console/` says so.
 MODULES := web-admin/node_modules/.package-lock.json
@@ -21,15 +22,16 @@ CASES ?= 1000000
 DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
+INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
 console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
 
-test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, the OpenTelemetry SDK and a browser
+test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, the OpenTelemetry SDK and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked
 	$(MAKE) test-console
 
@@ -73,6 +75,10 @@ bench-scale: ## one process against three on the same cores; BEFORE=BINARY runs 
 	cargo build --locked --release --workspace --bin takt --bin takt-bench
 	$(CARGO_TARGET_DIR)/release/takt-bench --scale --takt $(CARGO_TARGET_DIR)/release/takt $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
 
+bench-roles: $(KAFKA) ## roles apart over a broker of Kafka: what each costs, how soon a span is found, how fast a backlog is read
+	cargo build --locked --release --workspace --bin takt --bin takt-bench
+	$(CARGO_TARGET_DIR)/release/takt-bench --roles $(dir $(KAFKA)) --takt $(CARGO_TARGET_DIR)/release/takt $(BENCH_ARGS)
+
 bench-control: ## the control plane's figures: long histories, large logs, a cluster with real syncs
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
@@ -97,6 +103,10 @@ scale: $(CONSOLE) $(VERSITYGW) $(HAPROXY) ## a cluster on loopback, over ./takt-
 	cargo build --locked --profile quick
 	deploy/scale/run $(CARGO_TARGET_DIR)/quick/takt $(VERSITYGW)
 
+roles: $(CONSOLE) $(KAFKA) ## every role apart on loopback, over ./takt-roles: a broker of Kafka, two zones
+	cargo build --locked --profile quick
+	deploy/roles/run $(CARGO_TARGET_DIR)/quick/takt $(dir $(KAFKA))
+
 scale-test: ## 3 to 6 to 2 processes under load, with KILLS kills, pauses, cuts, and a bucket that is away for AWAY_SECONDS
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
@@ -105,9 +115,10 @@ crash-test: ## kills the server at random moments and counts what is left; CRASH
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-chaos server --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(CRASH_SECONDS) $(if $(SEED),--seed $(SEED))
 
-cluster-test: ## the control plane's cluster as processes under CLUSTER_SECONDS of faults; SEED=n makes the same faults come again
+cluster-test: $(KAFKA) ## the control plane's cluster under CLUSTER_SECONDS of faults, then roles over three brokers with KILLS kills; SEED=n makes the same faults come again
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-chaos cluster --takt $(CARGO_TARGET_DIR)/debug/takt --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(if $(SEED),--seed $(SEED))
+	$(CARGO_TARGET_DIR)/debug/takt-chaos kafka --takt $(CARGO_TARGET_DIR)/debug/takt --jars $(dir $(KAFKA)) --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
 outage-test: ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
@@ -157,9 +168,21 @@ web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-ad
 	cd web-admin && npm run --silent build -- --logLevel warn
 
 $(CHROMIUM) $(HAPROXY):
-	apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends $(@F)
+	$(INSTALL) $(@F)
 
-tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) memcached
+# librdkafka is built with the rest, against the system's OpenSSL.
+native:
+	{ command -v cmake && pkg-config --exists openssl; } >/dev/null || { $(INSTALL) cmake g++ pkg-config libssl-dev; }
+
+run verify test scale roles: native
+
+$(KAFKA): tests/services/pom.xml
+	command -v mvn >/dev/null || { $(INSTALL) maven default-jre-headless; }
+	rm -rf $(@D)
+	mvn --quiet --batch-mode --file $< dependency:copy-dependencies -DoutputDirectory=$(@D)
+	touch $@
+
+tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) $(KAFKA) memcached
 
 # Debian's, unpacked: installed, it would be started as a service.
 memcached:

@@ -56,18 +56,21 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) processors: usize,
     /// What the machine is called; `None` if the system does not say.
     pub(crate) host: Option<String>,
+    /// Of the command line.
+    pub(crate) target: Option<Target>,
 }
 
 /// Reads `path`, or takes every default when there is none.
 ///
 /// # Errors
 /// When the file cannot be read, or has problems; then all of them.
-pub(crate) fn load(path: Option<&Path>) -> Result<Config, ConfigError> {
+pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> Result<Config, ConfigError> {
     let surroundings = Surroundings {
         variable: &machine::variable,
         memory_bytes: machine::memory_bytes(),
         processors: machine::processors(),
         host: machine::host(),
+        target,
     };
     let Some(path) = path else {
         return Ok(parse("(no file)", "", &surroundings)?);
@@ -96,8 +99,8 @@ fn parse(name: &str, text: &str, surroundings: &Surroundings<'_>) -> Result<Conf
 ///
 /// # Errors
 /// As [`load`].
-pub(crate) fn check(path: Option<&Path>) -> anyhow::Result<ExitCode> {
-    load(path)?;
+pub(crate) fn check(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<ExitCode> {
+    load(path, target)?;
     match path {
         Some(path) => println!("{} is in order", path.display()),
         None => println!("no file given; the defaults are in order"),

@@ -17,7 +17,7 @@ mod telemetry;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Parser, Subcommand};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -33,7 +33,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run the server.
-    Serve(ServeArgs),
+    Serve(FileArgs),
     /// Print the version and what it was built from.
     Version,
     /// Report every problem of a configuration file; exit 1 if there is one.
@@ -53,25 +53,14 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct ServeArgs {
-    #[command(flatten)]
-    file: FileArgs,
-    /// Which roles this process plays.
-    #[arg(long, value_enum, default_value_t = Target::All)]
-    target: Target,
-}
-
-#[derive(Debug, clap::Args)]
 struct FileArgs {
     /// The YAML configuration file; without it everything has its default, on loopback.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum Target {
-    /// Every role in one process.
-    All,
+    /// Which roles this process plays, with commas between: all, gateway, distributor, sampler, live-store, block-builder,
+    /// query-frontend, querier, backend-scheduler, backend-worker, control-plane, canary. Without it, `target` of the file.
+    #[arg(long, value_name = "ROLES")]
+    target: Option<config::Target>,
 }
 
 fn main() -> ExitCode {
@@ -93,16 +82,16 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             println!("takt {}", env!("CARGO_PKG_VERSION"));
             Ok(ExitCode::SUCCESS)
         }
-        Command::CheckConfig(file) => config::check(file.config.as_deref()),
+        Command::CheckConfig(file) => config::check(file.config.as_deref(), file.target),
         Command::PrintConfig(file) => {
-            print!("{}", config::load(file.config.as_deref())?.to_yaml());
+            print!(
+                "{}",
+                config::load(file.config.as_deref(), file.target)?.to_yaml()
+            );
             Ok(ExitCode::SUCCESS)
         }
-        Command::Serve(ServeArgs {
-            file,
-            target: Target::All,
-        }) => {
-            let config = config::load(file.config.as_deref())?;
+        Command::Serve(file) => {
+            let config = config::load(file.config.as_deref(), file.target)?;
             runtime()?.block_on(serve::serve(config))?;
             Ok(ExitCode::SUCCESS)
         }

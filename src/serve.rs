@@ -6,6 +6,8 @@ mod cors;
 mod edge;
 mod first_steps;
 mod nodes;
+mod ring;
+mod roles;
 mod rules;
 mod shutdown;
 mod tls;
@@ -42,7 +44,7 @@ use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic::transport::Channel;
 
-use crate::config::{Config, LogFormat, Settings};
+use crate::config::{Config, LogFormat, Role, Settings};
 use crate::telemetry;
 use shutdown::{Signals, Stages};
 
@@ -93,10 +95,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     if let Some(canary) = &settings.canary {
         crate::canary::spawn(canary, &mut server.registry, &server.stages.receive)?;
     }
-    let membership = match storage.peers.as_ref().zip(storage.keeper.take()) {
-        Some((peers, keeper)) => Some(server.join(peers, keeper, &control.following).await),
-        None => None,
-    };
+    let membership = server.standing(&mut storage, &control.following).await;
     let Server {
         stages,
         registry,
@@ -111,14 +110,19 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     );
     let registry = Arc::new(Mutex::new(registry));
     let pages = Arc::new(edge::pages(&config, &stages, registry, ready.clone()));
-    let api = takt_query::router(ApiState {
+    let state = ApiState {
         frontend: frontend.clone(),
         pages,
-    });
-    let (api, admin) = (api.merge(rules), control.admin.as_ref());
+    };
+    let api = match settings.target.has(Role::QueryFrontend) {
+        true => takt_query::router(state).merge(rules),
+        false => takt_query::pages_router(state),
+    };
+    let ring = storage.roles.clone().map(ring::router);
+    let (api, admin) = (api.merge(ring.unwrap_or_default()), control.admin.as_ref());
     let api = edge::router(api, &frontend, admin, &gateway, settings)?;
     open(&stages, ports, receiver, api, tls);
-    tracing::info!(http = %settings.server.http_listen_address, otlp_grpc = %settings.receivers.grpc, otlp_http = %settings.receivers.http, "serving");
+    tracing::info!(target = %settings.target, http = %settings.server.http_listen_address, otlp_grpc = %settings.receivers.grpc, otlp_http = %settings.receivers.http, "serving");
     if settings.telemetry.log_format == LogFormat::Text {
         println!("\n{}", first_steps::text(settings));
     }
@@ -177,6 +181,8 @@ struct Storage {
     /// The others of its cluster, and who keeps its logs in the bucket until that runs.
     peers: Option<Peers>,
     keeper: Option<Keeper>,
+    /// In the place of that, over Kafka.
+    roles: Option<Arc<roles::Roles>>,
 }
 
 impl Storage {
@@ -188,6 +194,7 @@ impl Storage {
             dropped: parts.dropped,
             peers: None,
             keeper: None,
+            roles: None,
         }
     }
 }
@@ -231,14 +238,24 @@ impl<'a> Server<'a> {
         Ok((control, Storage::new(parts, lane.into())))
     }
 
-    /// With its journal in the bucket.
+    /// With its journal in the bucket, or in Kafka.
     async fn among_others(
         &mut self,
         cluster: &crate::config::Cluster,
         entered: cluster::Entered,
     ) -> Result<(Control, Storage)> {
-        let (control, log) = self.control(entered.log).await?;
-        self.keep_control(entered.generation, &log);
+        let control = match entered.control {
+            None => self.control_elsewhere()?,
+            Some((generation, log)) => {
+                let (control, log) = self.control(log).await?;
+                self.keep_control(generation, &log);
+                control
+            }
+        };
+        if let Some(kafka) = self.settings.ingest.kafka.clone() {
+            let storage = self.over_kafka(kafka, entered.bucket, &control)?;
+            return Ok((control, storage));
+        }
         let parts = self.blocks(control.following.view().clone())?;
         let lanes = self.lanes_in(entered.bucket, cluster, &control, parts.clone());
         let (lanes, peers, keeper) = lanes.await?;
@@ -248,6 +265,18 @@ impl<'a> Server<'a> {
             ..Storage::new(parts, lanes)
         };
         Ok((control, storage))
+    }
+
+    /// Makes this process known, if it is one of many. The port for nodes must be served by now.
+    async fn standing(
+        &self,
+        storage: &mut Storage,
+        following: &takt_follower::Following,
+    ) -> Option<Arc<dyn edge::Standing>> {
+        match storage.peers.as_ref().zip(storage.keeper.take()) {
+            Some((peers, keeper)) => Some(Arc::new(self.join(peers, keeper, following).await)),
+            None => Some(storage.roles.clone()?),
+        }
     }
 
     async fn control(&mut self, log: takt_log::Settings) -> Result<(Control, takt_log::Handle)> {
@@ -350,19 +379,11 @@ impl<'a> Server<'a> {
     fn afterwards<S: takt_follower::Source>(&mut self, storage: &Storage, replicas: Replicas<S>) {
         let (clock, tasks) = (Arc::clone(&self.clock), &self.stages.pipeline.build);
         // In a cluster each log has a meter of its own, and the keeper has those report.
-        if let Some(meter) = storage
-            .lanes
-            .own()
-            .live
-            .meter()
-            .filter(|_| storage.peers.is_none())
-        {
+        if let Some(meter) = storage.lanes.meter().filter(|_| storage.keeper.is_none()) {
             let every = self.settings.report_every;
             tasks.spawn(
                 "usage",
-                meter
-                    .clone()
-                    .report(replicas.clone(), every, clock, tasks.clone()),
+                meter.report(replicas.clone(), every, clock, tasks.clone()),
             );
         }
         let Some(settings) = self.settings.compaction else {
@@ -383,7 +404,12 @@ impl<'a> Server<'a> {
             metrics: takt_compact::Metrics::register(&mut self.registry),
         };
         let control = takt_compact::Control::new(replicas, wire::node(self.settings));
-        takt_compact::spawn(settings, parts, &control, tasks);
+        if self.settings.target.has(Role::BackendScheduler) {
+            takt_compact::spawn_planner(settings, parts.clone(), control.clone(), tasks);
+        }
+        if self.settings.target.has(Role::BackendWorker) {
+            takt_compact::spawn_worker(settings, parts, control, tasks);
+        }
     }
 
     /// Serves the port for other nodes, if there is one: the control plane, and in a cluster spans and questions, too.
@@ -394,7 +420,7 @@ impl<'a> Server<'a> {
         storage: &Storage,
         (distributor, frontend): (Arc<Distributor>, &Frontend),
     ) -> Result<()> {
-        let Some((port, admin)) = port.zip(control.admin.as_ref()) else {
+        let Some(port) = port else {
             return Ok(());
         };
         let more = |routes: Routes| {
@@ -415,7 +441,12 @@ impl<'a> Server<'a> {
                 .add_service(QuerierService::new(frontend.clone()).server())
         };
         let voters = nodes::voters(&self.settings.control.nodes);
-        let routes = admin.services.for_nodes(voters, more);
+        let routes = match (&control.admin, &storage.roles) {
+            (Some(admin), None) => admin.services.for_nodes(voters, more),
+            // Those who ask for spans have no votes there.
+            (Some(admin), Some(_)) => more(admin.services.for_nodes(voters, |routes| routes)),
+            (None, _) => more(Routes::default()),
+        };
         nodes::serve(
             port,
             routes,
@@ -517,11 +548,13 @@ fn open(
         asks_who: receiver.asks_who(),
         ..takt_http::Settings::default()
     };
-    let tasks = &stages.receive;
-    let grpc = takt_receive::serve_grpc(ports.otlp_grpc, receiver.clone(), tasks.clone());
-    tasks.spawn("otlp_grpc", grpc);
-    let http = takt_receive::serve_http(ports.otlp_http, receiver, tasks.clone());
-    tasks.spawn("otlp_http", http);
+    if let Some((grpc, http)) = ports.otlp {
+        let tasks = &stages.receive;
+        let grpc = takt_receive::serve_grpc(grpc, receiver.clone(), tasks.clone());
+        tasks.spawn("otlp_grpc", grpc);
+        let http = takt_receive::serve_http(http, receiver, tasks.clone());
+        tasks.spawn("otlp_http", http);
+    }
     edge::open(ports.http, api.clone(), port.clone(), &stages.api);
     edge::open(ports.grpc, api, port, &stages.api);
 }

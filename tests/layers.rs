@@ -55,6 +55,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-reconcile",
             "takt-views",
             "takt-journal",
+            "takt-kafka",
             "takt-store",
             "takt-live",
             "takt-meter",

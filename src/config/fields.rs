@@ -123,8 +123,20 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         default: &'static str,
         doc: &'static str,
     ) -> T {
+        self.overruled(name, default, doc, None)
+    }
+
+    /// The same, unless the command line has `given` another value.
+    pub(super) fn overruled<T: Value>(
+        &mut self,
+        name: &'static str,
+        default: &'static str,
+        doc: &'static str,
+        given: Option<T>,
+    ) -> T {
         let fallback = T::parse(default).expect("a default is a legal value of its field");
-        let value = self.read(name).unwrap_or(fallback);
+        let written = self.read(name);
+        let value = given.or(written).unwrap_or(fallback);
         let default = Default::Value(default.to_owned());
         self.note(name, doc, default, Some(&value));
         value

@@ -11,6 +11,7 @@ mod control;
 mod cors;
 mod ingest;
 mod journal;
+mod kafka;
 mod metering;
 mod overrides;
 mod query;
@@ -19,12 +20,14 @@ mod routing;
 mod ruler;
 mod server;
 mod storage;
+mod target;
 mod telemetry;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use canary::Canary;
+use cluster::Company;
 pub(crate) use cluster::{Ack, Cluster};
 pub(crate) use control::{Auth, Control, Nodes};
 pub(crate) use cors::Cors;
@@ -32,6 +35,7 @@ pub(crate) use ingest::Ingest;
 pub(crate) use receivers::Receivers;
 pub(crate) use server::{ClientAuth, Multitenancy, Server, Tls, reachable};
 pub(crate) use storage::{Backend, Storage};
+pub(crate) use target::{Role, Target};
 pub(crate) use telemetry::{LogFormat, SelfTracing, Telemetry};
 
 use super::fields::Fields;
@@ -40,6 +44,7 @@ use super::fields::Fields;
 /// [`Limits`](takt_model::Limits), in the control log; here are only their defaults.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
+    pub(crate) target: Target,
     pub(crate) server: Server,
     pub(crate) gateway: takt_gateway::Settings,
     pub(crate) multitenancy: Multitenancy,
@@ -71,6 +76,7 @@ impl Settings {
             "./takt-data",
             "Where everything is kept that is not told otherwise: `journal/`, `blocks/` and `control/`.",
         );
+        let target = Target::read(fields);
         let callers = auth::Callers::read(fields);
         let server = Server::read(fields);
         let multitenancy = Multitenancy::read(fields);
@@ -83,16 +89,18 @@ impl Settings {
         if let Some(cluster) = &cluster {
             cluster.check(fields, &storage.backend, &data);
         }
+        let company = Company::of(fields, &target, cluster.as_ref(), &ingest);
         let caches = cache::read(fields);
         let compaction = compaction::read(fields, &server);
         let report_every = metering::read(fields);
         let query = query::read(fields, &server, &multitenancy);
-        let ruler = ruler::read(fields, &server, &multitenancy);
-        let canary = canary::read(fields, &server, &receivers);
+        let ruler =
+            ruler::read(fields, &server, &multitenancy).filter(|_| target.has(Role::QueryFrontend));
+        let canary = canary::read(fields, &server, &receivers, &target);
         if let Some(canary) = &canary {
             canary.check(fields, callers.auth, &multitenancy);
         }
-        let control = Control::read(fields, &data, cluster.is_some());
+        let control = Control::read(fields, &data, company);
         if callers.auth == takt_gateway::Auth::Required
             && !query.queriers.is_empty()
             && query.querier_token.is_none()
@@ -104,12 +112,7 @@ impl Settings {
         }
         callers.check(fields, &server, &receivers, &control);
         let overrides = overrides::read(fields);
-        for cell in [&overrides.read_also, &overrides.mirror_cell] {
-            if !cell.is_empty() && cell != "here" && !routing.names().any(|known| known == *cell) {
-                let unknown = format!("name the cell `{cell}`, which is not in `routing.cells`");
-                fields.refuse("overrides", unknown);
-            }
-        }
+        routing::check(fields, &routing, &overrides);
         Self {
             gateway: takt_gateway::Settings {
                 auth: callers.auth,
@@ -119,6 +122,7 @@ impl Settings {
                 forward: callers.forward,
                 requests_per_second: callers.requests_per_second,
             },
+            target,
             server,
             multitenancy,
             routing,

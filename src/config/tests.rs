@@ -10,6 +10,7 @@ fn surroundings(variable: &dyn Fn(&str) -> Option<String>) -> Surroundings<'_> {
         memory_bytes: Some(8 << 30),
         processors: 4,
         host: Some("takt-7".to_owned()),
+        target: None,
     }
 }
 
@@ -379,4 +380,46 @@ receivers:
             8 |       cors: { allowed_headers: ['*'] }
               |       ^^^^
         3 problems in takt.yaml"#]].assert_eq(&problems(text));
+}
+
+#[test]
+fn a_role_says_what_it_lacks() {
+    let over_kafka = |target: &str, more: &str| {
+        format!(
+            "target: {target}\ncluster: {{ enabled: true }}\ningest: {{ kafka: {{ address: \"k:9092\" }} }}\n\
+             storage: {{ local: {{ path: /shared }} }}\ncontrol: {{ listen_address: \"0.0.0.0:9096\"{more} }}\n"
+        )
+    };
+    let elsewhere = ", addresses: \"c:9096\"";
+    for (text, lacks) in [
+        ("target: querier".to_owned(), "`ingest.kafka.address`"),
+        ("target: ingestor".to_owned(), "is no role"),
+        (
+            "target: metrics-generator".to_owned(),
+            "no metrics generator",
+        ),
+        (
+            "ingest: { kafka: { address: k } }".to_owned(),
+            "`cluster.enabled`",
+        ),
+        (over_kafka("live-store", ""), "control.addresses"),
+        (over_kafka("canary", elsewhere), "canary.api_url"),
+    ] {
+        assert!(
+            problems(&text).contains(lacks),
+            "{text}: {}",
+            problems(&text)
+        );
+    }
+    let settings = read(&over_kafka("[ingester, control-plane]", elsewhere))
+        .unwrap()
+        .settings;
+    assert_eq!(
+        settings.target.to_string(),
+        "live-store, block-builder, control-plane"
+    );
+    assert!(
+        settings.control.addresses.is_empty(),
+        "one file serves all roles"
+    );
 }

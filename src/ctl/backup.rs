@@ -92,7 +92,7 @@ pub(super) async fn restore(matches: &ArgMatches) -> Result<String> {
     let from = word(matches, "from");
     let place = Place::parse(from)?;
     let file = matches.get_one::<PathBuf>("config");
-    let log = crate::config::load(file.map(PathBuf::as_path))?
+    let log = crate::config::load(file.map(PathBuf::as_path), None)?
         .settings
         .control
         .log;

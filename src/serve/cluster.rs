@@ -6,21 +6,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use takt_follower::{Following, Replicas};
-use takt_ingest::keeper::{self, ControlPlane, Keeper};
+use takt_follower::{Following, View, ViewHandle};
+use takt_ingest::keeper::{self, Keeper};
 use takt_ingest::{Lanes, Spool, pipeline};
 use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_log::{Dial, Handle};
-use takt_peers::{Census, Identity, Peers};
+use takt_peers::{Census, Identity, Journals, Peers};
 use takt_reconcile::generation::{Generation, Place};
 use takt_reconcile::voters;
 use takt_wire::takt::admin::v1::Resource;
 use takt_wire::takt::control::v1::NodeRole;
 use tokio::time::{Instant, sleep};
 
+use super::edge::Standing;
 use super::{Control, Nodes, Server, wire};
-use crate::config::{Ack, Cluster};
+use crate::config::{Ack, Cluster, Role};
 
 /// How long a process with a view of an earlier run waits for the control plane before it serves without.
 const JOINED_WITHIN: Duration = Duration::from_secs(5);
@@ -31,9 +32,8 @@ const RELIEVED_WITHIN: Duration = Duration::from_secs(5);
 /// The bucket, and the control plane that was found there.
 pub(super) struct Entered {
     pub(super) bucket: Bucket,
-    pub(super) generation: Generation,
-    /// How the control log starts.
-    pub(super) log: takt_log::Settings,
+    /// With how the control log starts; none for a process without that role.
+    pub(super) control: Option<(Generation, takt_log::Settings)>,
 }
 
 /// Whether the others know of this process, as far as it can tell them.
@@ -50,16 +50,23 @@ impl Server<'_> {
         self.ensure_nothing_is_left().await?;
         let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
         let settings = wire::bucket(self.settings, cluster);
-        let bucket = Bucket::new(
-            Arc::clone(&store),
-            root.clone(),
-            settings,
-            self.journal.clone(),
-        );
-        bucket
-            .check()
-            .await
-            .context("this process cannot be one of a cluster")?;
+        // Apart, since the logs of processes are taken over and ended by whoever finds them.
+        let logs = match self.settings.ingest.kafka {
+            Some(_) => root.clone().join("kafka"),
+            None => root.clone(),
+        };
+        let bucket = Bucket::new(Arc::clone(&store), logs, settings, self.journal.clone());
+        let target = &self.settings.target;
+        if target.has_any(&[Role::ControlPlane, Role::BlockBuilder, Role::Sampler]) {
+            let checked = bucket.check().await;
+            checked.context("this process cannot be one of a cluster")?;
+        }
+        if !target.has(Role::ControlPlane) {
+            return Ok(Entered {
+                bucket,
+                control: None,
+            });
+        }
         let place = Place {
             store,
             dir: root.join("control"),
@@ -71,11 +78,8 @@ impl Server<'_> {
         if log.start != takt_log::Start::Alone && !token.exists() {
             tracing::warn!(file = %token.display(), "this process makes an admin token that opens no other; copy the file of the first one here");
         }
-        Ok(Entered {
-            bucket,
-            generation,
-            log,
-        })
+        let control = Some((generation, log));
+        Ok(Entered { bucket, control })
     }
 
     /// Spans that this process acknowledged while it was alone would not be found.
@@ -121,30 +125,16 @@ impl Server<'_> {
         control: &Control,
         parts: pipeline::Parts,
     ) -> Result<(Lanes, Peers, Keeper)> {
-        let (settings, dial) = (self.settings, Arc::clone(&self.dial));
+        let settings = self.settings;
         let Nodes::Here(router) = control.replicas.clone() else {
             bail!("a process of a cluster has a control plane of its own");
         };
-        let own = Identity {
-            node: wire::node(settings).to_owned(),
-            zone: settings.control.zone.clone(),
-            address: wire::address(settings),
-        };
         let census = Census::new(bucket, vec![parts.kept.clone(), parts.dropped.clone()]);
         let (view, clock) = (parts.view.clone(), Arc::clone(&self.clock));
-        let dial = Box::new(move |address: &str| dial.dial(address).ok());
-        let peers = Peers::new(own, view.clone(), census.clone(), dial, &mut self.registry);
-        let control = ControlPlane {
-            replicas: Replicas::new(vec![router]),
-            view: view.clone(),
-            peers: peers.clone(),
-            incarnation: self.started.0,
-            report_every: settings.report_every,
-            clock: Arc::clone(&clock),
-        };
+        let peers = self.peers(Journals::Bucket(census.clone()), &view);
         let parts = keeper::Parts {
             census,
-            control: Arc::new(control),
+            control: self.control_plane(vec![router], &peers, &parts),
             pipeline: parts,
             meters: takt_meter::Metrics::register(&mut self.registry),
             metrics: keeper::Metrics::register(&mut self.registry),
@@ -165,6 +155,17 @@ impl Server<'_> {
             );
         }
         Ok((lanes, peers, keeper))
+    }
+
+    pub(super) fn peers(&mut self, journals: Journals, view: &ViewHandle) -> Peers {
+        let (settings, dial) = (self.settings, Arc::clone(&self.dial));
+        let own = Identity {
+            node: wire::node(settings).to_owned(),
+            zone: settings.control.zone.clone(),
+            address: wire::address(settings),
+        };
+        let dial = Box::new(move |address: &str| dial.dial(address).ok());
+        Peers::new(own, view.clone(), journals, dial, &mut self.registry)
     }
 
     /// Also where it takes no spans any more: some may be left in it.
@@ -231,28 +232,29 @@ impl Membership {
         }
         self.is_introduced.store(true, Ordering::Relaxed);
     }
+}
 
-    /// # Errors
-    /// Why a balancer should send nothing here.
-    pub(super) fn check(&self) -> Result<(), String> {
-        let (node, view) = (&self.node, self.following.view().load());
+impl Standing for Membership {
+    fn check(&self) -> Result<(), String> {
         if !self.is_introduced.load(Ordering::Relaxed) {
             return Err("Joining the cluster; the log says what is waited for".to_owned());
         }
-        match view
-            .members
-            .iter()
-            .any(|it| it.node == *node && it.is_draining)
-        {
-            true => Err(format!(
-                "Node is draining; `takt ctl node resume {node}` ends that"
-            )),
-            false => Ok(()),
-        }
+        takes_work(&self.following.view().load(), &self.node)
     }
 
     /// From now on no new spans are sent here, and another process gets its vote.
-    pub(super) fn leave(&self) {
+    fn leave(&self) {
         self.following.say(|heartbeat| heartbeat.leaving = true);
+    }
+}
+
+/// # Errors
+/// When an operator has said that it takes none.
+pub(super) fn takes_work(view: &View, node: &str) -> Result<(), String> {
+    match view.node(node).is_some_and(|it| it.is_draining) {
+        true => Err(format!(
+            "Node is draining; `takt ctl node resume {node}` ends that"
+        )),
+        false => Ok(()),
     }
 }

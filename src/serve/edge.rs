@@ -27,10 +27,9 @@ use tower::ServiceExt as _;
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::Admin;
-use super::cluster::Membership;
 use super::shutdown::Stages;
 use super::{cors, first_steps};
-use crate::config::{Config, Settings};
+use crate::config::{Config, Role, Settings};
 
 /// So long a decision is waited for until the data plane has heard of it.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(1);
@@ -40,8 +39,8 @@ const IN_FORCE_WITHIN: Duration = Duration::from_secs(1);
 pub(super) struct Ports {
     pub(super) http: TcpListener,
     pub(super) grpc: TcpListener,
-    pub(super) otlp_grpc: TcpListener,
-    pub(super) otlp_http: TcpListener,
+    /// By gRPC and by HTTP, of a distributor.
+    pub(super) otlp: Option<(TcpListener, TcpListener)>,
     /// For the other nodes of the control plane.
     pub(super) nodes: Option<TcpListener>,
 }
@@ -52,8 +51,16 @@ impl Ports {
             Some(listen) => Some(bind("control.listen_address", listen).await?),
             None => None,
         };
+        let otlp = match settings.target.has(Role::Distributor) {
+            true => Some((
+                bind("receivers.otlp.grpc.endpoint", settings.receivers.grpc).await?,
+                bind("receivers.otlp.http.endpoint", settings.receivers.http).await?,
+            )),
+            false => None,
+        };
         Ok(Self {
             nodes,
+            otlp,
             http: bind(
                 "server.http_listen_address",
                 settings.server.http_listen_address,
@@ -64,8 +71,6 @@ impl Ports {
                 settings.server.grpc_listen_address,
             )
             .await?,
-            otlp_grpc: bind("receivers.otlp.grpc.endpoint", settings.receivers.grpc).await?,
-            otlp_http: bind("receivers.otlp.http.endpoint", settings.receivers.http).await?,
         })
     }
 }
@@ -76,13 +81,23 @@ async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
         .with_context(|| format!("cannot listen on {address} (`{field}`)"))
 }
 
+/// How a process stands in its cluster.
+pub(super) trait Standing: std::fmt::Debug + Send + Sync {
+    /// # Errors
+    /// Why a balancer should send nothing here.
+    fn check(&self) -> Result<(), String>;
+
+    /// It is about to stop.
+    fn leave(&self);
+}
+
 /// Whether the process should get traffic: not before it has found again what an earlier run had
 /// acknowledged, and not while it stops.
 #[derive(Debug, Clone)]
 pub(super) struct Readiness {
     lanes: Lanes,
     following: Following,
-    membership: Option<Membership>,
+    membership: Option<Arc<dyn Standing>>,
     clock: Arc<dyn Clock>,
     /// Once: balancers are not to lose a process that serves because it has more to read again.
     was_read: Arc<AtomicBool>,
@@ -93,7 +108,7 @@ impl Readiness {
     pub(super) fn new(
         lanes: Lanes,
         following: Following,
-        membership: Option<Membership>,
+        membership: Option<Arc<dyn Standing>>,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {
@@ -108,7 +123,7 @@ impl Readiness {
 
     pub(super) fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
-        self.membership.iter().for_each(Membership::leave);
+        self.membership.iter().for_each(|it| it.leave());
     }
 
     fn check(&self) -> Result<String, String> {
@@ -116,11 +131,11 @@ impl Readiness {
             return Err("Application is stopping".to_owned());
         }
         if !self.was_read.load(Ordering::Relaxed) {
-            let read = self.lanes.own().is_read();
+            let read = self.lanes.own().map_or(Ok(()), |own| own.is_read());
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
             self.was_read.store(true, Ordering::Relaxed);
         }
-        self.membership.iter().try_for_each(Membership::check)?;
+        self.membership.iter().try_for_each(|it| it.check())?;
         self.view()
     }
 
@@ -210,10 +225,12 @@ pub(super) fn router(
         }
         None => Routes::new(health),
     };
-    let mut grpc = grpc
-        .add_service(reflection)
-        .add_service(RemoteSampling::server(frontend.clone()))
-        .add_service(Streaming::new(frontend.clone()).server());
+    let mut grpc = grpc.add_service(reflection);
+    if settings.target.has(Role::QueryFrontend) {
+        grpc = grpc
+            .add_service(RemoteSampling::server(frontend.clone()))
+            .add_service(Streaming::new(frontend.clone()).server());
+    }
     if frontend.settings().serve_jobs {
         grpc = grpc.add_service(QuerierService::new(frontend.clone()).server());
     }

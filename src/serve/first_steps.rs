@@ -9,6 +9,12 @@ pub(super) fn text(settings: &Settings) -> String {
         Some(_) => format!("https://{}", reachable(settings.server.http_listen_address)),
         None => format!("http://{}", reachable(settings.server.http_listen_address)),
     };
+    if !settings.target.is_all() {
+        let (version, target) = (env!("CARGO_PKG_VERSION"), &settings.target);
+        return format!(
+            "Takt {version} as {target}.\n\n  Look after   {base}/ready   {base}/partition/ring   {base}/status   {base}/metrics\n"
+        );
+    }
     let api = format!("{base}{}", settings.query.http_api_prefix);
     let caller = match (settings.gateway.auth, settings.multitenancy.enabled) {
         (Auth::Required, _) => " -H 'Authorization: Bearer TOKEN'",

@@ -13,7 +13,7 @@ use takt_wire::takt::control::v1::{Heartbeat, NodeRole};
 use tonic::transport::Channel;
 
 use super::cors;
-use crate::config::{self, Cluster, Secret, Settings};
+use crate::config::{self, Cluster, Role, Secret, Settings};
 
 /// What the live store decodes in one go: large enough to share the work of a batch, small enough
 /// to be found within milliseconds.
@@ -27,6 +27,8 @@ const WRITERS_SHARE: usize = 16;
 
 /// So may the entries of a log in a bucket that are kept for their readers.
 const ENTRIES_SHARE: usize = 128;
+/// Of the notes of a partition so many entries stay, for live stores that are slow to read them.
+const NOTES_KEPT: u64 = 256;
 /// So long a request for a journal is repeated by the client of the bucket.
 const JOURNAL_DEADLINE: Duration = Duration::from_secs(2);
 
@@ -41,27 +43,56 @@ const DECISIONS_REMEMBERED: Duration = Duration::from_secs(3600);
 
 /// `now` names this process among those that ran on the same disk.
 pub(super) fn follower(settings: &Settings, now: UnixNano) -> takt_follower::Settings {
+    let roles = roles(settings);
     takt_follower::Settings {
         dir: settings.control.view_dir.clone(),
         base: settings.overrides.clone(),
         unknown: settings.multitenancy.unknown_tenants,
         heartbeat: Heartbeat {
-            node: settings.control.node.clone().unwrap_or_default(),
+            // A canary alone is nobody's concern.
+            node: settings
+                .control
+                .node
+                .clone()
+                .filter(|_| !roles.is_empty())
+                .unwrap_or_default(),
             incarnation: now.0,
-            roles: [
-                NodeRole::Distributor,
-                NodeRole::Ingester,
-                NodeRole::Querier,
-                NodeRole::QueryFrontend,
-            ]
-            .map(i32::from)
-            .into(),
+            roles: roles.into_iter().map(i32::from).collect(),
             zone: settings.control.zone.clone(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
             address: address(settings),
             ..Heartbeat::default()
         },
     }
+}
+
+/// What this process is to the control plane and the others.
+pub(super) fn roles(settings: &Settings) -> Vec<NodeRole> {
+    if settings.ingest.kafka.is_none() {
+        return vec![
+            NodeRole::Distributor,
+            NodeRole::Ingester,
+            NodeRole::Querier,
+            NodeRole::QueryFrontend,
+        ];
+    }
+    let roles: [(&[Role], _); 8] = [
+        (&[Role::ControlPlane], NodeRole::Control),
+        (&[Role::Distributor], NodeRole::Distributor),
+        (&[Role::LiveStore], NodeRole::LiveStore),
+        (&[Role::BlockBuilder], NodeRole::BlockBuilder),
+        (&[Role::Querier], NodeRole::Querier),
+        (&[Role::QueryFrontend], NodeRole::QueryFrontend),
+        (&[Role::Sampler], NodeRole::Sampler),
+        (
+            &[Role::BackendScheduler, Role::BackendWorker],
+            NodeRole::Worker,
+        ),
+    ];
+    let played = roles
+        .into_iter()
+        .filter(|(of, _)| settings.target.has_any(of));
+    played.map(|(_, role)| role).collect()
 }
 
 /// Where other nodes reach this process.
@@ -110,6 +141,7 @@ pub(super) fn bucket(settings: &Settings, cluster: &Cluster) -> bucket::Settings
         queue_bytes: settings.journal.queue_bytes,
         cache_bytes: settings.server.max_memory.as_usize() / ENTRIES_SHARE,
         max_record_bytes: settings.journal.max_record_bytes,
+        notes_kept: settings.ingest.kafka.as_ref().map_or(0, |_| NOTES_KEPT),
         ..bucket::Settings::default()
     }
 }

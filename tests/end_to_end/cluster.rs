@@ -64,7 +64,7 @@ impl World {
 }
 
 /// How many spans a process finds, and why they may not be all.
-async fn count(server: &Server, hint: &str) -> anyhow::Result<(u64, Option<String>)> {
+pub(super) async fn count(server: &Server, hint: &str) -> anyhow::Result<(u64, Option<String>)> {
     let query = format!("{{ }} | count_over_time(){hint}");
     let all_time = [("q", query.as_str()), ("start", "1"), ("end", "4000000000")];
     let answer = server
@@ -79,7 +79,7 @@ async fn count(server: &Server, hint: &str) -> anyhow::Result<(u64, Option<Strin
     Ok((format!("{spans:.0}").parse()?, why.map(str::to_owned)))
 }
 
-async fn finds(server: &Server, hint: &str, spans: u64) {
+pub(super) async fn finds(server: &Server, hint: &str, spans: u64) {
     let found = eventually(SOON, || async {
         let found = count(server, hint).await?;
         ensure!(found == (spans, None), "{found:?} of {spans}");

@@ -6,6 +6,7 @@ mod billing;
 mod cluster;
 mod focus;
 mod golden;
+mod kafka;
 mod maintenance;
 mod outage;
 mod restart;

@@ -18,6 +18,8 @@ pub struct Heartbeat {
     pub profile: Profile,
     /// The last one: it goes on purpose.
     pub leaving: bool,
+    /// It asks to be drained, or to take work again.
+    pub drain: Option<bool>,
     pub reports: Vec<Report>,
 }
 
@@ -68,6 +70,7 @@ impl TryFrom<wire::Heartbeat> for Heartbeat {
             sequence: heartbeat.sequence,
             profile,
             leaving: heartbeat.leaving,
+            drain: heartbeat.drain,
             reports: reports
                 .collect::<Option<_>>()
                 .ok_or(HeartbeatError::Unknown)?,
@@ -102,6 +105,7 @@ impl Heartbeat {
             address: self.profile.address.clone(),
             revision: 0,
             leaving: self.leaving,
+            drain: self.drain,
             partitions: self
                 .reports
                 .iter()

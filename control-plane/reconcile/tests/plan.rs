@@ -460,6 +460,7 @@ impl World {
                 sequence: self.now.0,
                 profile: profile(node),
                 leaving: self.leaving.contains(node),
+                drain: None,
                 reports: reports(&self.ring(), node, !self.unflushed.contains(node)),
             };
             self.heard.insert(node.clone(), (heartbeat, self.measured));

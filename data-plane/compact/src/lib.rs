@@ -107,14 +107,28 @@ impl Parts {
     }
 }
 
-/// Starts planner and worker.
-pub fn spawn<S: Source>(settings: Settings, parts: Parts, control: &Control<S>, tasks: &Tasks) {
+/// Starts the planner.
+pub fn spawn_planner<S: Source>(
+    settings: Settings,
+    parts: Parts,
+    control: Control<S>,
+    tasks: &Tasks,
+) {
     if let Some(dropped) = parts.dropped.clone() {
         let sweep = dropped.sweep(parts.view.clone(), Arc::clone(&parts.clock), tasks.clone());
         tasks.spawn("dropped_traces", sweep);
     }
-    let planner = Planner::new(settings, parts.clone(), control.clone());
+    let planner = Planner::new(settings, parts, control);
     tasks.spawn("maintenance_planner", planner.run(tasks.clone()));
-    let worker = Worker::new(settings, parts, control.clone());
+}
+
+/// Starts a worker.
+pub fn spawn_worker<S: Source>(
+    settings: Settings,
+    parts: Parts,
+    control: Control<S>,
+    tasks: &Tasks,
+) {
+    let worker = Worker::new(settings, parts, control);
     tasks.spawn("maintenance_worker", worker.run(tasks.clone()));
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_block::Meta;
-use takt_follower::{Source, TenantState};
+use takt_follower::{Role, Source, TenantState};
 use takt_journal::{LogId, Offset};
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
-use takt_peers::{Peers, Seat};
+use takt_peers::{Journals, Peers, Seat};
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use tokio::time::{Instant, sleep_until};
@@ -184,13 +184,13 @@ impl<S: Source> Planner<S> {
         }
     }
 
-    /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle.
+    /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle. Over Kafka, who is told to plan
+    /// does so for all.
     fn is_planned_here(&self, tenant: &TenantId) -> bool {
-        let owner = |peers: &Peers| peers.owner_of(tenant.as_str().as_bytes());
-        matches!(
-            self.parts.peers.as_ref().map(owner),
-            None | Some(Seat::Here)
-        )
+        let peers = self.parts.peers.as_ref();
+        let sharing = peers.filter(|peers| matches!(peers.journals(), Journals::Bucket(_)));
+        let owner = |peers: &Peers| peers.owner_of(Role::LiveStore, tenant.as_str().as_bytes());
+        matches!(sharing.map(owner), None | Some(Seat::Here))
     }
 
     /// Without those that a replay may still look for: it would take a block that was merged away for one that was never stored.
@@ -204,7 +204,7 @@ impl<S: Source> Planner<S> {
         };
         let mut blocks = blocks.to_vec();
         if blocks.iter().any(|meta| range(meta).is_some()) {
-            let marks = peers.census().bucket().marks().await?;
+            let marks = peers.journals().bucket().marks().await?;
             blocks.retain(|meta| range(meta).is_none_or(|(log, to)| marks.have_passed(log, to)));
         }
         Ok(blocks)

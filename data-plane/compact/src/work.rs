@@ -207,9 +207,8 @@ impl<S: Source> Worker<S> {
     }
 
     /// Meanwhile no dropped trace is brought back.
-    async fn hold_restores(&self, tenant: &TenantId) -> Option<tokio::sync::OwnedMutexGuard<()>> {
-        let restoring = self.parts.lanes.own().arrivals.as_ref()?.restoring(tenant);
-        Some(restoring.lock_owned().await)
+    async fn hold_restores(&self, tenant: &TenantId) -> tokio::sync::OwnedMutexGuard<()> {
+        self.parts.lanes.restoring(tenant).lock_owned().await
     }
 
     /// The same worker for what was dropped.

@@ -11,10 +11,8 @@ use takt_wire::takt::control::v1 as wire;
 
 use crate::access::shown;
 use crate::rows::Key;
-use crate::{Member, Tenant, TenantState, UnknownTenants, View};
+use crate::{Member, Partition, Role, Tenant, TenantState, UnknownTenants, View};
 
-/// The role of who takes spans in.
-const DISTRIBUTOR: &str = "distributor";
 /// How many rows are in one part of the copy on disk.
 const PART_ROWS: usize = 1000;
 
@@ -78,7 +76,7 @@ impl Held {
         self.view.revision = to;
         self.view.decided_at = UnixNano(update.decided_at);
         self.command = position.command;
-        let (mut touched, mut moved) = (BTreeSet::new(), false);
+        let (mut touched, mut moved, mut seated) = (BTreeSet::new(), false, false);
         for change in update.changes {
             let key = Key::from(change.subject.ok_or(UpdateError::Incomplete)?);
             if matches!(
@@ -88,6 +86,7 @@ impl Held {
                 touched.insert(key.tenant.clone());
             }
             moved |= key.resource == i32::from(Resource::Node);
+            seated |= key.resource == i32::from(Resource::Partition);
             // Of those, none is forgotten by the tenant.
             self.view
                 .access
@@ -101,6 +100,9 @@ impl Held {
         }
         if moved {
             self.count_nodes()?;
+        }
+        if seated {
+            self.view.partitions = Partition::all(&self.view.rows)?;
         }
         // Those of nobody are the defaults.
         if touched.remove("") {
@@ -174,15 +176,17 @@ impl Held {
     }
 
     fn count_nodes(&mut self) -> Result<(), UpdateError> {
-        let (mut count, mut members) = (0, Vec::new());
+        let mut nodes = Vec::new();
         for (_, row) in self.view.rows.of(Resource::Node) {
             if let Some(Row::Node(node)) = shown(row)? {
-                let takes_spans = node.roles.iter().any(|role| role == DISTRIBUTOR);
-                count += u64::from(takes_spans && node.state() == admin::NodeState::Joined);
-                members.extend(Member::of(&node));
+                nodes.extend(Member::of(&node));
             }
         }
-        (self.view.distributors, self.view.members) = (count, members.into());
+        let with = |role| nodes.iter().filter(move |it: &&Member| it.has(role));
+        let distributors = with(Role::Distributor).filter(|it| !it.is_draining);
+        self.view.distributors = distributors.count() as u64;
+        self.view.members = with(Role::LiveStore).cloned().collect();
+        self.view.nodes = nodes.into();
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! The processes of a cluster, and which of them keep a tenant's recent spans (ADR 56).
 
+use bytes::Bytes;
 use takt_model::{TenantId, UnixNano};
 use takt_policy::shards::{self, Partition, Standing};
 use takt_wire::takt::admin::v1::{Lease, Node, NodeState, Resource, row::Row};
@@ -7,8 +8,8 @@ use takt_wire::takt::admin::v1::{Lease, Node, NodeState, Resource, row::Row};
 use crate::View;
 use crate::access::shown;
 
-/// The role of a process whose recent spans the others ask for.
-const LIVE_STORE: &str = "live_store";
+/// What a process does for the others.
+pub type Role = takt_wire::takt::control::v1::NodeRole;
 
 /// A process of the cluster that is there, as far as the control plane knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,18 +22,31 @@ pub struct Member {
     pub address: String,
     /// It takes nothing new.
     pub is_draining: bool,
+    /// When it came to stand so.
+    pub since: UnixNano,
+    /// Those that this version knows.
+    pub roles: Vec<Role>,
 }
 
 impl Member {
     pub(crate) fn of(node: &Node) -> Option<Self> {
         let is_there = matches!(node.state(), NodeState::Joined | NodeState::Draining);
-        (is_there && node.roles.iter().any(|role| role == LIVE_STORE)).then(|| Self {
+        let role =
+            |name: &String| Role::from_str_name(&format!("NODE_ROLE_{}", name.to_uppercase()));
+        is_there.then(|| Self {
             node: node.node.clone(),
             number: shards::number_of(&node.node),
             zone: node.zone.clone(),
             address: node.address.clone(),
             is_draining: node.state() == NodeState::Draining,
+            since: UnixNano(node.since),
+            roles: node.roles.iter().filter_map(role).collect(),
         })
+    }
+
+    #[must_use]
+    pub fn has(&self, role: Role) -> bool {
+        self.roles.contains(&role)
     }
 }
 
@@ -51,16 +65,28 @@ impl View {
         shards::shard_of_tenant(partitions, tenant, size)
     }
 
-    /// The named leases that a node holds.
+    /// The named leases whose names begin so.
+    pub fn leases<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Lease> + 'a {
+        let rows = self.rows.of(Resource::Lease);
+        let rows = rows.filter(move |(key, _)| key.name.starts_with(prefix));
+        rows.filter_map(|(_, row)| lease(row))
+    }
+
+    /// The node that holds a named lease.
     #[must_use]
-    pub fn leases_of(&self, node: &str) -> Vec<Lease> {
-        let held = self
-            .rows
-            .of(Resource::Lease)
-            .filter_map(|(_, row)| match shown(row) {
-                Ok(Some(Row::Lease(lease))) if lease.node == node => Some(lease),
-                _ => None,
-            });
-        held.collect()
+    pub fn holder_of(&self, name: &str) -> Option<String> {
+        Some(lease(self.rows.get(Resource::Lease, "", name)?)?.node)
+    }
+
+    #[must_use]
+    pub fn node(&self, name: &str) -> Option<&Member> {
+        self.nodes.iter().find(|it| it.node == name)
+    }
+}
+
+fn lease(row: &Bytes) -> Option<Lease> {
+    match shown(row) {
+        Ok(Some(Row::Lease(lease))) => Some(lease),
+        _ => None,
     }
 }

@@ -30,6 +30,12 @@ impl Sampling {
         self.tail.get(tenant)
     }
 
+    /// Whether any tenant has such policies.
+    #[must_use]
+    pub fn is_used(&self) -> bool {
+        !self.tail.is_empty()
+    }
+
     /// What its SDKs are told; none if they are to sample everything.
     #[must_use]
     pub fn head(&self, tenant: &TenantId) -> Option<&Arc<Head>> {

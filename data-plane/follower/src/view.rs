@@ -7,7 +7,7 @@ use takt_kit::rate::Rate;
 use takt_kit::{Code, Reject};
 use takt_model::{Limits, Revision, TenantId, UnixNano};
 
-use crate::{Access, Member, Rows, Sampling};
+use crate::{Access, Member, Partition, Rows, Sampling};
 
 /// An ordered map whose clones share what they have in common, so that a new view costs what changed.
 pub type Map<K, V> = imbl::OrdMap<K, V>;
@@ -55,6 +55,10 @@ pub struct View {
     pub distributors: u64,
     /// The processes that share their recent spans, by name; none outside a cluster.
     pub members: Arc<[Member]>,
+    /// Those and all others that are there, by name.
+    pub nodes: Arc<[Member]>,
+    /// Of the ring `ingest`, by number.
+    pub partitions: Arc<[Partition]>,
     /// Everything as it was told, tenants and limits too.
     pub rows: Rows,
     pub unknown: UnknownTenants,
@@ -71,6 +75,8 @@ impl Default for View {
             sampling: Sampling::default(),
             distributors: 0,
             members: Arc::default(),
+            nodes: Arc::default(),
+            partitions: Arc::default(),
             rows: Rows::default(),
             unknown: UnknownTenants::Accept,
         }

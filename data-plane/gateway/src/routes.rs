@@ -58,6 +58,8 @@ const PAGES: &[(&str, Rule)] = &[
     ("/usage_metrics", OPERATES),
     ("/status", OPERATES),
     ("/status/*", OPERATES),
+    ("/partition/ring", OPERATES),
+    ("/live-store/*", Rule::Needs(Scope::ControlNode)),
     ("/admin/api/v3/*", Rule::Guarded),
     ("/adaptive-traces/api/v1/*", Rule::Guarded),
 ];

@@ -272,7 +272,11 @@ impl BlockBuilder {
 
     /// The tenants that have something to write.
     async fn due(&self) -> Vec<TenantId> {
-        let (live, max_age) = (self.parts.live.clone(), self.settings.max_block_age);
+        let (live, mut max_age) = (self.parts.live.clone(), self.settings.max_block_age);
+        // A lane's share of the memory may be less than its segments take.
+        if live.saturated() && self.parts.log.is_shared() {
+            max_age = Duration::ZERO;
+        }
         takt_kit::blocking(move || {
             let mut tenants = live.tenants();
             tenants.retain(|tenant| {

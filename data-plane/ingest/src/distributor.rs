@@ -127,7 +127,7 @@ impl Distributor {
         self.metrics.refused(tenant, &reason, (spans.max(1), bytes));
         self.refusals
             .count(tenant, self.clock.now(), &reason, (spans.max(1), bytes));
-        if let Some(meter) = self.lanes.own().live.meter() {
+        if let Some(meter) = self.lanes.meter() {
             meter.refused(tenant, &self.view.load(), self.clock.now(), (reason, bytes));
         }
     }
@@ -200,13 +200,12 @@ impl Distributor {
 
     /// Looks at every span. A long request is not looked at by a thread that serves connections.
     async fn examine(&self, tenant: &TenantId, request: Bytes) -> Result<Examined, Refused> {
-        let own = self.lanes.own();
-        let room = room(own.intake.max_record_bytes());
+        let (live, room) = (self.live(), room(self.lanes.max_request_bytes()));
         if request.len() <= LONG_BYTES {
-            return examine(&own.live, tenant, request, room);
+            return examine(live.as_ref(), tenant, request, room);
         }
-        let (live, tenant) = (own.live.clone(), tenant.clone());
-        let work = move || examine(&live, &tenant, request, room);
+        let tenant = tenant.clone();
+        let work = move || examine(live.as_ref(), &tenant, request, room);
         // The task can only be lost when the runtime is going away.
         tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
             let reject = journal_refused(&AppendError::Closed);
@@ -225,7 +224,7 @@ impl Distributor {
         within_rate(tenant, view, (bytes, spans), |of, amount, rate| {
             let owed = match of {
                 Of::Spans => 0,
-                Of::Bytes => self.lanes.own().live.take_owed(tenant) / FREE_GROWTH,
+                Of::Bytes => self.live().map_or(0, |live| live.take_owed(tenant)) / FREE_GROWTH,
             };
             let taken = self.limiter(of).take(tenant, amount, owed, rate, now);
             if taken.is_err() && of == Of::Bytes {
@@ -244,7 +243,15 @@ impl Distributor {
 
     fn has_too_many_traces(&self, tenant: &TenantId, limits: &Limits) -> bool {
         let limit = limits.max_live_traces;
-        limit > 0 && self.lanes.own().live.traces(tenant) as u64 >= limit
+        limit > 0
+            && self
+                .live()
+                .is_some_and(|live| live.traces(tenant) as u64 >= limit)
+    }
+
+    /// Where the spans are that this process takes in. Over Kafka they are elsewhere, and limits that depend on them are not known.
+    fn live(&self) -> Option<Live> {
+        self.lanes.own().map(|own| own.live.clone())
     }
 
     /// Has what is left of a request of so many bytes written down.
@@ -261,18 +268,20 @@ impl Distributor {
             body,
         } = examined;
         let (kept, body) = (body.len() as u64, at_face_value(body));
-        let left_out = match &self.peers {
+        let taken = |appended: Result<(), _>| {
+            appended
+                .map(|()| LeftOut::default())
+                .map_err(Refusal::Journal)
+        };
+        let left_out = match (self.lanes.kafka(), &self.peers) {
             _ if found.spans == found.refused => Ok(LeftOut::default()),
-            Some(peers) => self.deliver(peers, (tenant, view), body, Vec::new()).await,
-            None => {
-                let appended = self
-                    .lanes
+            (Some(kafka), _) => taken(self.produce(kafka, (tenant, view), body).await),
+            (None, Some(peers)) => self.deliver(peers, (tenant, view), body, Vec::new()).await,
+            (None, None) => taken(
+                self.lanes
                     .append(tenant, view, self.clock.now(), body)
-                    .await;
-                appended
-                    .map(|()| LeftOut::default())
-                    .map_err(Refusal::Journal)
-            }
+                    .await,
+            ),
         };
         let left_out = left_out.map_err(|refusal| match refusal {
             Refusal::TooManyTraces => too_many_traces(tenant, view),
@@ -343,13 +352,13 @@ fn within_rate(
 }
 
 fn examine(
-    live: &Live,
+    live: Option<&Live>,
     tenant: &TenantId,
     request: Bytes,
     room: usize,
 ) -> Result<Examined, Refused> {
-    let any_oversized = live.has_oversized(tenant);
-    let is_oversized = |trace| any_oversized && live.is_oversized(tenant, trace);
+    let live = live.filter(|live| live.has_oversized(tenant));
+    let is_oversized = |trace| live.is_some_and(|live| live.is_oversized(tenant, trace));
     let mut verdict = Verdict::default();
     let is_none = |why: String| Refused {
         reject: Reject::new(
@@ -438,7 +447,7 @@ fn rate_limited(
 
 fn journal_refused(error: &AppendError) -> Reject {
     let (code, reason) = match error {
-        AppendError::TooLarge { .. } => {
+        AppendError::TooLarge { .. } | AppendError::Repetitive => {
             return Reject::new(Code::Invalid, "REQUEST_TOO_LARGE", error.to_string());
         }
         AppendError::Busy => (Code::Exhausted, "JOURNAL_BUSY"),

@@ -89,10 +89,11 @@ struct Running {
     groups: Groups,
 }
 
+/// The tasks of one pipeline and its logs. They stop when this is dropped.
 #[derive(Debug, Default)]
-struct Groups {
-    stages: Stages,
-    logs: Tasks,
+pub(crate) struct Groups {
+    pub(crate) stages: Stages,
+    pub(crate) logs: Tasks,
 }
 
 impl Drop for Groups {
@@ -267,7 +268,7 @@ impl Shared {
     /// Takes over what nobody answers for, until stopped; then finishes those.
     async fn adopt(&self, lanes: &Lanes, tasks: &Tasks) {
         let (mut busy, mut adopting) = (BTreeSet::new(), FuturesUnordered::new());
-        let own = lanes.own().tenure.clone().map(|tenure| tenure.log);
+        let own = lanes.own().and_then(|own| Some(own.tenure.clone()?.log));
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -366,7 +367,7 @@ impl Shared {
         let finished = self.finish(&running, tasks).await;
         lanes.remove(&running.lane);
         if finished.is_ok()
-            && let Some(meter) = lanes.own().live.meter()
+            && let Some(meter) = lanes.meter()
         {
             meter.inherit(&running.meter, parts.clock.now());
         }
@@ -442,7 +443,7 @@ impl Shared {
 
 impl Groups {
     /// Completes when a task has failed; nobody else stops one before the lane is flushed.
-    async fn failed(&self) {
+    pub(crate) async fn failed(&self) {
         select_all(self.all().map(|group| Box::pin(group.stopped()))).await;
     }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use takt_follower::ViewHandle;
-use takt_journal::{Intake, Offset, Taken};
+use takt_journal::{Intake, Offset, Taken, Topic};
 use takt_kit::{Clock, Tasks};
 use takt_live::Live;
 use takt_meter::Meter;
@@ -33,6 +33,10 @@ pub struct Lane {
     pub dropped: Option<Arc<Lane>>,
     /// Which log it is among those of a cluster.
     pub tenure: Option<Tenure>,
+    /// What its live store has. A sampler whose kept spans go to other processes has the lane of what it drops alone.
+    pub(crate) topic: Topic,
+    /// Otherwise another process does.
+    pub(crate) writes_blocks: bool,
     /// Where the log ended when this process took it.
     taken_to: Offset,
     store_away: Arc<AtomicBool>,
@@ -68,6 +72,8 @@ impl Lane {
             arrivals: None,
             dropped: None,
             tenure: None,
+            topic: Topic::SPANS,
+            writes_blocks: true,
             taken_to,
             store_away: Arc::default(),
         }
@@ -115,6 +121,18 @@ impl Lane {
         this
     }
 
+    /// The live store for kept spans, or for dropped ones.
+    #[must_use]
+    pub fn live_of(&self, topic: Topic) -> Option<&Live> {
+        let own = Some(&self.live).filter(|_| topic == self.topic);
+        own.or_else(|| self.dropped.as_ref()?.live_of(topic))
+    }
+
+    /// Whether all is read that the log had when this process took it.
+    pub(crate) fn has_read(&self) -> bool {
+        self.live.consumed() >= self.taken_to
+    }
+
     /// Whether everything can be found again that was acknowledged before this process had the log.
     ///
     /// # Errors
@@ -122,7 +140,7 @@ impl Lane {
     /// that is no reason to take nothing in.
     pub fn is_read(&self) -> Result<(), String> {
         let (read, to) = (self.live.consumed(), self.taken_to);
-        if read >= to || self.store_away.load(Ordering::Relaxed) {
+        if self.has_read() || self.store_away.load(Ordering::Relaxed) {
             return Ok(());
         }
         Err(format!(

@@ -1,16 +1,19 @@
-//! The lanes of a process: its own, and for a while those of processes that are gone.
+//! The lanes of a process: its own, and for a while those of processes that are gone; over Kafka, those of its partitions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use takt_follower::View;
+use parking_lot::Mutex;
+use takt_follower::{Role, View};
 use takt_journal::AppendError;
-use takt_journal::bucket::Name;
+use takt_journal::bucket::{Duty, Name};
+use takt_kafka::Kafka;
+use takt_meter::Meter;
 use takt_model::{TenantId, UnixNano};
-use takt_peers::Peers;
+use takt_peers::{Journals, Peer, Peers};
 use takt_wire::takt::ingest::v1::FlushRequest;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
 use tokio::sync::watch;
@@ -23,31 +26,83 @@ const FLUSHED_WITHIN: Duration = Duration::from_secs(60);
 /// Clones are the same.
 #[derive(Debug, Clone)]
 pub struct Lanes {
-    /// The own one first.
+    /// The own one first, where there is one.
     held: watch::Sender<Vec<Arc<Lane>>>,
     spool: Option<Spool>,
+    over: Option<OverKafka>,
+    restoring: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
+}
+
+/// What stands in the place of an own lane.
+#[derive(Debug, Clone)]
+pub struct OverKafka {
+    pub kafka: Kafka,
+    /// For what is in no log.
+    pub meter: Meter,
+    pub max_request_bytes: usize,
+    pub view: takt_follower::ViewHandle,
 }
 
 impl From<Lane> for Lanes {
     fn from(own: Lane) -> Self {
-        Self {
-            held: watch::Sender::new(vec![Arc::new(own)]),
-            spool: None,
-        }
+        Self::new(vec![Arc::new(own)], None)
+    }
+}
+
+impl From<OverKafka> for Lanes {
+    fn from(over: OverKafka) -> Self {
+        Self::new(Vec::new(), Some(over))
     }
 }
 
 impl Lanes {
+    fn new(held: Vec<Arc<Lane>>, over: Option<OverKafka>) -> Self {
+        Self {
+            held: watch::Sender::new(held),
+            spool: None,
+            over,
+            restoring: Arc::default(),
+        }
+    }
+
     /// The same behind a spool.
     #[must_use]
     pub fn behind(self, spool: Option<Spool>) -> Self {
         Self { spool, ..self }
     }
 
-    /// The one that takes new spans.
+    /// The one that takes new spans; none over Kafka.
     #[must_use]
-    pub fn own(&self) -> Arc<Lane> {
-        Arc::clone(&self.held.borrow()[0])
+    pub fn own(&self) -> Option<Arc<Lane>> {
+        let held = self.held.borrow();
+        held.first().filter(|_| self.over.is_none()).cloned()
+    }
+
+    pub(crate) fn kafka(&self) -> Option<&Kafka> {
+        self.over.as_ref().map(|over| &over.kafka)
+    }
+
+    /// Who counts what is used of this process, if anybody does.
+    #[must_use]
+    pub fn meter(&self) -> Option<Meter> {
+        match &self.over {
+            Some(over) => Some(over.meter.clone()),
+            None => self.own()?.live.meter().cloned(),
+        }
+    }
+
+    pub(crate) fn max_request_bytes(&self) -> usize {
+        let own = self.own().map(|own| own.intake.max_record_bytes());
+        let over = self.over.as_ref().map(|over| over.max_request_bytes);
+        own.or(over).unwrap_or_default()
+    }
+
+    /// Held by whoever brings a tenant's traces back or takes them out: else one could be brought back twice, or when it is to be gone.
+    #[must_use]
+    pub fn restoring(&self, tenant: &TenantId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut all = self.restoring.lock();
+        all.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(all.entry(tenant.clone()).or_default())
     }
 
     #[must_use]
@@ -78,7 +133,7 @@ impl Lanes {
         body: Bytes,
     ) -> Result<(), AppendError> {
         loop {
-            let own = self.own();
+            let own = self.own().ok_or(AppendError::Closed)?;
             let sampler = own
                 .arrivals
                 .as_ref()
@@ -86,7 +141,7 @@ impl Lanes {
             let intake = sampler.map_or(&own.intake, |sampler| &sampler.intake);
             match intake.append(tenant, now, body.clone()).await {
                 Err(AppendError::Fenced) => {}
-                Err(AppendError::Closed) if !Arc::ptr_eq(&own, &self.own()) => {}
+                Err(AppendError::Closed) if !Arc::ptr_eq(&own, &self.held.borrow()[0]) => {}
                 appended => return appended,
             }
             let mut held = self.held.subscribe();
@@ -109,7 +164,8 @@ impl Lanes {
         {
             return None;
         }
-        let lanes = self.all();
+        let mut lanes = self.all();
+        lanes.retain(|lane| lane.writes_blocks);
         let flushed = join_all(lanes.iter().map(|lane| lane.flush(FLUSHED_WITHIN))).await;
         (!flushed.contains(&false)).then_some(lanes)
     }
@@ -119,10 +175,35 @@ impl Lanes {
         let Some(peers) = peers else {
             return self.flush_here().await.is_some();
         };
-        let Ok(open) = peers.census().bucket().open().await else {
-            return false;
-        };
-        let there = peers.answering().into_iter().map(|peer| async move {
+        match (peers.journals(), &self.over) {
+            (Journals::Kafka(partitions), Some(over)) => {
+                let open = |duty| partitions.open(&over.view.load(), duty);
+                // In this order: what samplers keep comes to the builders.
+                let sampled = open(Duty::Sample);
+                (sampled.is_empty()
+                    || self
+                        .flush_at(peers, |it| it.has(Role::Sampler), sampled)
+                        .await)
+                    && self
+                        .flush_at(peers, |it| it.has(Role::BlockBuilder), open(Duty::Build))
+                        .await
+            }
+            (journals, _) => match journals.bucket().open().await {
+                Ok(open) => self.flush_at(peers, |_| true, open).await,
+                Err(_) => false,
+            },
+        }
+    }
+
+    /// Here and at some of the others. Whether all `open` logs were.
+    async fn flush_at(
+        &self,
+        peers: &Peers,
+        is_asked: fn(&Peer) -> bool,
+        open: BTreeSet<Name>,
+    ) -> bool {
+        let there = peers.answering().into_iter().filter(is_asked);
+        let there = there.map(|peer| async move {
             let mut client = IngestServiceClient::new(peer.channel.clone());
             let flushed = peer.call(client.flush(FlushRequest {})).await;
             flushed.map(|flushed| flushed.into_inner().logs)
@@ -148,7 +229,9 @@ impl Lanes {
 
     /// Writes what waits for the logs and refuses everything after.
     pub async fn close(&self) {
-        self.own().close().await;
+        if let Some(own) = self.own() {
+            own.close().await;
+        }
     }
 }
 

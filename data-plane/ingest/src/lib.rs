@@ -6,7 +6,8 @@
 //! policies come to a [`Sampler`] first, which copies those that are kept into the lane's log; [`pipeline`] puts all that together.
 //!
 //! In a cluster the distributor hands each trace to the process where it lives, and the [`keeper`] sees to it that this process has
-//! a log in the bucket, and that those of processes which are gone come into blocks.
+//! a log in the bucket, and that those of processes which are gone come into blocks. Over Kafka it writes to [`partitions`], and
+//! each of those has a lane in the processes that read it.
 
 pub mod builder;
 mod distributor;
@@ -14,6 +15,7 @@ pub mod keeper;
 pub mod lane;
 mod lanes;
 mod metrics;
+pub mod partitions;
 pub mod pipeline;
 mod refusals;
 pub mod sampler;
@@ -24,7 +26,7 @@ mod spool;
 pub use builder::BlockBuilder;
 pub use distributor::{Accepted, Distributor, RETRY_AFTER, Refused};
 pub use lane::Lane;
-pub use lanes::Lanes;
+pub use lanes::{Lanes, OverKafka};
 pub use refusals::Refusals;
 pub use sampler::Sampler;
 pub use service::IngestService;

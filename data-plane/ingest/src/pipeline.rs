@@ -4,12 +4,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use takt_follower::ViewHandle;
+use takt_follower::{View, ViewHandle};
 use takt_journal::{Logs, OpenError, Taken, Topic};
 use takt_kit::{Clock, Tasks};
+use takt_live::Live;
 use takt_meter::Meter;
+use takt_model::TenantId;
 use takt_store::Catalogue;
 
+use crate::sampler::Arrivals;
 use crate::{Lane, Sampler, builder, lane, sampler};
 
 /// What one lane is told at start.
@@ -119,54 +122,126 @@ pub fn start(
     parts: &Parts,
     stages: &Stages,
 ) -> Lane {
+    let (spans, kept) = (topics.spans.clone(), settings.kept.clone());
+    let homes = |view: &View, tenant: &TenantId| view.homes(tenant, |_| true).len();
+    let (arrivals, dropped) = sample(topics, (meter.clone(), homes), settings, parts, stages);
+    let mut lane = start_building(spans, meter, kept, parts, stages);
+    (lane.arrivals, lane.dropped) = (Some(arrivals), Some(Arc::new(dropped)));
+    lane
+}
+
+/// A sampler alone, with the lane of what it drops.
+pub(crate) fn start_sampling(
+    topics: Topics,
+    meter: Meter,
+    settings: Settings,
+    parts: &Parts,
+    stages: &Stages,
+) -> Lane {
+    let partitions = |view: &View, tenant: &TenantId| view.partitions_of(tenant, u32::MAX).len();
+    let (arrivals, mut lane) = sample(topics, (meter, partitions), settings, parts, stages);
+    lane.arrivals = Some(arrivals);
+    lane
+}
+
+/// A lane of kept spans alone.
+pub(crate) fn start_building(
+    spans: Taken,
+    meter: Meter,
+    settings: LaneSettings,
+    parts: &Parts,
+    stages: &Stages,
+) -> Lane {
+    let of_lane = lane::Parts {
+        meter: Some(meter),
+        ..parts.of_lane(&parts.kept, &parts.metrics.kept)
+    };
+    Lane::start(
+        spans,
+        settings.live,
+        settings.builder,
+        of_lane,
+        stages.of_lane(),
+    )
+}
+
+/// A live store alone, of a log whose blocks another writes.
+pub(crate) fn start_reading(
+    spans: Taken,
+    settings: takt_live::Settings,
+    parts: &Parts,
+    stages: &Stages,
+) -> Lane {
+    let live = Live::new(
+        settings,
+        takt_live::Parts {
+            log: spans.log,
+            view: parts.view.clone(),
+            clock: Arc::clone(&parts.clock),
+            metrics: parts.metrics.kept.0.clone(),
+            meter: None,
+        },
+    );
+    live.begin(&spans.cuts);
+    let reading = live.clone().run(stages.live.clone());
+    stages.live.spawn("live_store", reading);
+    let mut lane = Lane::new(live, spans.intake);
+    lane.writes_blocks = false;
+    lane
+}
+
+fn sample(
+    topics: Topics,
+    (meter, samplers): (Meter, fn(&View, &TenantId) -> usize),
+    settings: Settings,
+    parts: &Parts,
+    stages: &Stages,
+) -> (Arrivals, Lane) {
     let (sampler, arrivals) = Sampler::new(
         settings.sampler,
         sampler::Parts {
             arrivals: topics.arrivals,
             decisions: topics.decisions,
-            spans: topics.spans.clone(),
+            spans: topics.spans,
             dropped: topics.dropped.clone(),
             learned: settings.learned,
             view: parts.view.clone(),
             clock: Arc::clone(&parts.clock),
-            meter: Some(meter.clone()),
+            meter: Some(meter),
+            samplers,
             metrics: parts.metrics.sampler.clone(),
         },
     );
     stages
         .sample
         .spawn("sampler", sampler.run(stages.sample.clone()));
-    let lane = |taken,
-                settings: LaneSettings,
-                catalogue: &Catalogue,
-                (live_metrics, builder_metrics),
-                meter| {
-        let parts = lane::Parts {
+    let LaneSettings { live, builder } = settings.dropped;
+    let of_lane = parts.of_lane(&parts.dropped, &parts.metrics.dropped);
+    let mut dropped = Lane::start(topics.dropped, live, builder, of_lane, stages.of_lane());
+    dropped.topic = Topic::DROPPED;
+    (arrivals, dropped)
+}
+
+impl Parts {
+    fn of_lane(
+        &self,
+        catalogue: &Catalogue,
+        (live, builder): &(takt_live::Metrics, builder::metrics::Metrics),
+    ) -> lane::Parts {
+        lane::Parts {
             catalogue: catalogue.clone(),
-            view: parts.view.clone(),
-            clock: Arc::clone(&parts.clock),
-            live_metrics,
-            builder_metrics,
-            meter,
-        };
-        let (build, live) = (&stages.build, &stages.live);
-        Lane::start(
-            taken,
-            settings.live,
-            settings.builder,
-            parts,
-            lane::Stages { build, live },
-        )
-    };
-    let Metrics { kept, dropped, .. } = parts.metrics.clone();
-    let dropped = lane(
-        topics.dropped,
-        settings.dropped,
-        &parts.dropped,
-        dropped,
-        None,
-    );
-    let mut lane = lane(topics.spans, settings.kept, &parts.kept, kept, Some(meter));
-    (lane.arrivals, lane.dropped) = (Some(arrivals), Some(Arc::new(dropped)));
-    lane
+            view: self.view.clone(),
+            clock: Arc::clone(&self.clock),
+            live_metrics: live.clone(),
+            builder_metrics: builder.clone(),
+            meter: None,
+        }
+    }
+}
+
+impl Stages {
+    fn of_lane(&self) -> lane::Stages<'_> {
+        let Self { build, live, .. } = self;
+        lane::Stages { build, live }
+    }
 }

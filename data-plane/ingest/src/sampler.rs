@@ -19,10 +19,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_follower::ViewHandle;
+use takt_follower::{View, ViewHandle};
 use takt_journal::{Append, AppendError, Batch, Intake, LogId, Offset, ReadError, Record, Taken};
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
+use takt_model::TenantId;
 use takt_sampling::{Arrival, Window};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -65,6 +66,8 @@ pub struct Parts {
     pub clock: Arc<dyn Clock>,
     /// Counts what tenants send, if somebody wants to know.
     pub meter: Option<Meter>,
+    /// How many samplers have a part of a tenant's traces, and so of its budgets.
+    pub samplers: fn(&View, &TenantId) -> usize,
     pub metrics: Metrics,
 }
 
@@ -121,7 +124,6 @@ impl Sampler {
             read: sampler.read.subscribe(),
             copied: sampler.copied.subscribe(),
             forgotten: sampler.forgotten.subscribe(),
-            restoring: Arc::default(),
             window: Arc::clone(&sampler.window),
         };
         (sampler, arrivals)
@@ -214,6 +216,7 @@ impl Sampler {
             view: self.parts.view.clone(),
             meter: self.parts.meter.clone().map(|meter| (log.id(), meter)),
             metrics: self.parts.metrics.clone(),
+            samplers: self.parts.samplers,
             max_record_bytes: self.parts.arrivals.intake.max_record_bytes(),
         };
         let copier = self.copier();
@@ -358,6 +361,7 @@ struct Arriving {
     view: ViewHandle,
     meter: Option<(LogId, Meter)>,
     metrics: Metrics,
+    samplers: fn(&View, &TenantId) -> usize,
     max_record_bytes: usize,
 }
 
@@ -374,8 +378,7 @@ impl Arriving {
             };
             let policies = view.sampling.of(tenant);
             if policies.is_some() {
-                let (samplers, mut window) =
-                    (view.homes(tenant, |_| true).len(), self.window.lock());
+                let (samplers, mut window) = ((self.samplers)(&view, tenant), self.window.lock());
                 window
                     .learned()
                     .entry(tenant.clone())

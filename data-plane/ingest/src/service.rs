@@ -25,7 +25,7 @@ impl IngestService {
     /// The gRPC service.
     #[must_use]
     pub fn server(self) -> IngestServiceServer<Self> {
-        let longest = self.distributor.lanes().own().intake.max_record_bytes();
+        let longest = self.distributor.lanes().max_request_bytes();
         IngestServiceServer::new(self)
             .accept_compressed(CompressionEncoding::Zstd)
             .max_decoding_message_size(longest.saturating_add(1024))

@@ -12,6 +12,7 @@
 
 mod chain;
 mod entry;
+mod follow;
 mod objects;
 mod take;
 mod writer;
@@ -36,6 +37,7 @@ use uuid::Uuid;
 
 use self::chain::Chain;
 pub use self::entry::{Entry, Head, Kind};
+pub use self::follow::{Follower, Missed};
 use self::objects::Objects;
 use crate::flaws::Flaw;
 use crate::{AppendError, Log as _, LogId, Logs, Metrics, Offset, OpenError, Taken, Topic};
@@ -73,6 +75,8 @@ pub struct Settings {
     /// Bytes of stored records that each log keeps for its readers; older ones are fetched.
     pub cache_bytes: usize,
     pub max_record_bytes: usize,
+    /// So many entries of a log without records stay when they are needed no more, for who [follows](Bucket::follow) it.
+    pub notes_kept: u64,
 }
 
 impl Default for Settings {
@@ -83,11 +87,13 @@ impl Default for Settings {
             queue_bytes: 64 << 20,
             cache_bytes: 32 << 20,
             max_record_bytes: 64 << 20,
+            notes_kept: 0,
         }
     }
 }
 
-/// What one process wrote from its start, or from when it lost its last log, as `takt-3.1798221600000.0`.
+/// What one process wrote from its start, or from when it lost its last log, as `takt-3.1798221600000.0`; or the notes of a
+/// partition of Kafka, as `build.tempo.0.7`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
     pub node: String,
@@ -97,7 +103,63 @@ pub struct Name {
     pub slot: u32,
 }
 
+/// What is done with a partition of Kafka by one process at a time, which keeps notes of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Duty {
+    Build,
+    Sample,
+}
+
+impl Duty {
+    pub const ALL: [Self; 2] = [Self::Build, Self::Sample];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Build => "build",
+            Self::Sample => "sample",
+        }
+    }
+
+    #[must_use]
+    pub fn lease(self, partition: u32) -> String {
+        format!("{}/{partition}", self.name())
+    }
+}
+
 impl Name {
+    #[must_use]
+    pub fn of_partition(duty: Duty, topic: &str, partition: u32) -> Self {
+        Self {
+            node: format!("{}.{topic}", duty.name()),
+            began: 0,
+            slot: partition,
+        }
+    }
+
+    /// None for the log of a process.
+    #[must_use]
+    pub fn duty(&self) -> Option<Duty> {
+        let (duty, _) = self.node.split_once('.').filter(|_| self.began == 0)?;
+        Duty::ALL.into_iter().find(|it| it.name() == duty)
+    }
+
+    /// The lease that says who should have it.
+    #[must_use]
+    pub fn lease(&self) -> String {
+        match self.duty() {
+            Some(duty) => duty.lease(self.slot),
+            None => format!("journal/{self}"),
+        }
+    }
+
+    /// Whether a lease is that of some log.
+    #[must_use]
+    pub fn is_lease(lease: &str) -> bool {
+        let kind = lease.split_once('/').map(|(kind, _)| kind);
+        kind == Some("journal") || Duty::ALL.iter().any(|duty| Some(duty.name()) == kind)
+    }
+
     /// That of one of its topics.
     #[must_use]
     pub fn id(&self, topic: Topic) -> LogId {
@@ -229,6 +291,29 @@ impl Bucket {
     #[must_use]
     pub fn take_over(&self, name: Name, node: &str, tasks: &Tasks) -> Held {
         self.held(name, node, None, tasks)
+    }
+
+    /// The same for one that never ends, and may not be there yet.
+    ///
+    /// # Errors
+    /// When the store cannot be asked.
+    pub async fn take_notes(
+        &self,
+        name: Name,
+        node: &str,
+        tasks: &Tasks,
+    ) -> Result<Held, OpenError> {
+        let marker = self.marker(&name);
+        self.store.put(&marker, PutPayload::new()).await?;
+        Ok(self.take_over(name, node, tasks))
+    }
+
+    /// Reads the notes of a log of spans that another process has.
+    ///
+    /// # Errors
+    /// When the store cannot be asked.
+    pub async fn follow(&self, name: &Name) -> Result<Follower, OpenError> {
+        Follower::begin(self.objects(name, Topic::SPANS)).await
     }
 
     fn held(&self, name: Name, node: &str, opened: Option<Instant>, tasks: &Tasks) -> Held {
@@ -398,7 +483,7 @@ impl Held {
                 Ok(chain)
                     if topic == Topic::DECISIONS || is_ended_elsewhere || chain.is_stored() =>
                 {
-                    chain.end().await?
+                    chain.write_end().await?
                 }
                 Ok(_) => {
                     return Err(AppendError::Failed(format!(

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use takt_model::{BlockId, TenantId, TraceId};
 use uuid::Uuid;
 
-use crate::{LogId, Offset, Origin};
+use crate::{Append, LogId, Offset, Origin};
 
 /// The records of a tenant from `from` up to, not including, `to` are in `block`, with what the cut before
 /// carried, but for the spans of the `carried` traces: those stayed live for the next cut.
@@ -48,6 +48,16 @@ pub enum Note {
     All(Cuts),
 }
 
+impl Note {
+    /// How far each source is copied once these records are there.
+    #[must_use]
+    pub fn copied(records: &[Append]) -> Vec<Self> {
+        let origins = records.iter().filter_map(|record| record.origin);
+        let last: BTreeMap<_, _> = origins.map(|origin| (origin.log, origin)).collect();
+        last.into_values().map(Self::Copied).collect()
+    }
+}
+
 /// The cuts that a replay can meet, by tenant and in order; each begins where the one before ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cuts {
@@ -63,6 +73,13 @@ impl Cuts {
     #[must_use]
     pub fn mark(&self) -> Offset {
         self.mark
+    }
+
+    /// One past the last record that anything is said of.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        let cuts = self.tenants.values().flatten();
+        cuts.map(|cut| cut.to).fold(self.mark, Offset::max)
     }
 
     /// One past the last record of `log` that has a copy here.

@@ -5,7 +5,7 @@
 //! - What went into which block is written down in the log itself ([`Note`]), so that a restart finds
 //!   spans and [`Cuts`] in one place and in one order.
 //! - [`Logs`] is an engine. [`Local`] has files of this machine, [`bucket`] objects that outlive it. Both are described byte by byte
-//!   in `docs/journal-format.md`.
+//!   in `docs/journal-format.md`. `takt-kafka` has records in Kafka, and their notes in the bucket.
 //!
 //! Start reading here, then at [`Cuts`], then `local`.
 
@@ -24,6 +24,7 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -94,6 +95,19 @@ pub struct Append {
     pub body: Bytes,
 }
 
+impl Append {
+    /// One that is no copy.
+    #[must_use]
+    pub fn of(tenant: &TenantId, received: UnixNano, body: Bytes) -> Self {
+        Self {
+            tenant: tenant.clone(),
+            received,
+            origin: None,
+            body,
+        }
+    }
+}
+
 /// A record of another log. Whoever copies a log in its order finds in [`Cuts::copied`] where to go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
@@ -150,6 +164,10 @@ pub enum OpenError {
 pub enum AppendError {
     #[error("record of {bytes} bytes is larger than the {limit} bytes the journal takes")]
     TooLarge { bytes: usize, limit: usize },
+    #[error(
+        "the request has so many traces for such long resources that it cannot be cut by trace: send smaller batches"
+    )]
+    Repetitive,
     #[error("the journal's queue is full")]
     Busy,
     #[error("no space is left for the journal")]
@@ -175,6 +193,8 @@ pub enum ReadError {
     },
     #[error("record {0:?} is gone: it had been forgotten")]
     Gone(Offset),
+    #[error("the log is not followed any more")]
+    Closed,
     #[error("the thread that read the journal ended")]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -211,7 +231,17 @@ pub trait Log: fmt::Debug + Send + Sync {
     /// One past the last record that may be read; follows it.
     fn watch(&self) -> watch::Receiver<Offset>;
 
-    /// Reads from a record on, until `max_bytes` are passed; at least one record, if there is one.
+    /// The same for a question that came just now. Where others append, they are asked, for as long as that takes.
+    async fn end(&self) -> Offset {
+        *self.watch().borrow()
+    }
+
+    /// Where others append: how long ago the last record came that was read, if more have come since.
+    fn lag(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Reads from a record on, until `max_bytes` are passed; at least one record, if there is one and it can be had now.
     async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError>;
 
     /// Writes down what is in which block, or about to be. It is durable when this returns.

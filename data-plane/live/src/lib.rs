@@ -5,6 +5,7 @@
 //! - A segment is *sealed* when it is large, whatever becomes of those before it, or when it is told to: it
 //!   then stays readable and waits to be written to the block it is named after. Only [`Live::release`] lets
 //!   it go, after the block can be found.
+//! - Where another process writes the blocks of the same log, [`Live::release_covered`] follows its cuts instead.
 //! - Nothing acknowledged is dropped here. When memory runs out the consumer waits, and what is newer stays
 //!   in the journal.
 //!
@@ -17,7 +18,7 @@ mod segment;
 mod tenant;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -97,7 +98,15 @@ struct Inner {
     total: Mutex<SegmentSize>,
     /// `None` until it is known where to begin.
     consumed: watch::Sender<Option<Offset>>,
+    max_bytes: AtomicUsize,
     saturated: AtomicBool,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        let (metrics, nothing) = (&self.parts.metrics, SegmentSize::default());
+        metrics.observe(self.total.get_mut(), &nothing);
+    }
 }
 
 impl Live {
@@ -111,6 +120,7 @@ impl Live {
                 tenants: RwLock::default(),
                 total: Mutex::default(),
                 consumed: watch::Sender::new(None),
+                max_bytes: AtomicUsize::new(settings.max_bytes),
                 saturated: AtomicBool::new(false),
             }),
         }
@@ -167,13 +177,22 @@ impl Live {
     /// Waits until everything acknowledged before this call can be found; not at all while there is no
     /// memory for more.
     pub async fn catch_up(&self, at_most: Duration) -> bool {
-        let end = *self.inner.parts.log.watch().borrow();
+        let began = tokio::time::Instant::now();
+        let Ok(end) = tokio::time::timeout(at_most, self.inner.parts.log.end()).await else {
+            return false;
+        };
         let at_most = if self.saturated() {
             Duration::ZERO
         } else {
-            at_most
+            at_most.saturating_sub(began.elapsed())
         };
         self.wait_for(end, at_most).await
+    }
+
+    /// Takes the place of [`Settings::max_bytes`], where the stores that share a process's memory come and go.
+    pub fn limit(&self, max_bytes: usize) {
+        self.inner.max_bytes.store(max_bytes, Ordering::Relaxed);
+        self.saturate(&self.inner.total.lock());
     }
 
     /// Whether there is no memory for more spans; newer ones stay in the journal while it lasts.
@@ -285,6 +304,17 @@ impl Live {
         }
     }
 
+    /// Lets go of what the cuts of another have, now that their blocks can be found. Copies the rest: call it where a thread may wait.
+    pub fn release_covered(&self, cuts: &Cuts) {
+        let (mut covered, now) = (cuts.covered(), self.inner.parts.clock.now());
+        let tenants = self.inner.tenants.read().clone();
+        for (tenant, live) in tenants {
+            let covered = covered.remove(&tenant).unwrap_or_default();
+            live.release_covered(cuts.mark(), &covered, now);
+            self.weigh(&tenant, &live);
+        }
+    }
+
     /// The lowest journal record that any live span came from: everything before it is in blocks.
     #[must_use]
     pub fn low_watermark(&self) -> Offset {
@@ -327,23 +357,20 @@ impl Live {
                 tenants.remove(tenant);
             }
         }
-        let total = {
-            let mut total = self.inner.total.lock();
-            let (before, now) = live.report();
-            total.spans = total.spans + now.spans - before.spans;
-            total.traces = total.traces + now.traces - before.traces;
-            total.memory_bytes = total.memory_bytes + now.memory_bytes - before.memory_bytes;
-            *total
-        };
-        let full = total.memory_bytes > self.inner.settings.max_bytes;
+        let mut total = self.inner.total.lock();
+        let (before, now) = live.report();
+        total.spans = total.spans + now.spans - before.spans;
+        total.traces = total.traces + now.traces - before.traces;
+        total.memory_bytes = total.memory_bytes + now.memory_bytes - before.memory_bytes;
+        self.inner.parts.metrics.observe(&before, &now);
+        self.saturate(&total);
+    }
+
+    fn saturate(&self, total: &SegmentSize) {
+        let limit_bytes = self.inner.max_bytes.load(Ordering::Relaxed);
+        let (memory_bytes, full) = (total.memory_bytes, total.memory_bytes > limit_bytes);
         if self.inner.saturated.swap(full, Ordering::Relaxed) != full {
-            tracing::warn!(
-                full,
-                memory_bytes = total.memory_bytes,
-                limit_bytes = self.inner.settings.max_bytes,
-                "live store memory"
-            );
+            tracing::warn!(full, memory_bytes, limit_bytes, "live store memory");
         }
-        self.inner.parts.metrics.observe(&total);
     }
 }

@@ -109,10 +109,13 @@ impl Metrics {
         })
     }
 
-    pub(crate) fn observe(&self, total: &SegmentSize) {
-        let gauge = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-        self.live_spans.set(gauge(total.spans));
-        self.live_traces.set(gauge(total.traces));
-        self.live_bytes.set(gauge(total.memory_bytes));
+    /// By the difference, since several stores may count here.
+    pub(crate) fn observe(&self, before: &SegmentSize, now: &SegmentSize) {
+        let change =
+            |before: usize, now: usize| now.cast_signed() as i64 - before.cast_signed() as i64;
+        self.live_spans.inc_by(change(before.spans, now.spans));
+        self.live_traces.inc_by(change(before.traces, now.traces));
+        self.live_bytes
+            .inc_by(change(before.memory_bytes, now.memory_bytes));
     }
 }

@@ -26,6 +26,7 @@ pub(crate) struct Piece {
 pub(crate) struct Arrivals {
     /// The record that brought the first span; ascending.
     pub(crate) first_offset: Vec<Offset>,
+    pub(crate) last_offset: Vec<Offset>,
     pub(crate) first: Vec<UnixNano>,
     pub(crate) last: Vec<UnixNano>,
     /// Traces that claim to be from the future.
@@ -46,23 +47,24 @@ impl Arrivals {
         let is_new = trace == self.last.len();
         if is_new {
             self.first_offset.push(offset);
+            self.last_offset.push(offset);
             self.first.push(at);
             self.last.push(at);
         } else {
-            self.last[trace] = at;
+            (self.last_offset[trace], self.last[trace]) = (offset, at);
         }
         is_new
     }
 
     pub(crate) fn keep(&self, traces: &[u32]) -> Self {
-        let pick = |trace: &u32| *trace as usize;
+        fn pick<T: Copy>(all: &[T], traces: &[u32]) -> Vec<T> {
+            traces.iter().map(|trace| all[*trace as usize]).collect()
+        }
         Self {
-            first_offset: traces
-                .iter()
-                .map(|trace| self.first_offset[pick(trace)])
-                .collect(),
-            first: traces.iter().map(|trace| self.first[pick(trace)]).collect(),
-            last: traces.iter().map(|trace| self.last[pick(trace)]).collect(),
+            first_offset: pick(&self.first_offset, traces),
+            last_offset: pick(&self.last_offset, traces),
+            first: pick(&self.first, traces),
+            last: pick(&self.last, traces),
             ahead: BTreeMap::new(),
         }
     }
@@ -77,7 +79,7 @@ impl Piece {
             let known = self.columns.traces.find(*id);
             let known = known.expect("its spans are here now") as usize;
             mine.note(known, theirs.first_offset[trace], theirs.first[trace]);
-            mine.last[known] = theirs.last[trace];
+            mine.note(known, theirs.last_offset[trace], theirs.last[trace]);
         }
     }
 

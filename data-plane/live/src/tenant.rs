@@ -96,6 +96,22 @@ struct Waiting {
 }
 
 impl State {
+    /// Of all that was open, only some traces are from now on.
+    fn leave(&mut self, open: &Piece, stay: &[u32], now: UnixNano) {
+        if stay.is_empty() {
+            (self.open, self.size) = Default::default();
+            self.decoder = Decoder::each_once(&SpanColumns::default());
+            return;
+        }
+        let left = Piece {
+            columns: reorder::select(&open.columns, stay),
+            arrivals: open.arrivals.keep(stay),
+        };
+        self.size = SegmentSize::of(&left, now);
+        self.decoder = Decoder::each_once(&left.columns);
+        self.open = Open::of(left);
+    }
+
     /// Accounts for the memory of the open segment and tells `known` of it.
     fn weigh(&mut self, known: &mut Known) {
         let pieces = self.open.pieces();
@@ -307,22 +323,12 @@ impl TenantLive {
             return false;
         }
         let arrived = arrived(&open.arrivals, &gone);
-        state.open = Open::default();
-        state.size = SegmentSize::default();
-        state.decoder = Decoder::each_once(&SpanColumns::default());
-        let mut carried = BTreeSet::new();
+        state.leave(&open, &stay, policy.now);
+        let ids = &open.columns.traces.id;
+        let carried = stay.iter().map(|trace| ids[*trace as usize]).collect();
         let mut sealed = if stay.is_empty() {
             Arc::unwrap_or_clone(open).columns
         } else {
-            let ids = &open.columns.traces.id;
-            carried.extend(stay.iter().map(|trace| ids[*trace as usize]));
-            let left = Piece {
-                columns: reorder::select(&open.columns, &stay),
-                arrivals: open.arrivals.keep(&stay),
-            };
-            state.size = SegmentSize::of(&left, policy.now);
-            state.decoder = Decoder::each_once(&left.columns);
-            state.open = Open::of(left);
             reorder::select(&open.columns, &gone)
         };
         sealed.shrink();
@@ -351,6 +357,33 @@ impl TenantLive {
         });
         state.weigh(&mut known);
         true
+    }
+
+    /// Lets go of what another has brought into blocks: all before `mark`, and the traces whose last record is `covered`. One
+    /// that has got a span since stays whole, and is found once all the same.
+    pub(crate) fn release_covered(&self, mark: Offset, covered: &Covered, now: UnixNano) {
+        let mut state = self.state.lock();
+        let staying = |piece: &Piece| -> Vec<u32> {
+            let traces = piece.columns.traces.id.iter();
+            let traces = (0..).zip(traces.zip(&piece.arrivals.last_offset));
+            let stay =
+                traces.filter(|(_, (id, last))| **last >= mark && !covered.contains(**last, **id));
+            stay.map(|(trace, _)| trace).collect()
+        };
+        let loses = |piece: &Arc<Piece>| staying(piece).len() < piece.columns.traces.len();
+        if state.open.pieces().iter().any(loses)
+            && let Some(open) = state.open.whole()
+        {
+            let stay = staying(&open);
+            let goes = |trace: u32| stay.binary_search(&trace).is_err();
+            let mut oversized = self.oversized.write();
+            oversized.retain(|trace| !open.columns.traces.find(*trace).is_some_and(goes));
+            drop(oversized);
+            state.leave(&open, &stay, now);
+        }
+        let mut known = self.known.write();
+        known.sealed.retain(|it| it.sealed.cut.to > mark);
+        state.weigh(&mut known);
     }
 
     pub(crate) fn release(&self, block: BlockId) {

@@ -415,3 +415,29 @@ async fn a_hundred_thousand_tenants_leave_nothing_behind() {
     tasks.stop();
     tasks.drain(WAIT).await;
 }
+
+#[tokio::test]
+async fn who_follows_the_cuts_of_another_lets_go_of_whole_traces_that_are_stored() {
+    let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+    let journal = journal(dir.path());
+    let World { live, .. } = start(&journal, &Cuts::default(), Settings::default(), &tasks);
+    // The cut takes the first three records but for trace 2; trace 3 gets a span after it.
+    for (trace, span) in [(1, 1), (2, 1), (3, 1), (3, 2), (4, 1)] {
+        append(&journal, 100, trace, span).await;
+    }
+    assert!(live.catch_up(WAIT).await);
+    let held = live.segments(&TenantId::single());
+    let mut cuts = earlier(3, 2);
+    live.release_covered(&cuts);
+    assert_eq!(spans(&live), [(2, 1), (3, 1), (3, 2), (4, 1)]);
+    assert_eq!(
+        (held[0].columns().len(), live.low_watermark()),
+        (5, Offset(1))
+    );
+    cuts.apply(&Note::Mark(Offset(4)));
+    live.release_covered(&cuts);
+    assert_eq!(spans(&live), [(4, 1)]);
+    cuts.apply(&Note::Mark(Offset(5)));
+    live.release_covered(&cuts);
+    assert!(live.tenants().is_empty());
+}

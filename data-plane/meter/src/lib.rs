@@ -176,6 +176,12 @@ impl Meter {
         }))
     }
 
+    /// For other meters of the same process.
+    #[must_use]
+    pub fn metrics(&self) -> Metrics {
+        self.0.metrics.clone()
+    }
+
     /// Takes what another one could not report: the usage of tenants that the ledger does not know yet.
     pub fn inherit(&self, other: &Self, now: UnixNano) {
         let left = std::mem::take(&mut other.0.counts.lock().next);

@@ -28,7 +28,7 @@ const READY_FOR: Duration = Duration::from_secs(120);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tenure {
     pub log: Name,
-    /// 0 for who began it; greater for each who took it over.
+    /// 0 for who began it; greater for each who took it over. Of a partition: another each time it is read anew.
     pub term: u64,
 }
 

@@ -4,9 +4,10 @@
 //! process also greets each other one every two seconds: who does not answer is *silent*, gets no spans and no questions, and its logs are
 //! missing from answers until somebody has taken them over.
 //!
-//! Start reading at [`Peers`], then [`Census`].
+//! Start reading at [`Peers`], then [`Census`]; over Kafka, [`Partitions`].
 
 mod census;
+mod partitions;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,8 +21,8 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use takt_follower::{Member, View, ViewHandle};
-use takt_journal::bucket::Name;
+use takt_follower::{Member, Role, View, ViewHandle};
+use takt_journal::bucket::{Bucket, Name};
 use takt_kit::Tasks;
 use takt_policy::shards;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
@@ -32,6 +33,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 pub use census::{Account, Census, Tenure};
+pub use partitions::Partitions;
 
 pub const GREET_EVERY: Duration = Duration::from_secs(2);
 /// Who has not answered a greeting by then is silent.
@@ -52,6 +54,39 @@ pub struct Identity {
     pub address: String,
 }
 
+/// Where the journals of a cluster are, and how it is known which there are.
+#[derive(Debug, Clone)]
+pub enum Journals {
+    Bucket(Census),
+    Kafka(Partitions),
+}
+
+impl Journals {
+    /// Where it is noted what is in blocks.
+    #[must_use]
+    pub fn bucket(&self) -> &Bucket {
+        match self {
+            Self::Bucket(census) => census.bucket(),
+            Self::Kafka(partitions) => partitions.notes(),
+        }
+    }
+
+    fn census(&self) -> Option<&Census> {
+        match self {
+            Self::Bucket(census) => Some(census),
+            Self::Kafka(_) => None,
+        }
+    }
+
+    /// The processes that have to do with each other.
+    fn members<'a>(&self, view: &'a View) -> &'a Arc<[Member]> {
+        match self {
+            Self::Bucket(_) => &view.members,
+            Self::Kafka(_) => &view.nodes,
+        }
+    }
+}
+
 /// Clones are the same.
 #[derive(Debug, Clone)]
 pub struct Peers(Arc<Inner>);
@@ -59,7 +94,7 @@ pub struct Peers(Arc<Inner>);
 struct Inner {
     own: Identity,
     view: ViewHandle,
-    census: Census,
+    journals: Journals,
     dial: Dial,
     known: Mutex<Known>,
     answering: Gauge,
@@ -85,10 +120,17 @@ struct Known {
 pub struct Peer {
     pub address: Arc<str>,
     pub channel: Channel,
+    /// As the control plane has last told of it.
+    pub member: Option<Arc<Member>>,
     is_silent: watch::Sender<bool>,
 }
 
 impl Peer {
+    #[must_use]
+    pub fn has(&self, role: Role) -> bool {
+        self.member.as_ref().is_some_and(|it| it.has(role))
+    }
+
     fn answers(&self) -> bool {
         !*self.is_silent.borrow()
     }
@@ -122,7 +164,7 @@ impl Peers {
     pub fn new(
         own: Identity,
         view: ViewHandle,
-        census: Census,
+        journals: Journals,
         dial: Dial,
         registry: &mut Registry,
     ) -> Self {
@@ -140,7 +182,7 @@ impl Peers {
         Self(Arc::new(Inner {
             own,
             view,
-            census,
+            journals,
             dial,
             known: Mutex::default(),
             answering,
@@ -154,8 +196,8 @@ impl Peers {
     }
 
     #[must_use]
-    pub fn census(&self) -> &Census {
-        &self.0.census
+    pub fn journals(&self) -> &Journals {
+        &self.0.journals
     }
 
     /// All that are not silent, members or not: one that is cut off from the control plane has spans all the same.
@@ -166,9 +208,9 @@ impl Peers {
         peers.filter(|peer| peer.answers()).cloned().collect()
     }
 
-    /// The members of a view that take something new and are not silent, by their numbers.
+    /// The members of a view with a role that take something new and are not silent, by their numbers.
     #[must_use]
-    pub fn seats(&self, view: &View) -> BTreeMap<u32, Seat> {
+    pub fn seats(&self, view: &View, role: Role) -> BTreeMap<u32, Seat> {
         let (known, own) = (self.known(view), &self.0.own);
         let seat = |member: &Member| {
             if member.node == own.node {
@@ -178,14 +220,15 @@ impl Peers {
             let seat = Seat::At(peer.clone(), member.zone != own.zone);
             peer.answers().then_some((member.number, seat))
         };
-        let members = view.members.iter().filter(|member| !member.is_draining);
+        let members = self.0.journals.members(view).iter();
+        let members = members.filter(|member| member.has(role) && !member.is_draining);
         members.filter_map(seat).collect()
     }
 
-    /// Whose something is that one process should have, such as a block in its cache; this one's if nobody answers.
+    /// Whose something is that one process of a role should have, such as a block in its cache; this one's if nobody answers.
     #[must_use]
-    pub fn owner_of(&self, key: &[u8]) -> Seat {
-        let mut seats = self.seats(&self.0.view.load());
+    pub fn owner_of(&self, role: Role, key: &[u8]) -> Seat {
+        let mut seats = self.seats(&self.0.view.load(), role);
         let owner = shards::owner_of(key, seats.keys().copied());
         owner.and_then(|it| seats.remove(&it)).unwrap_or(Seat::Here)
     }
@@ -220,7 +263,10 @@ impl Peers {
         };
         let tend = async {
             loop {
-                self.0.census.tend().await;
+                match &self.0.journals {
+                    Journals::Bucket(census) => census.tend().await,
+                    Journals::Kafka(partitions) => partitions.tend(),
+                }
                 tokio::time::sleep(GREET_EVERY / 2).await;
             }
         };
@@ -264,7 +310,9 @@ impl Peers {
 
     fn heard(&self, address: &str, logs: &[String]) {
         let logs: Vec<Name> = logs.iter().filter_map(|log| log.parse().ok()).collect();
-        self.0.census.heard(&logs);
+        if let Some(census) = self.0.journals.census() {
+            census.heard(&logs);
+        }
         if let Some((peer, heard)) = self.0.known.lock().peers.get_mut(address) {
             *heard = Instant::now();
             if peer.is_silent.send_replace(false) {
@@ -274,7 +322,8 @@ impl Peers {
     }
 
     fn held(&self) -> Vec<String> {
-        self.0.census.held().iter().map(Name::to_string).collect()
+        let held = self.0.journals.census().map(Census::held);
+        held.iter().flatten().map(Name::to_string).collect()
     }
 
     /// Everybody who is worth a greeting.
@@ -282,7 +331,8 @@ impl Peers {
         let view = self.0.view.load();
         let mut known = self.known(&view);
         known.peers.retain(|address, (peer, heard)| {
-            let is_member = view.members.iter().any(|it| it.address == *address);
+            let mut members = self.0.journals.members(&view).iter();
+            let is_member = members.any(|it| it.address == *address);
             is_member || peer.answers() || heard.elapsed() < FORGET_AFTER
         });
         let all: Vec<Peer> = known.peers.values().map(|(peer, _)| peer.clone()).collect();
@@ -297,11 +347,18 @@ impl Peers {
     /// What is known, with the members of a view.
     fn known(&self, view: &View) -> parking_lot::MutexGuard<'_, Known> {
         let mut known = self.0.known.lock();
-        if !Arc::ptr_eq(&known.members, &view.members) {
-            known.members = Arc::clone(&view.members);
-            self.0.census.doubt();
-            for member in view.members.iter() {
+        let members = self.0.journals.members(view);
+        if !Arc::ptr_eq(&known.members, members) {
+            known.members = Arc::clone(members);
+            match &self.0.journals {
+                Journals::Bucket(census) => census.doubt(),
+                Journals::Kafka(partitions) => partitions.outdate(),
+            }
+            for member in members.iter() {
                 self.meet(&mut known, &member.address);
+                if let Some((peer, _)) = known.peers.get_mut(&member.address) {
+                    peer.member = Some(Arc::new(member.clone()));
+                }
             }
         }
         known
@@ -316,6 +373,7 @@ impl Peers {
             let peer = Peer {
                 address: address.into(),
                 channel,
+                member: None,
                 is_silent: watch::Sender::new(false),
             };
             known

@@ -199,7 +199,7 @@ impl Frontend {
     pub(crate) fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
         let parts = &self.inner.parts;
         Some(Bill {
-            meter: parts.lanes.own().live.meter()?.clone(),
+            meter: parts.lanes.meter()?,
             view: parts.view.clone(),
             clock: Arc::clone(&parts.clock),
             tenants: tenants.to_vec(),
@@ -208,7 +208,7 @@ impl Frontend {
 
     /// Whose the bytes are that tenants sent, in the text form of Prometheus.
     pub(crate) fn costs(&self) -> String {
-        let meter = self.lanes().own().live.meter().cloned();
+        let meter = self.lanes().meter();
         meter.map_or_else(String::new, |meter| {
             meter.costs(self.inner.parts.clock.now())
         })

@@ -67,6 +67,17 @@ pub fn router(state: ApiState) -> Router {
         .with_state(state)
 }
 
+/// The pages for operators alone, for a process that answers no questions.
+pub fn pages_router(state: ApiState) -> Router {
+    let elsewhere = "404 page not found: this process is no `query-frontend`\n";
+    status::router()
+        .route_layer(middleware::from_fn_with_state(state.clone(), observe))
+        .fallback(any(move || async move {
+            answer::text(StatusCode::NOT_FOUND, elsewhere)
+        }))
+        .with_state(state)
+}
+
 /// The paths that answer questions.
 pub(crate) fn api() -> Router<ApiState> {
     queries::router()

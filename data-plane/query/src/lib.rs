@@ -43,7 +43,7 @@ mod work;
 pub use answer::{Answer, FoundTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, WARNING_HEADER};
 pub use failure::Failure;
 pub use frontend::{Frontend, Parts};
-pub use http::{ApiState, BuildInfo, Pages, router};
+pub use http::{ApiState, BuildInfo, Pages, pages_router, router};
 pub use metrics::Metrics;
 pub use params::{Invalid, Params};
 pub use recent::LiveService;

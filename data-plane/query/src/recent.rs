@@ -5,20 +5,23 @@
 //! So no span counts twice while a log changes hands, and two answer for it.
 
 mod observe;
+mod partitions;
 mod remote;
 mod service;
 mod wire;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use takt_block::TraceFilter;
 use takt_ingest::Lane;
+use takt_ingest::sampler::Arrivals;
 use takt_journal::Topic;
-use takt_journal::bucket::Name;
+use takt_journal::bucket::{Duty, Name};
 use takt_live::{Live, Segment};
 use takt_model::{BlockId, TenantId, TraceId};
-use takt_peers::{Peers, Tenure};
+use takt_peers::{Census, Journals, Tenure};
 use takt_store::News;
 
 pub(crate) use self::observe::{Observed, Standing};
@@ -30,6 +33,8 @@ use crate::work::RunningQuery;
 
 /// So many logs are named in an answer that lacks them; a header has to hold it.
 const NAMED: usize = 4;
+/// Kept spans come late anyway. A sampler that is further behind than this makes answers partial.
+const SAMPLER_BEHIND: Duration = Duration::from_secs(30);
 
 /// Recent spans of one tenant in one lane. They never change.
 #[derive(Debug, Clone)]
@@ -70,13 +75,27 @@ fn numbers(segment: &Segment) -> Vec<Number> {
 /// What one process has of some tenants, or all of them together.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshot {
-    /// Each with whether all of its log is read.
-    lanes: Vec<(Option<Tenure>, bool)>,
+    lanes: Vec<Progress>,
     /// Each with the place of its tenant.
     pub(crate) segments: Vec<(usize, Recent)>,
     /// For each tenant.
     pub(crate) news: Vec<News>,
     pub(crate) trace: TraceState,
+}
+
+/// How far a lane has come with its log.
+#[derive(Debug, Clone)]
+struct Progress {
+    tenure: Option<Tenure>,
+    is_read: bool,
+    /// If it is not: how long ago the last record came that is. Zero where that is not known.
+    lag: Duration,
+}
+
+impl Progress {
+    fn log(&self) -> Option<&Name> {
+        self.tenure.as_ref().map(|tenure| &tenure.log)
+    }
 }
 
 /// What is known of the one trace that is asked for where it lives.
@@ -116,9 +135,12 @@ impl Frontend {
         running: &RunningQuery,
     ) -> Snapshot {
         let here = self.snapshot(tenants, about);
-        let all = match self.peers() {
+        let all = match self.peers().map(|peers| (peers, peers.journals())) {
             None => here.await,
-            Some(peers) => {
+            Some((peers, Journals::Kafka(partitions))) => {
+                Box::pin(self.of_partitions((peers, partitions), tenants, about, running)).await
+            }
+            Some((peers, Journals::Bucket(census))) => {
                 let others = peers.answering().into_iter();
                 let there =
                     others.map(|peer| self.open_at(peer, tenants, about, running.context()));
@@ -127,40 +149,39 @@ impl Frontend {
                     .into_iter()
                     .flatten()
                     .for_each(|other| all.join(other));
-                let topic = match self.is_of_dropped() {
-                    true => Topic::DROPPED,
-                    false => Topic::SPANS,
-                };
-                account(peers, topic, all, running).await
+                account(census, self.topic(), all, running).await
             }
         };
-        let is_read = |tenure: &Option<Tenure>| {
-            let same = |other: &Option<Tenure>| log(other) == log(tenure);
+        let is_read = |lane: &Progress| {
             all.lanes
                 .iter()
-                .any(|(other, is_read)| *is_read && same(other))
+                .any(|it| it.is_read && it.log() == lane.log())
         };
-        let behind: Vec<_> = all
-            .lanes
-            .iter()
-            .filter(|(tenure, _)| !is_read(tenure))
-            .collect();
-        if !behind.is_empty() {
+        let behind: Vec<&Progress> = all.lanes.iter().filter(|lane| !is_read(lane)).collect();
+        if let Some(lag) = behind.iter().map(|lane| lane.lag.as_secs()).max() {
             self.metrics().behind.inc();
-            let logs: Vec<&Name> = behind
-                .iter()
-                .filter_map(|(tenure, _)| log(tenure))
-                .collect();
+            let logs: Vec<&Name> = behind.iter().filter_map(|lane| lane.log()).collect();
             let what = if logs.is_empty() {
                 "the journal".to_owned()
             } else {
                 named(&logs)
             };
+            let which = match lag {
+                0 => "the newest spans".to_owned(),
+                lag => format!("spans of the last {lag} s"),
+            };
             running.lacks(format!(
-                "the live store is still reading {what}, so the newest spans may be missing"
+                "the live store is still reading {what}, so {which} may be missing"
             ));
         }
         all
+    }
+
+    fn topic(&self) -> Topic {
+        match self.is_of_dropped() {
+            true => Topic::DROPPED,
+            false => Topic::SPANS,
+        }
     }
 
     /// What this process has, after a bounded wait for its logs.
@@ -168,11 +189,13 @@ impl Frontend {
         let wait = self.journal_wait();
         let is_sent = self.is_of_dropped() || self.lanes().catch_up(wait).await;
         let lanes = self.lanes().all();
-        let lives: Vec<Live> = lanes
-            .iter()
-            .map(|lane| self.live_of(lane).clone())
-            .collect();
-        let read = join_all(lives.iter().map(|live| live.catch_up(wait))).await;
+        let lives = lanes.iter().map(|lane| lane.live_of(self.topic()).cloned());
+        let lives: Vec<Option<Live>> = lives.collect();
+        let progress = lanes.iter().map(|lane| self.progress(lane));
+        let mut progress = join_all(progress).await;
+        if let Some(own) = progress.first_mut() {
+            own.is_read &= is_sent;
+        }
         // Before its spans: what leaves the sampler meanwhile is found where it went.
         let trace = about.map(|id| self.trace_state(&lanes, tenants, id));
         let of = tenants.to_vec();
@@ -180,7 +203,10 @@ impl Frontend {
             let mut all = Vec::new();
             for (lane, live) in lives.iter().enumerate() {
                 for (at, tenant) in of.iter().enumerate() {
-                    let places = live.segments(tenant).into_iter().map(Place::Here);
+                    let places = live
+                        .iter()
+                        .flat_map(|it| it.segments(tenant))
+                        .map(Place::Here);
                     all.extend(places.map(|place| (at, Recent { lane, place })));
                 }
             }
@@ -191,16 +217,26 @@ impl Frontend {
             Some(_) => self.catalogue().news(tenant),
             None => News::default(),
         };
-        let tenures = lanes.iter().map(|lane| lane.tenure.clone());
-        let read = read
-            .into_iter()
-            .enumerate()
-            .map(|(lane, is_read)| is_read && (is_sent || lane > 0));
         Snapshot {
-            lanes: tenures.zip(read).collect(),
+            lanes: progress,
             segments,
             news: tenants.iter().map(news).collect(),
             trace: trace.unwrap_or_default(),
+        }
+    }
+
+    async fn progress(&self, lane: &Lane) -> Progress {
+        let sampler = lane.arrivals.as_ref().map(Arrivals::lag);
+        let sampler = sampler.filter(|lag| *lag > SAMPLER_BEHIND);
+        let (is_read, lag) = match (sampler, lane.live_of(self.topic())) {
+            (Some(lag), _) => (false, lag),
+            (None, Some(live)) => (live.catch_up(self.journal_wait()).await, live.log().lag()),
+            (None, None) => (true, Duration::ZERO),
+        };
+        Progress {
+            tenure: lane.tenure.clone(),
+            is_read,
+            lag,
         }
     }
 
@@ -210,31 +246,27 @@ impl Frontend {
             .iter()
             .flat_map(|lane| tenants.iter().map(move |it| (lane, it)))
         {
-            state.is_oversized |= self.live_of(lane).is_oversized(tenant, id);
+            let live = lane.live_of(self.topic());
+            state.is_oversized |= live.is_some_and(|live| live.is_oversized(tenant, id));
             let sampler = lane.arrivals.as_ref().filter(|_| !self.is_of_dropped());
             let sampler = sampler.filter(|_| view.sampling.of(tenant).is_some());
             state.is_held_back |= sampler.is_some_and(|it| it.holds_back(tenant, id));
         }
         state
     }
-
-    fn live_of<'a>(&self, lane: &'a Lane) -> &'a Live {
-        let dropped = lane.dropped.as_ref().filter(|_| self.is_of_dropped());
-        dropped.map_or(&lane.live, |dropped| &dropped.live)
-    }
 }
 
 /// Says which logs nobody answered for, and leaves out those that have ended.
 async fn account(
-    peers: &Peers,
+    census: &Census,
     topic: Topic,
     mut all: Snapshot,
     running: &RunningQuery,
 ) -> Snapshot {
     let lanes = all.lanes.iter();
-    let answered = lanes.filter_map(|(tenure, is_read)| Some((tenure.clone()?, *is_read)));
+    let answered = lanes.filter_map(|lane| Some((lane.tenure.clone()?, lane.is_read)));
     let answered: Vec<_> = answered.collect();
-    let account = peers.census().account(topic, &answered).await;
+    let account = census.account(topic, &answered).await;
     if !account.missing.is_empty() {
         running.lacks(unanswered(&account.missing));
     } else if account.is_unsure {
@@ -243,12 +275,11 @@ async fn account(
                 .to_owned(),
         );
     }
-    let has_ended =
-        |tenure: &Option<Tenure>| log(tenure).is_some_and(|log| account.ended.contains(log));
+    let has_ended = |lane: &Progress| lane.log().is_some_and(|log| account.ended.contains(log));
     all.segments
-        .retain(|(_, recent)| !has_ended(&all.lanes[recent.lane].0));
-    for (tenure, is_read) in &mut all.lanes {
-        *is_read |= has_ended(tenure);
+        .retain(|(_, recent)| !has_ended(&all.lanes[recent.lane]));
+    for lane in &mut all.lanes {
+        lane.is_read |= has_ended(lane);
     }
     all
 }
@@ -260,20 +291,21 @@ fn unanswered(logs: &[Name]) -> String {
     )
 }
 
-fn log(tenure: &Option<Tenure>) -> Option<&Name> {
-    tenure.as_ref().map(|tenure| &tenure.log)
-}
-
-/// As "the logs `a.1.0`, `b.1.0`".
+/// As "the logs `a.1.0`, `b.1.0`", or "partition 3, the sampler of partition 3".
 fn named(logs: &[&Name]) -> String {
-    let names: Vec<String> = logs
-        .iter()
-        .take(NAMED)
-        .map(|log| format!("`{log}`"))
-        .collect();
-    match logs.len() {
-        1 => format!("the log {}", names[0]),
-        ..=NAMED => format!("the logs {}", names.join(", ")),
-        all => format!("the logs {} and {} more", names.join(", "), all - NAMED),
+    let name = |log: &&Name| match log.duty() {
+        None => format!("`{log}`"),
+        Some(Duty::Build) => format!("partition {}", log.slot),
+        Some(Duty::Sample) => format!("the sampler of partition {}", log.slot),
+    };
+    let names: Vec<String> = logs.iter().take(NAMED).map(name).collect();
+    let (what, names) = match logs {
+        [first, ..] if first.duty().is_some() => ("", names.join(", ")),
+        [_] => ("the log ", names.join(", ")),
+        _ => ("the logs ", names.join(", ")),
+    };
+    match logs.len().saturating_sub(NAMED) {
+        0 => format!("{what}{names}"),
+        more => format!("{what}{names} and {more} more"),
     }
 }

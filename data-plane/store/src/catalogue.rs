@@ -271,14 +271,17 @@ impl Catalogue {
         self.tenants.invalidate(tenant);
     }
 
+    /// Has a block among the [news](Self::news).
+    pub fn tell(&self, tenant: TenantId, block: BlockId) {
+        let stored = &mut self.lately.lock().stored;
+        let is_old = |(at, ..): &mut (Instant, _, _)| at.elapsed() >= self.news_for();
+        while stored.pop_front_if(is_old).is_some() {}
+        stored.push_back((Instant::now(), tenant, block));
+    }
+
     /// Lists a block that was stored just now.
     pub fn add(&self, meta: Meta) {
-        {
-            let stored = &mut self.lately.lock().stored;
-            let is_old = |(at, ..): &mut (Instant, _, _)| at.elapsed() >= self.news_for();
-            while stored.pop_front_if(is_old).is_some() {}
-            stored.push_back((Instant::now(), meta.tenant.clone(), meta.block));
-        }
+        self.tell(meta.tenant.clone(), meta.block);
         // Whoever asks for another tenant's blocks later finds it in the store.
         if let Some(entry) = self.tenants.get(&meta.tenant) {
             entry.add(Arc::new(meta));

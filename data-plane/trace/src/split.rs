@@ -1,6 +1,8 @@
 //! Cuts an export request into pieces by trace, in one pass. Spans are copied as they are; each piece repeats the resources and scopes
 //! of its spans.
 
+use std::collections::BTreeMap;
+
 use takt_model::TraceId;
 
 use crate::pick::{note_size, noted_size};
@@ -17,21 +19,69 @@ struct Scope<'a> {
     spans: Vec<(usize, &'a [u8])>,
 }
 
+/// Pieces may be so long together whatever the request's length is, and so many times that.
+const FREE_BYTES: usize = 32 << 20;
+const MOST_TIMES: usize = 8;
+
+/// Some spans of a request, and how many bytes those are without what they have in common.
+#[derive(Debug, Clone, Default)]
+struct Piece {
+    request: Vec<u8>,
+    weight: u64,
+}
+
 /// Cuts an encoded `ExportTraceServiceRequest` into `count` of them; `piece_of` says of each trace into which it goes. Pieces without
-/// spans are empty. Their [noted sizes](noted_size) sum to that of the request: nobody pays for what is repeated.
+/// spans are empty. Their [noted sizes](noted_size) sum to that of the request: nobody pays for what is repeated. None if so much would
+/// be repeated that the pieces are many times the request.
 ///
 /// # Errors
 /// When the bytes are no such message.
-///
-/// # Panics
-/// When `piece_of` names none of `count`.
 pub fn split(
     request: &[u8],
     count: usize,
+    piece_of: impl FnMut(TraceId) -> usize,
+) -> Result<Option<Vec<Vec<u8>>>, Malformed> {
+    let Some(mut pieces) = cut(request, request.len() / count.max(1) * 3 / 2, piece_of)? else {
+        return Ok(None);
+    };
+    pieces.resize(count.max(pieces.len()), Piece::default());
+    let mut size = noted_size(request);
+    let mut weight: u64 = pieces.iter().map(|piece| piece.weight).sum();
+    for piece in pieces.iter_mut().filter(|piece| piece.weight > 0) {
+        let share = size.saturating_mul(piece.weight) / weight;
+        (size, weight) = (size - share, weight - piece.weight);
+        note_size(&mut piece.request, share);
+    }
+    Ok(Some(pieces.into_iter().map(|it| it.request).collect()))
+}
+
+/// A trace, and a request with its spans alone.
+pub type Trace = (TraceId, Vec<u8>);
+
+/// One request for each trace, in the order of their first spans, without a noted size. None as for [`split`].
+///
+/// # Errors
+/// When the bytes are no such message.
+pub fn by_trace(request: &[u8]) -> Result<Option<Vec<Trace>>, Malformed> {
+    let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
+    let pieces = cut(request, 0, |trace| {
+        *places.entry(trace).or_insert_with(|| {
+            ids.push(trace);
+            ids.len() - 1
+        })
+    })?;
+    let requests = |pieces: Vec<Piece>| pieces.into_iter().map(|piece| piece.request);
+    Ok(pieces.map(|pieces| ids.into_iter().zip(requests(pieces)).collect()))
+}
+
+/// A piece is expected to have about so many bytes.
+fn cut(
+    request: &[u8],
+    expected: usize,
     mut piece_of: impl FnMut(TraceId) -> usize,
-) -> Result<Vec<Vec<u8>>, Malformed> {
-    let mut pieces = vec![Vec::new(); count];
-    let mut weights = vec![0; count];
+) -> Result<Option<Vec<Piece>>, Malformed> {
+    let mut pieces: Vec<Piece> = Vec::new();
+    let mut room = FREE_BYTES.max(request.len().saturating_mul(MOST_TIMES));
     let mut last = None;
     let mut piece_of = |trace| match last {
         Some((known, piece)) if known == trace => piece,
@@ -41,29 +91,36 @@ pub fn split(
         let (others, scopes) = children(resource.0, CHILDREN)?;
         let scopes = scopes.iter().map(|scope| read(scope.0, &mut piece_of));
         let scopes = scopes.collect::<Result<Vec<_>, _>>()?;
-        let spans = || scopes.iter().flat_map(|scope| &scope.spans);
-        spans().for_each(|(piece, span)| weights[*piece] += span.len() as u64);
-        let mut present: Vec<usize> = spans().map(|(piece, _)| *piece).collect();
-        present.sort_unstable();
-        present.dedup();
-        for piece in present {
-            let out = &mut pieces[piece];
-            if out.is_empty() {
-                out.reserve(request.len() / count * 3 / 2);
+        // Each piece with the scopes that have spans for it.
+        let mut present = Vec::new();
+        for (at, scope) in scopes.iter().enumerate() {
+            for spans in scope.spans.chunk_by(|one, next| one.0 == next.0) {
+                present.push((spans[0].0, at, spans));
             }
-            put_message(out, RESOURCE_SPANS, |out| {
+        }
+        present.sort_unstable_by_key(|(piece, at, _)| (*piece, *at));
+        for of_piece in present.chunk_by(|one, next| one.0 == next.0) {
+            let number = of_piece[0].0;
+            pieces.resize(pieces.len().max(number + 1), Piece::default());
+            let Piece { request, weight } = &mut pieces[number];
+            let before = request.len();
+            if before == 0 {
+                request.reserve(expected);
+            }
+            put_message(request, RESOURCE_SPANS, |out| {
                 others.iter().for_each(|field| out.extend_from_slice(field));
-                scopes.iter().for_each(|scope| scope.put(out, piece));
+                for (_, at, spans) in of_piece {
+                    *weight += spans.iter().map(|(_, it)| it.len() as u64).sum::<u64>();
+                    scopes[*at].put(out, spans);
+                }
             });
+            match room.checked_sub(request.len() - before) {
+                Some(left) => room = left,
+                None => return Ok(None),
+            }
         }
     }
-    let (mut size, mut weight) = (noted_size(request), weights.iter().sum::<u64>());
-    for (piece, own) in pieces.iter_mut().zip(weights).filter(|(_, own)| *own > 0) {
-        let share = size.saturating_mul(own) / weight;
-        (size, weight) = (size - share, weight - own);
-        note_size(piece, share);
-    }
-    Ok(pieces)
+    Ok(Some(pieces))
 }
 
 /// A child message, and the same with its tag and length.
@@ -107,22 +164,18 @@ fn trace_of(span: &[u8]) -> Result<TraceId, Malformed> {
 }
 
 impl Scope<'_> {
-    fn put(&self, out: &mut Vec<u8>, piece: usize) {
-        let first = self.spans.partition_point(|(of, _)| *of < piece);
-        let end = self.spans.partition_point(|(of, _)| *of <= piece);
-        if first < end {
-            put_message(out, CHILDREN, |out| {
-                let spans = self.spans[first..end].iter().map(|(_, span)| span);
-                let fields = self.others.iter().chain(spans);
-                fields.for_each(|field| out.extend_from_slice(field));
-            });
-        }
+    fn put(&self, out: &mut Vec<u8>, spans: &[(usize, &[u8])]) {
+        put_message(out, CHILDREN, |out| {
+            let fields = self.others.iter().chain(spans.iter().map(|(_, span)| span));
+            fields.for_each(|field| out.extend_from_slice(field));
+        });
     }
 }
 
 #[cfg(test)]
 mod tests {
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
     use proptest::prelude::*;
     use prost::Message as _;
 
@@ -134,7 +187,7 @@ mod tests {
         fn each_piece_is_the_request_without_the_others_and_none_is_billed_twice(request in crate::arbitrary::request()) {
             let request = request.encode_to_vec();
             let piece_of = |trace: TraceId| usize::from(trace.0[15]) % 3;
-            let pieces = split(&request, 3, piece_of).unwrap();
+            let pieces = split(&request, 3, piece_of).unwrap().unwrap();
             for (number, piece) in pieces.iter().enumerate() {
                 let picked = pick(&request, |trace, _| match piece_of(trace) == number {
                     true => Choice::AsItIs,
@@ -148,5 +201,26 @@ mod tests {
                 prop_assert_eq!(billed, request.len() as u64);
             }
         }
+    }
+
+    #[test]
+    fn a_long_resource_is_not_repeated_for_thousands_of_traces() {
+        let request = |traces: u16| {
+            let span = |trace: u16| Span {
+                trace_id: u128::from(trace).to_be_bytes().to_vec(),
+                ..Span::default()
+            };
+            let resource_spans = vec![ResourceSpans {
+                schema_url: "x".repeat(1 << 20),
+                scope_spans: vec![ScopeSpans {
+                    spans: (0..traces).map(span).collect(),
+                    ..ScopeSpans::default()
+                }],
+                ..ResourceSpans::default()
+            }];
+            ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+        };
+        assert_eq!(by_trace(&request(3)).unwrap().unwrap().len(), 3);
+        assert_eq!(by_trace(&request(5000)).unwrap(), None);
     }
 }

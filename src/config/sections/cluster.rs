@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use takt_reconcile::generation::BEACON_EVERY;
 
-use super::Backend;
+use super::{Backend, Ingest, Role, Target};
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
@@ -28,11 +28,52 @@ pub(crate) enum Ack {
 
 words!(Ack, "`bucket` or `disk`": Ack::Bucket = "bucket", Ack::Disk = "disk");
 
+/// With whom a process has to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Company {
+    Alone,
+    /// Others like itself, and a bucket.
+    Bucket,
+    /// Other roles, over Kafka; the control plane is one of its own, or not.
+    Kafka {
+        has_control: bool,
+    },
+}
+
+impl Company {
+    pub(super) fn of(
+        fields: &mut Fields<'_, '_, '_>,
+        target: &Target,
+        cluster: Option<&Cluster>,
+        ingest: &Ingest,
+    ) -> Self {
+        if ingest.kafka.is_none() && !target.is_all() {
+            fields.refuse("target", format!("is `{target}`, and roles apart meet in Kafka: set `ingest.kafka.address` and `cluster.enabled`, or play `all`"));
+        }
+        match (cluster, &ingest.kafka) {
+            (None, None) => Self::Alone,
+            (Some(_), None) => Self::Bucket,
+            (None, Some(_)) => {
+                fields.refuse("ingest.kafka.address", "needs `cluster.enabled`, which says where in the bucket it is noted what is in blocks");
+                Self::Alone
+            }
+            (Some(cluster), Some(_)) => {
+                if cluster.ack == Ack::Disk {
+                    fields.refuse("cluster.ack", "is for journals in the bucket; over Kafka spans are acknowledged when all in-sync replicas have them");
+                }
+                Self::Kafka {
+                    has_control: target.has(Role::ControlPlane),
+                }
+            }
+        }
+    }
+}
+
 impl Cluster {
     /// Nothing for a process that is alone.
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Option<Self> {
         fields.section("cluster", "Many processes with this same file behind any balancer, and nothing beside them but the object store of `storage`; see docs/scaling.md.", |fields| {
-            let enabled: bool = fields.value("enabled", "false", "Whether this process is one of them. Its journal is in the bucket then, where it also finds the others; they reach it at `control.listen_address`.");
+            let enabled: bool = fields.value("enabled", "false", "Whether this process is one of them. Its journal is in the bucket then, or in `ingest.kafka`. The bucket is where it also finds the others; they reach it at `control.listen_address`.");
             let cluster = Self {
                 bucket: fields.optional("bucket", "that of the blocks; for a directory, `PATH-cluster` beside it", "The bucket, container or shared directory for journals and for the backup of the control plane. It is reached like that of the blocks."),
                 prefix: fields.value("prefix", "takt-cluster", "Below which they are there. It must lie outside the prefix of the blocks, where every name is taken for a tenant's."),

@@ -17,6 +17,7 @@ use takt_policy::shards::number_of;
 use takt_reconcile::{Waits, budgets};
 use takt_server::auth::Role;
 
+use super::Company;
 use crate::config::certificates::{Certificates, Given};
 use crate::config::fields::Fields;
 use crate::config::value::words;
@@ -134,7 +135,8 @@ impl Given for ClientId {
 }
 
 impl Control {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, is_cluster: bool) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, company: Company) -> Self {
+        let is_cluster = company != Company::Alone;
         fields.section("control", "The control plane: tenants, overrides and who changed them.", |fields| {
             let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Where the control log and the last view are.");
             let listen: Option<SocketAddr> = fields.optional("listen_address", "none: this node is alone", "Where other nodes of the control plane reach this one, for Raft and for changes they pass on. With it, the node waits for `takt ctl cluster bootstrap` or to be taken in, unless `cluster.enabled`: then the processes find each other, and hand spans and questions on by this port, too. Whoever reaches it is believed, so set `tls` or keep it private.");
@@ -145,18 +147,14 @@ impl Control {
                 let name = if join.is_empty() { "advertise_address" } else { "join" };
                 fields.refuse(name, "needs `control.listen_address`, where the others reach this node");
             }
-            let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Where the control plane is when it is elsewhere, such as `control-1:9096,control-2:9096`: the `control.listen_address` of its nodes, which are told by `control.tls`. One that does not answer is passed over; while none does, the last view stands.");
-            let addresses = addresses.unwrap_or_default();
-            if listen.is_some() && !addresses.is_empty() {
-                fields.refuse("addresses", "says that the control plane is elsewhere, and `control.listen_address` that it is here; keep one");
-            }
+            let addresses = addresses(fields, company, listen);
             let node: Option<String> = fields.optional("node", "none; in a cluster, the name of the machine", "What this node calls itself to the control plane, for as long as it keeps its disk. Without a name it is given no partitions and no leases, and is not counted among those that share rates.");
             let host = fields.surroundings().host.clone().filter(|_| is_cluster);
             let node = node.or_else(|| host.clone());
             let everywhere = listen.filter(|listen| listen.ip().is_unspecified());
             let advertise = advertise.or_else(|| Some(format!("{}:{}", host?, everywhere?.port())));
             if is_cluster {
-                in_cluster(fields, listen, node.as_deref(), [("join", &join), ("addresses", &addresses)]);
+                in_cluster(fields, listen, node.as_deref(), &join);
             }
             let number = node.as_deref().filter(|_| is_cluster).map_or(1, number_of);
             let zone: String = fields.value("zone", "default", "Where this node stands. Two zones do not fail together.");
@@ -215,7 +213,7 @@ fn in_cluster(
     fields: &mut Fields<'_, '_, '_>,
     listen: Option<SocketAddr>,
     node: Option<&str>,
-    lists: [(&'static str, &[String]); 2],
+    join: &[String],
 ) {
     if listen.is_none_or(|listen| listen.port() == 0) {
         fields.refuse("listen_address", "is where the other processes of a cluster reach this one; give it, such as `0.0.0.0:9096`");
@@ -226,12 +224,35 @@ fn in_cluster(
             "names the journals of this process in a cluster; give one without `/`",
         );
     }
-    for (name, _) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
-        fields.refuse(
-            name,
-            "is of no use in a cluster, whose processes find each other in the bucket; take it out",
-        );
+    if !join.is_empty() {
+        fields.refuse("join", NO_USE);
     }
+}
+
+const NO_USE: &str =
+    "is of no use in a cluster, whose processes find each other in the bucket; take it out";
+
+/// None for a process that has the control plane itself.
+fn addresses(
+    fields: &mut Fields<'_, '_, '_>,
+    company: Company,
+    listen: Option<SocketAddr>,
+) -> Vec<String> {
+    let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Where the control plane is when it is elsewhere, such as `control-1:9096,control-2:9096`: the `control.listen_address` of its nodes, which are told by `control.tls`. One that does not answer is passed over; while none does, the last view stands. Over Kafka it is for processes without the role `control-plane`, and the others pass it over.");
+    let addresses = addresses.unwrap_or_default();
+    let problem = match (company, addresses.is_empty()) {
+        (Company::Kafka { has_control: true }, _) => return Vec::new(),
+        (Company::Kafka { .. }, true) => {
+            "is missing: this process has not the role `control-plane`, and has to be told where those are that have, such as `control-1:9096`"
+        }
+        (Company::Bucket, false) => NO_USE,
+        (Company::Alone, false) if listen.is_some() => {
+            "says that the control plane is elsewhere, and `control.listen_address` that it is here; keep one"
+        }
+        _ => return addresses,
+    };
+    fields.refuse("addresses", problem);
+    addresses
 }
 
 /// Nothing if nobody is told.

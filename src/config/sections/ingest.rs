@@ -15,6 +15,8 @@ pub(crate) struct Ingest {
     pub(crate) max_block_bytes: ByteSize,
     pub(crate) max_live_bytes: ByteSize,
     pub(crate) decision_wait: Duration,
+    /// `None` where the journal is elsewhere.
+    pub(crate) kafka: Option<takt_kafka::Settings>,
 }
 
 impl Ingest {
@@ -53,6 +55,7 @@ impl Ingest {
                     "10s",
                     "How long spans of tenants with sampling policies wait for the rest of their trace before it is kept or dropped; they are found after that.",
                 ),
+                kafka: super::kafka::read(fields, server),
             };
             if ingest.max_block_spans == 0 {
                 fields.refuse("max_block_spans", "must be greater than zero");

@@ -60,3 +60,16 @@ fn address(_name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Address> {
         timeout,
     })
 }
+
+pub(super) fn check(
+    fields: &mut Fields<'_, '_, '_>,
+    routing: &Settings,
+    overrides: &takt_model::Limits,
+) {
+    for cell in [&overrides.read_also, &overrides.mirror_cell] {
+        if !cell.is_empty() && cell != "here" && !routing.names().any(|known| known == *cell) {
+            let unknown = format!("name the cell `{cell}`, which is not in `routing.cells`");
+            fields.refuse("overrides", unknown);
+        }
+    }
+}

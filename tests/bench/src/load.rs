@@ -107,7 +107,7 @@ async fn worker(
 }
 
 /// What to add to the times of the corpus so that the newest is now.
-fn shift_to_now(newest: u64) -> anyhow::Result<i64> {
+pub(crate) fn shift_to_now(newest: u64) -> anyhow::Result<i64> {
     Ok(i64::try_from(now()?.as_nanos())? - i64::try_from(newest)?)
 }
 

@@ -6,6 +6,7 @@
 mod load;
 mod numbers;
 mod questions;
+mod roles;
 mod scale;
 mod scans;
 mod target;
@@ -54,6 +55,9 @@ struct Arguments {
     /// An earlier binary, to be run alone beside them.
     #[arg(long, requires = "scale")]
     before: Option<PathBuf>,
+    /// Instead: roles apart, over a broker of Kafka from the jars in this directory.
+    #[arg(long, conflicts_with = "scale", value_name = "JARS")]
+    roles: Option<PathBuf>,
 }
 
 /// Between one time over and the next, so that the spans spread over hours.
@@ -79,6 +83,14 @@ impl Arguments {
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     let corpus = Corpus::open(&arguments.corpus)?;
+    if let Some(jars) = &arguments.roles {
+        let takt = arguments.takt.canonicalize()?;
+        println!(
+            "{}",
+            Box::pin(roles::run(&takt, jars, &corpus, arguments.spans)).await?
+        );
+        return Ok(());
+    }
     if arguments.scale {
         let (takt, before) = (arguments.takt.canonicalize()?, arguments.before.as_deref());
         let table = scale::run(&takt, before, &corpus, arguments.spans).await?;

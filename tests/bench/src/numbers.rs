@@ -101,7 +101,7 @@ pub(crate) fn table(columns: &[(&str, Numbers)]) -> String {
     out
 }
 
-fn percentiles(times: &[Duration]) -> String {
+pub(crate) fn percentiles(times: &[Duration]) -> String {
     let mut sorted = times.to_vec();
     sorted.sort_unstable();
     let at =

@@ -112,7 +112,7 @@ impl Drop for CacheServer {
 }
 
 #[expect(clippy::print_stderr, reason = "a test that has no server says so")]
-fn program(variable: &str) -> Option<PathBuf> {
+pub(crate) fn program(variable: &str) -> Option<PathBuf> {
     let found = std::env::var_os(variable);
     if found.is_none() {
         eprintln!("NOT RUN: {variable} is not set; `make test` installs the server and sets it");

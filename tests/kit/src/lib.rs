@@ -2,13 +2,14 @@
 //!
 //! [`Server`] starts, stops, kills and restarts it over one directory. [`Corpus`] reads recorded
 //! requests and replays them with fresh ids and times. [`Sender`] sends requests over gRPC;
-//! [`Client`] asks. [`Shim`] stands before an object store; [`Bucket`] is one that speaks HTTP, and fails. [`CacheServer`] is a real Redis or memcached. [`Cluster`] makes several servers one. [`outage()`] takes a control plane away. [`Usage`] is what the process has cost so far.
+//! [`Client`] asks. [`Shim`] stands before an object store; [`Bucket`] is one that speaks HTTP, and fails. [`CacheServer`] is a real Redis or memcached. [`Cluster`] makes several servers one, and [`Deployment`] gives them roles over real [`Broker`]s. [`outage()`] takes a control plane away. [`Usage`] is what the process has cost so far.
 
 mod bucket;
 mod cache;
 mod client;
 mod cluster;
 mod corpus;
+mod kafka;
 mod outage;
 mod sender;
 mod server;
@@ -21,6 +22,7 @@ pub use cache::CacheServer;
 pub use client::{Answer, Client, eventually};
 pub use cluster::Cluster;
 pub use corpus::{Corpus, Replay, spans_by_trace};
+pub use kafka::{Broker, Deployment};
 pub use outage::{Control, Outage, outage};
 pub use sender::{Acknowledged, Sender};
 pub use server::{Server, Signal};

@@ -1551,6 +1551,9 @@ pub struct Heartbeat {
     /// Counts the heartbeats of a process, so that an answer says which it answers.
     #[prost(uint64, tag = "11")]
     pub sequence: u64,
+    /// It asks to be drained, or to take work again. Said until it is so; without it, what an operator has asked for stands.
+    #[prost(bool, optional, tag = "12")]
+    pub drain: ::core::option::Option<bool>,
 }
 /// How a node is getting on with a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -736,12 +736,15 @@ pub struct OpenResponse {
 pub struct Lane {
     #[prost(string, tag = "1")]
     pub log: ::prost::alloc::string::String,
-    /// 0 for who began the log; greater for each who took it over.
+    /// 0 for who began the log; greater for each who took it over. Of a partition of Kafka: another each time it is read anew.
     #[prost(uint64, tag = "2")]
     pub term: u64,
     /// Not all of it is read yet.
     #[prost(bool, tag = "3")]
     pub behind: bool,
+    /// How long ago the last record came that is read, where that is known.
+    #[prost(uint64, tag = "4")]
+    pub lag_nanoseconds: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Segment {

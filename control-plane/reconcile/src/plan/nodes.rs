@@ -30,6 +30,14 @@ pub(super) fn seen(state: &State, observed: &Observed, waits: &Waits, now: UnixN
                 profile: heartbeat.profile.clone(),
             }
         });
+        let known = state.nodes.by_name.get(name);
+        if known.is_some_and(|node| node.incarnation == heartbeat.incarnation) {
+            let (node, if_match) = (name.clone(), None);
+            wishes.extend(heartbeat.drain.map(|drain| match drain {
+                true => Command::Drain { node, if_match },
+                false => Command::Resume { node, if_match },
+            }));
+        }
     }
     for (name, node) in &state.nodes.by_name {
         let heard = observed

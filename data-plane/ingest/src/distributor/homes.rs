@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
-use takt_follower::View;
-use takt_journal::AppendError;
+use takt_follower::{Role, View};
+use takt_journal::{Append, AppendError, Topic};
+use takt_kafka::Kafka;
 use takt_model::{TenantId, TraceId};
 use takt_peers::{Peer, Peers, Seat};
 use takt_policy::shards::{partition_of, shard_of_trace};
@@ -53,7 +54,7 @@ impl Distributor {
         tried: Vec<u32>,
     ) -> BoxFuture<'a, Result<LeftOut, Refusal>> {
         let delivered = async move {
-            let seats = peers.seats(view);
+            let seats = peers.seats(view, Role::LiveStore);
             let homes = view.homes(tenant, |it| {
                 seats.contains_key(&it.number) && !tried.contains(&it.number)
             });
@@ -90,6 +91,32 @@ impl Distributor {
             Ok(all)
         };
         delivered.boxed()
+    }
+
+    /// Over Kafka a trace's home is a partition.
+    pub(super) async fn produce(
+        &self,
+        kafka: &Kafka,
+        (tenant, view): (&TenantId, &View),
+        spans: Bytes,
+    ) -> Result<(), AppendError> {
+        let topic = view
+            .sampling
+            .of(tenant)
+            .map_or(Topic::SPANS, |_| Topic::ARRIVALS);
+        let homes = view.partitions_of(tenant, kafka.partitions(topic));
+        if homes.is_empty() {
+            return Err(AppendError::Failed(
+                "no partition takes spans yet".to_owned(),
+            ));
+        }
+        let (now, pieces) = (self.clock.now(), cut(spans, &homes).await);
+        let pieces = homes
+            .into_iter()
+            .zip(pieces)
+            .filter(|(_, it)| !it.is_empty());
+        let pieces = pieces.map(|(home, piece)| (home, Append::of(tenant, now, piece)));
+        kafka.append(topic, pieces.collect()).await
     }
 
     /// Traffic between zones is paid for, so there it is packed.
@@ -136,7 +163,7 @@ impl Distributor {
             return Err(Refusal::TooManyTraces);
         }
         let (mut left_out, mut refused) = (LeftOut::default(), None);
-        if self.lanes.own().live.has_oversized(tenant)
+        if self.live().is_some_and(|live| live.has_oversized(tenant))
             && let Ok(examined) = self.examine(tenant, spans.clone()).await
             && examined.found.refused > 0
         {
@@ -183,9 +210,9 @@ async fn cut(spans: Bytes, homes: &[u32]) -> Vec<Bytes> {
             homes.iter().position(|it| Some(*it) == home).unwrap_or(0)
         };
         match split(&spans, homes.len(), place) {
-            Ok(pieces) => pieces.into_iter().map(Bytes::from).collect(),
-            // It was scanned, so this does not happen; nothing is lost if it does.
-            Err(_) => vec![spans],
+            Ok(Some(pieces)) => pieces.into_iter().map(Bytes::from).collect(),
+            // Its traces are found away from home, too.
+            Ok(None) | Err(_) => vec![spans],
         }
     };
     if is_long {

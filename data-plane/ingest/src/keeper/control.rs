@@ -11,13 +11,10 @@ use takt_journal::bucket::Name;
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_peers::Peers;
-use takt_wire::takt::admin::v1::Resource;
 use takt_wire::takt::control::v1::lease_service_client::LeaseServiceClient;
 use takt_wire::takt::control::v1::{AcquireLeaseRequest, ReleaseLeaseRequest};
 use tokio::time::timeout;
 
-/// Of the names of leases.
-const PREFIX: &str = "journal/";
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 #[async_trait]
@@ -58,10 +55,6 @@ impl<S> fmt::Debug for ControlPlane<S> {
     }
 }
 
-fn lease(log: &Name) -> String {
-    format!("{PREFIX}{log}")
-}
-
 #[async_trait]
 impl<S: Source> Control for ControlPlane<S> {
     async fn announce(&self) {
@@ -69,14 +62,13 @@ impl<S: Source> Control for ControlPlane<S> {
     }
 
     fn is_free(&self, log: &Name) -> bool {
-        let (view, lease) = (self.view.load(), lease(log));
-        view.rows.get(Resource::Lease, "", &lease).is_none()
+        self.view.load().holder_of(&log.lease()).is_none()
     }
 
     async fn acquire(&self, log: &Name) -> bool {
         let request = AcquireLeaseRequest {
             command_id: takt_kit::ids::random().to_string(),
-            lease: lease(log),
+            lease: log.lease(),
             node: self.peers.own().node.clone(),
             incarnation: self.incarnation,
         };
@@ -90,14 +82,14 @@ impl<S: Source> Control for ControlPlane<S> {
     }
 
     async fn release_others(&self, kept: &BTreeSet<Name>) {
-        for held in self.view.load().leases_of(&self.peers.own().node) {
-            let log = held
-                .lease
-                .strip_prefix(PREFIX)
-                .and_then(|log| log.parse().ok());
-            if log.is_none_or(|log| kept.contains(&log)) {
-                continue;
-            }
+        let kept: BTreeSet<String> = kept.iter().map(Name::lease).collect();
+        let mut others: Vec<_> = self.view.load().leases("").collect();
+        others.retain(|it| {
+            it.node == self.peers.own().node
+                && Name::is_lease(&it.lease)
+                && !kept.contains(&it.lease)
+        });
+        for held in others {
             let request = ReleaseLeaseRequest {
                 command_id: takt_kit::ids::random().to_string(),
                 lease: held.lease,

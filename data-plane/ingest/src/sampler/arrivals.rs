@@ -1,6 +1,5 @@
 //! A sampler as others see it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,11 +14,10 @@ use tokio::sync::watch;
 pub struct Arrivals {
     /// What comes in here is sampled.
     pub intake: Arc<dyn Intake>,
-    pub(super) log: Arc<dyn Log>,
-    pub(super) read: watch::Receiver<Offset>,
+    pub(crate) log: Arc<dyn Log>,
+    pub(crate) read: watch::Receiver<Offset>,
     pub(super) copied: watch::Receiver<Offset>,
     pub(super) forgotten: watch::Receiver<Offset>,
-    pub(super) restoring: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
     pub(super) window: Arc<Mutex<Window>>,
 }
 
@@ -37,12 +35,10 @@ impl Arrivals {
         }
     }
 
-    /// Held by whoever brings a tenant's traces back or takes them out: else one could be brought back twice, or when it is to be gone.
+    /// How long ago the last arrival came that is read, where that is known.
     #[must_use]
-    pub fn restoring(&self, tenant: &TenantId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut all = self.restoring.lock();
-        all.retain(|_, lock| Arc::strong_count(lock) > 1);
-        Arc::clone(all.entry(tenant.clone()).or_default())
+    pub fn lag(&self) -> Duration {
+        self.log.lag()
     }
 
     /// Has the spans that still come of a trace follow those that were brought back.
@@ -58,7 +54,7 @@ impl Arrivals {
     }
 
     async fn at_end(&self, progress: &watch::Receiver<Offset>) {
-        let (end, mut progress) = (*self.log.watch().borrow(), progress.clone());
+        let (end, mut progress) = (self.log.end().await, progress.clone());
         // It only ends with the sampler, which is when nobody waits any more.
         let _ended = progress.wait_for(|at| *at >= end).await;
     }

@@ -264,7 +264,7 @@ impl Chain {
         state.mark >= *self.end.borrow() && state.queued + state.sent == 0
     }
 
-    pub(super) async fn end(&self) -> Result<(), AppendError> {
+    pub(super) async fn write_end(&self) -> Result<(), AppendError> {
         let end = Waiting {
             ends: true,
             ..Waiting::default()
@@ -351,14 +351,8 @@ impl Intake for Chain {
         if bytes > limit {
             return Err(AppendError::TooLarge { bytes, limit });
         }
-        let record = Append {
-            tenant: tenant.clone(),
-            received,
-            origin: None,
-            body,
-        };
         let waiting = Waiting {
-            records: vec![record],
+            records: vec![Append::of(tenant, received, body)],
             ..Waiting::default()
         };
         self.write(waiting, true).await
@@ -443,7 +437,10 @@ impl Log for Chain {
         if before > self.state.lock().mark {
             self.note(vec![Note::Mark(before)]).await?;
         }
-        let (from, to) = self.state.lock().deletable;
+        let (from, mut to) = self.state.lock().deletable;
+        if self.end.borrow().0 == 0 {
+            to = to.saturating_sub(self.settings.notes_kept);
+        }
         let stays = |number: &u64| self.fences.contains(number) && !Flaw::ForgetFences.is_on();
         let deleted = self
             .objects

@@ -112,10 +112,7 @@ impl Tail {
             notes.append(&mut waiting.notes);
         }
         // So the next owner need not unpack records to know how far their source was copied.
-        let origins = records.iter().filter_map(|record| record.origin);
-        let last: std::collections::BTreeMap<_, _> =
-            origins.map(|origin| (origin.log, origin)).collect();
-        notes.extend(last.into_values().map(Note::Copied));
+        notes.extend(Note::copied(&records));
         notes.iter().for_each(|note| self.cuts.apply(note));
 
         let ends = batch.iter().any(|waiting| waiting.ends);

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use super::{Place, Recent, Snapshot, TraceState, wire};
+use super::{Place, Progress, Recent, Snapshot, TraceState, wire};
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::question::Question;
@@ -92,13 +92,14 @@ impl Frontend {
         };
         let lanes = opened.lanes.iter().map(|lane| {
             let (log, term) = (lane.log.parse().ok()?, lane.term);
-            Some((Some(Tenure { log, term }), !lane.behind))
+            Some(Progress {
+                tenure: Some(Tenure { log, term }),
+                is_read: !lane.behind,
+                lag: Duration::from_nanos(lane.lag_nanoseconds),
+            })
         });
         let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
-        let logs: Vec<_> = lanes
-            .iter()
-            .filter_map(|(tenure, _)| super::log(tenure))
-            .collect();
+        let logs: Vec<_> = lanes.iter().filter_map(Progress::log).collect();
         let session = Arc::new(Session {
             peer,
             snapshot: opened.snapshot,

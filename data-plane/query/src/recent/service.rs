@@ -113,10 +113,11 @@ impl LiveService {
             }
             told.push(message);
         }
-        let lanes = lanes.into_iter().map(|(tenure, is_read)| proto::Lane {
-            term: tenure.as_ref().map_or(0, |it| it.term),
-            log: tenure.map(|it| it.log.to_string()).unwrap_or_default(),
-            behind: !is_read,
+        let lanes = lanes.into_iter().map(|lane| proto::Lane {
+            term: lane.tenure.as_ref().map_or(0, |it| it.term),
+            log: lane.log().map(ToString::to_string).unwrap_or_default(),
+            behind: !lane.is_read,
+            lag_nanoseconds: u64::try_from(lane.lag.as_nanos()).unwrap_or(u64::MAX),
         });
         let news = news.into_iter().map(|news| proto::News {
             blocks: news

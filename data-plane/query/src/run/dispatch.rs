@@ -159,7 +159,10 @@ impl Dispatch {
         job: &Job,
         context: &QueryContext,
     ) -> Option<Done> {
-        let Seat::At(peer, _) = frontend.peers()?.owner_of(job.meta.block.0.as_bytes()) else {
+        let Seat::At(peer, _) = frontend
+            .peers()?
+            .owner_of(takt_follower::Role::Querier, job.meta.block.0.as_bytes())
+        else {
             return None;
         };
         let settings = frontend.settings();

@@ -44,13 +44,12 @@ impl Frontend {
         let mut traces: Vec<_> = ids.iter().map(|id| (*id, None)).collect();
         traces.sort_by_key(|(id, _)| *id);
         traces.dedup();
-        let (tenant, Some(arrivals)) = (self.one(tenants)?, self.lanes().own().arrivals.clone())
-        else {
-            return Ok(Restored::default());
-        };
-        let _alone = arrivals.restoring(tenant).lock_owned().await;
+        let tenant = self.one(tenants)?;
+        let _alone = self.lanes().restoring(tenant).lock_owned().await;
         let restored = self.bring_back(tenant, traces).await?;
-        ids.iter().for_each(|id| arrivals.restored(tenant, *id));
+        for sampler in self.samplers() {
+            ids.iter().for_each(|id| sampler.restored(tenant, *id));
+        }
         if restored.traces == 0 {
             self.all_here(tenants)?;
         }
@@ -85,7 +84,7 @@ impl Frontend {
         traces: Vec<(TraceId, Decision)>,
     ) {
         // Nobody else is to wait for a redaction.
-        let Ok(_alone) = arrivals.restoring(&tenant).try_lock_owned() else {
+        let Ok(_alone) = self.lanes().restoring(&tenant).try_lock_owned() else {
             return;
         };
         let wanted: Vec<_> = traces

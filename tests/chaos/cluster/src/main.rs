@@ -2,10 +2,11 @@
 //!
 //! `server` is about one process and the spans it acknowledged, `outage` about a data plane that is left alone, `store`
 //! about an object store that is away, `cluster` about the several nodes of a control plane and the commands they acknowledged,
-//! `scale` about many processes over one bucket and the spans they acknowledged.
+//! `scale` about many processes over one bucket and the spans they acknowledged, `kafka` about roles apart and their brokers.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
+mod kafka;
 mod outage;
 mod random;
 mod scale;
@@ -26,6 +27,8 @@ enum Program {
     Cluster(cluster::Arguments),
     /// Runs many processes over one bucket while they come, go, die and sleep, and the bucket fails.
     Scale(scale::Arguments),
+    /// Runs roles apart over three brokers while both die and sleep, and partitions come and go.
+    Kafka(kafka::Arguments),
 }
 
 #[tokio::main]
@@ -35,6 +38,7 @@ async fn main() -> anyhow::Result<()> {
         Program::Outage(arguments) => outage::run(arguments).await,
         Program::Store(arguments) => store::run(arguments).await,
         Program::Scale(arguments) => scale::run(arguments).await,
+        Program::Kafka(arguments) => kafka::run(arguments).await,
         Program::Cluster(arguments) => cluster::run(arguments).await,
     }
 }

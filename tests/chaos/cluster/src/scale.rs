@@ -4,7 +4,7 @@
 //! All the time an answer has what was acknowledged, or says that it is partial; after each fault answers are whole again within a
 //! minute; no client gets an error that does not ask for a retry. At the end every process finds every span once.
 
-mod load;
+pub(crate) mod load;
 mod switch;
 
 use std::path::PathBuf;
@@ -15,10 +15,10 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use futures::future::try_join_all;
 use takt_testkit::{Bucket, Cluster, Server, Signal, eventually};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::random::Random;
-use load::Load;
+use load::{Load, WHOLE_WITHIN};
 use switch::Switch;
 
 /// Blocks are cut and merged all the time, so that faults meet every stage of both.
@@ -35,7 +35,6 @@ const HANGS_FOR: Duration = Duration::from_secs(30);
 /// A question waits for a listing and for a look at the blocks, each behind one that is under way: ten seconds at worst. For a trace
 /// that is not found it does so twice, since that may have been dropped.
 const GIVES_UP_WITHIN: Duration = Duration::from_secs(22);
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -235,35 +234,9 @@ impl Trial<'_> {
 
     /// Waits until new spans are acknowledged, and every process that runs gives whole answers.
     async fn whole(&mut self, after: &str) -> anyhow::Result<()> {
-        let (began, acknowledged) = (Instant::now(), self.load.acknowledged());
-        let running: Vec<_> = self
-            .servers
-            .iter()
-            .filter(|it| it.pid().is_some())
-            .map(Server::client)
-            .collect();
-        let is_whole = || async {
-            ensure!(
-                self.load.acknowledged() > acknowledged,
-                "nothing is acknowledged"
-            );
-            for client in &running {
-                let answer = client.get("/api/traces/1").await?;
-                ensure!(
-                    answer.status == 404 && answer.partial.is_none(),
-                    "{}: {:?} {}",
-                    client.base(),
-                    answer.partial,
-                    answer.text()
-                );
-            }
-            Ok(())
-        };
-        eventually(WHOLE_WITHIN, is_whole)
-            .await
-            .context(after.to_owned())?;
-        self.longest = self.longest.max(began.elapsed());
-        println!("{after}: whole after {:.1?}", began.elapsed());
+        let running = self.servers.iter().filter(|it| it.pid().is_some());
+        let running: Vec<_> = running.map(Server::client).collect();
+        self.longest = self.longest.max(self.load.whole(&running, after).await?);
         Ok(())
     }
 }

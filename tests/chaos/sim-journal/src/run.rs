@@ -407,8 +407,12 @@ impl Process {
 
     /// Whether a log is the one that takes its new spans.
     fn has_begun(&self, log: &Name) -> bool {
-        self.serving()
-            .is_some_and(|(lanes, _)| lanes.own().tenure.as_ref().is_some_and(|it| it.log == *log))
+        self.serving().is_some_and(|(lanes, _)| {
+            lanes
+                .own()
+                .and_then(|own| own.tenure.clone())
+                .is_some_and(|it| it.log == *log)
+        })
     }
 }
 

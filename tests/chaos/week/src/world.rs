@@ -150,7 +150,8 @@ impl World {
             metrics: takt_compact::Metrics::default(),
         };
         let control = Control::new(Replicas::new(vec![self.control.clone()]), "worker");
-        takt_compact::spawn(settings, parts, &control, &tasks);
+        takt_compact::spawn_planner(settings, parts.clone(), control.clone(), &tasks);
+        takt_compact::spawn_worker(settings, parts, control, &tasks);
         tasks
     }
 

@@ -1,15 +1,15 @@
 //! Clients behind a balancer that knows nothing of health: writers that retry as exporters do, and a reader who looks for what they were promised.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
-use takt_testkit::{Client, Sender, Server};
-use tokio::time::{sleep, timeout};
+use takt_testkit::{Client, Sender, Server, eventually};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Code;
 
 use crate::random::Random;
@@ -22,10 +22,11 @@ const READERS: u64 = 3;
 const LAST: usize = 24;
 /// Of OpenTelemetry's exporters.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
-pub(super) struct Load(Mutex<State>);
+pub(crate) struct Load(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -35,6 +36,8 @@ struct State {
     writing: u64,
     is_enough: bool,
     acknowledged: Vec<Number>,
+    /// Those of which something was sent more than once.
+    repeated: BTreeSet<Number>,
     retries: BTreeMap<String, u64>,
     whole: u64,
     partial: u64,
@@ -42,26 +45,57 @@ struct State {
 }
 
 impl Load {
-    pub(super) fn send_to(&self, servers: &[Server]) {
+    pub(crate) fn send_to(&self, servers: &[Server]) {
         self.0.lock().targets = servers
             .iter()
             .map(|it| (it.otlp_grpc(), it.client()))
             .collect();
     }
 
-    pub(super) fn acknowledged(&self) -> usize {
-        self.0.lock().acknowledged.len()
+    pub(crate) fn repeated(&self) -> BTreeSet<Number> {
+        self.0.lock().repeated.clone()
+    }
+
+    /// How many were whole so far, and how many partial.
+    pub(crate) fn answers(&self) -> (u64, u64) {
+        let state = self.0.lock();
+        (state.whole, state.partial)
+    }
+
+    /// Waits until new spans are acknowledged, and all `clients` get whole answers. How long that took.
+    pub(crate) async fn whole(&self, clients: &[Client], after: &str) -> anyhow::Result<Duration> {
+        let acknowledged = || self.0.lock().acknowledged.len();
+        let (began, before) = (Instant::now(), acknowledged());
+        let is_whole = || async {
+            ensure!(acknowledged() > before, "nothing is acknowledged");
+            for client in clients {
+                let answer = client.get("/api/traces/1").await?;
+                ensure!(
+                    answer.status == 404 && answer.partial.is_none(),
+                    "{}: {:?} {}",
+                    client.base(),
+                    answer.partial,
+                    answer.text()
+                );
+            }
+            Ok(())
+        };
+        eventually(WHOLE_WITHIN, is_whole)
+            .await
+            .context(after.to_owned())?;
+        println!("{after}: whole after {:.1?}", began.elapsed());
+        Ok(began.elapsed())
     }
 
     /// Ends only when something is wrong.
-    pub(super) async fn run(&self) -> anyhow::Result<()> {
+    pub(crate) async fn run(&self) -> anyhow::Result<()> {
         let writers = try_join_all((0..WRITERS).map(|_| self.write()));
         let readers = try_join_all((0..READERS).map(|seed| self.read(seed)));
         futures::try_join!(writers, readers).map(drop)
     }
 
     /// Lets every writer finish its traces.
-    pub(super) async fn finish(&self) -> anyhow::Result<Ledger> {
+    pub(crate) async fn finish(&self) -> anyhow::Result<Ledger> {
         let whole = self.0.lock().whole;
         ensure!(whole >= 10, "only {whole} answers were whole");
         self.0.lock().is_enough = true;
@@ -104,6 +138,7 @@ impl Load {
             for span in 0..SPANS_PER_TRACE {
                 while let Some(why) = self.send(request(number, span..span + 1, 0)).await? {
                     *self.0.lock().retries.entry(why).or_default() += 1;
+                    self.0.lock().repeated.insert(number);
                     sleep(PAUSE).await;
                 }
                 sleep(PAUSE).await;

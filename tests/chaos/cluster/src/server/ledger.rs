@@ -33,6 +33,19 @@ impl Ledger {
         self.0.len() as u64 * TRACES_PER_NUMBER * SPANS_PER_TRACE
     }
 
+    /// Each with its number.
+    pub(crate) fn span_ids(&self) -> impl Iterator<Item = (Number, [u8; 8])> {
+        self.0.iter().flat_map(|&number| {
+            let spans = 0..TRACES_PER_NUMBER * SPANS_PER_TRACE;
+            spans.map(move |at| {
+                (
+                    number,
+                    span_id(number, at / SPANS_PER_TRACE, at % SPANS_PER_TRACE),
+                )
+            })
+        })
+    }
+
     /// Every acknowledged span exactly once, and no other, by trace id.
     pub(crate) async fn check_by_trace_id(&self, client: &Client) -> anyhow::Result<()> {
         let traces = self.0.iter().flat_map(|&number| expected(number));

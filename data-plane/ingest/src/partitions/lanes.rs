@@ -1,0 +1,218 @@
+//! The lane of one partition, from its start to its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_journal::bucket::{Duty, Follower, Held, Missed, Name};
+use takt_journal::{Logs as _, Note, OpenError, Topic};
+use takt_kafka::Opened;
+use takt_kit::Tasks;
+use takt_live::Live;
+use takt_meter::Meter;
+use takt_peers::Tenure;
+use tokio::time::{sleep, timeout};
+
+use super::{Job, Keeper, Work};
+use crate::Lane;
+use crate::keeper::Groups;
+use crate::pipeline::{self, Topics};
+
+/// How often a live store looks for the notes of the block builder.
+const FOLLOW_EVERY: Duration = Duration::from_millis(500);
+/// Its segments are cut by those notes. It seals one by itself only when it has so many times the size of a block.
+const SEGMENT_TIMES: usize = 4;
+/// So long a lane goes on answering when it is another's: a frontend may hear of that later.
+const LINGER: Duration = Duration::from_secs(2);
+/// So long a stage is given to write what it has. What it does not write, the next one reads again.
+const DRAIN_WITHIN: Duration = Duration::from_secs(30);
+
+/// Why a lane is not there, or no longer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Ended {
+    #[error(transparent)]
+    Notes(#[from] OpenError),
+    #[error(transparent)]
+    Kafka(#[from] takt_kafka::Error),
+    #[error(transparent)]
+    Missed(#[from] Missed),
+    #[error("another process has taken it over")]
+    Fenced,
+    #[error("its lane has failed")]
+    Failed,
+}
+
+impl Keeper {
+    /// Has a partition's spans at hand for questions, and lets go of those that are in blocks.
+    pub(super) async fn read(&self, partition: u32, stop: &Tasks) -> Result<(), Ended> {
+        let (groups, name) = (
+            Groups::default(),
+            self.parts.partitions.name(Duty::Build, partition),
+        );
+        let open = async {
+            let notes = self.parts.partitions.notes().follow(&name).await?;
+            let opened = Opened::Followed(name.id(Topic::SPANS), notes.cuts().clone());
+            let taken = self
+                .parts
+                .kafka
+                .open((Topic::SPANS, partition), opened, &groups.logs);
+            Ok::<_, Ended>((taken.await?, notes))
+        };
+        let (taken, notes) = tokio::select! {
+            () = stop.stopped() => return Ok(()),
+            opened = open => opened?,
+        };
+        let mut settings = self.settings.kept.live;
+        settings.max_segment_spans = settings.max_segment_spans.saturating_mul(SEGMENT_TIMES);
+        settings.max_segment_bytes = settings.max_segment_bytes.saturating_mul(SEGMENT_TIMES);
+        let lane = pipeline::start_reading(taken, settings, &self.parts.pipeline, &groups.stages);
+        let live = lane.live.clone();
+        self.add((Work::Read, partition), name, lane);
+        tokio::select! {
+            () = self.relieved(stop) => Ok(()),
+            () = groups.failed() => Err(Ended::Failed),
+            missed = self.follow(notes, &live) => Err(missed.into()),
+        }
+    }
+
+    async fn follow(&self, mut notes: Follower, live: &Live) -> Missed {
+        // Whether spans may be here, or may yet be read, that the notes have in blocks.
+        let mut is_due = false;
+        loop {
+            sleep(FOLLOW_EVERY).await;
+            loop {
+                match notes.next().await {
+                    Err(missed) => return missed,
+                    Ok(None) => break,
+                    Ok(Some(new)) => new.into_iter().for_each(|note| match note {
+                        Note::Stored(tenant, block) => {
+                            self.parts.pipeline.kept.tell(tenant, block);
+                            is_due = true;
+                        }
+                        Note::Mark(_) | Note::All(_) => is_due = true,
+                        _ => {}
+                    }),
+                }
+            }
+            if is_due {
+                let (live, cuts) = (live.clone(), notes.cuts().clone());
+                is_due = live.consumed() < cuts.end();
+                takt_kit::blocking(move || live.release_covered(&cuts)).await;
+            }
+        }
+    }
+
+    /// Fences whoever had a duty before, and does it.
+    pub(super) async fn own(&self, job: Job, name: Name, stop: &Tasks) -> Result<(), Ended> {
+        let groups = Groups::default();
+        let open = async {
+            let notes = self.parts.partitions.notes();
+            let held = notes
+                .take_notes(name.clone(), &self.node, &groups.logs)
+                .await?;
+            let started = match job.0 {
+                Work::Sample => self.sample(&held, &groups).await?,
+                Work::Build | Work::Read => self.build(&held, &groups).await?,
+            };
+            Ok::<_, Ended>((held, started))
+        };
+        let (held, (lane, meter)) = tokio::select! {
+            () = stop.stopped() => return Ok(()),
+            opened = open => opened?,
+        };
+        let control = &self.parts.control;
+        control.report(meter.clone(), &groups.stages.build);
+        self.add(job, name.clone(), lane);
+        tokio::select! {
+            biased;
+            () = held.lost() => return Err(Ended::Fenced),
+            () = groups.failed() => return Err(Ended::Failed),
+            () = stop.stopped() => {}
+        }
+        let finish = async {
+            for stage in [&groups.stages.sample, &groups.stages.build] {
+                stage.stop();
+                stage.drain(DRAIN_WITHIN).await;
+            }
+            // Otherwise the next one does: it is in the notes.
+            let _reported = control.report_rest(&meter).await;
+        };
+        tokio::select! {
+            () = held.lost() => return Err(Ended::Fenced),
+            () = finish => {}
+        }
+        self.state.lock().leases.remove(&name);
+        self.release().await;
+        self.relieved(stop).await;
+        Ok(())
+    }
+
+    async fn build(&self, held: &Held, groups: &Groups) -> Result<(Lane, Meter), Ended> {
+        let (notes, at) = (
+            held.take(Topic::SPANS).await?,
+            (Topic::SPANS, held.name().slot),
+        );
+        let spans = self
+            .parts
+            .kafka
+            .open(at, Opened::Own(notes), &groups.logs)
+            .await?;
+        let meter = Meter::within(
+            &spans,
+            &spans,
+            &held.name().to_string(),
+            self.parts.meters.clone(),
+        );
+        let (settings, parts) = (self.settings.kept.clone(), &self.parts.pipeline);
+        let lane = pipeline::start_building(spans, meter.clone(), settings, parts, &groups.stages);
+        Ok((lane, meter))
+    }
+
+    /// Arrivals and what is kept are in Kafka; decisions and what is dropped are in the bucket.
+    async fn sample(&self, held: &Held, groups: &Groups) -> Result<(Lane, Meter), Ended> {
+        let (kafka, partition) = (&self.parts.kafka, held.name().slot);
+        let notes = Topics::take(held, held).await?;
+        let arrivals = kafka.open(
+            (Topic::ARRIVALS, partition),
+            Opened::Own(notes.arrivals),
+            &groups.logs,
+        );
+        let topics = Topics {
+            arrivals: arrivals.await?,
+            spans: kafka.copying(partition, notes.spans),
+            ..notes
+        };
+        let source = held.name().to_string();
+        let meter = Meter::within(
+            &topics.spans,
+            &topics.arrivals,
+            &source,
+            self.parts.meters.clone(),
+        );
+        let mut settings = self.settings.clone();
+        settings.learned = settings
+            .learned
+            .map(|file| file.with_extension(format!("{partition}.json")));
+        let lane = pipeline::start_sampling(
+            topics,
+            meter.clone(),
+            settings,
+            &self.parts.pipeline,
+            &groups.stages,
+        );
+        Ok((lane, meter))
+    }
+
+    fn add(&self, job: Job, log: Name, mut lane: Lane) {
+        let term = takt_kit::ids::seed();
+        lane.tenure = Some(Tenure { log, term });
+        let lane = Arc::new(lane);
+        self.lanes.add(Arc::clone(&lane));
+        self.state.lock().lanes.insert(job, lane);
+    }
+
+    /// Completes a little after a lane is not wanted any more, or as soon as the process stops.
+    async fn relieved(&self, stop: &Tasks) {
+        stop.stopped().await;
+        let _over = timeout(LINGER, self.tasks.stopped()).await;
+    }
+}

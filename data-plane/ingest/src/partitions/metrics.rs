@@ -1,0 +1,76 @@
+//! How far behind a process is with its partitions, by the names that alerts of Tempo know.
+
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use super::{Job, Work};
+use crate::Lane;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Labels {
+    group: &'static str,
+    partition: u32,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    records: Family<Labels, Gauge>,
+    seconds: Family<Labels, Gauge<f64, AtomicU64>>,
+    pub(super) restarts: Counter,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register(
+            "tempo_ingest_group_partition_lag",
+            "Records of a partition that this process has yet to read",
+            metrics.records.clone(),
+        );
+        registry.register(
+            "tempo_ingest_group_partition_lag_seconds",
+            "How long ago the last record came that it has read, while there are more",
+            metrics.seconds.clone(),
+        );
+        registry.register(
+            "takt_kafka_lane_restarts",
+            "Times that a partition had to be read anew: it was fenced, or something has failed",
+            metrics.restarts.clone(),
+        );
+        metrics
+    }
+
+    pub(super) fn observe(&self, job: Job, lane: &Lane) {
+        let (log, read) = match &lane.arrivals {
+            Some(arrivals) => (&arrivals.log, *arrivals.read.borrow()),
+            None => (lane.live.log(), lane.live.consumed()),
+        };
+        let (records, labels) = (log.watch().borrow().0.saturating_sub(read.0), labels(job));
+        self.records
+            .get_or_create(&labels)
+            .set(records.cast_signed());
+        self.seconds
+            .get_or_create(&labels)
+            .set(log.lag().as_secs_f64());
+    }
+
+    pub(super) fn forget(&self, job: Job) {
+        self.records.remove(&labels(job));
+        self.seconds.remove(&labels(job));
+    }
+}
+
+fn labels((work, partition): Job) -> Labels {
+    let group = match work {
+        Work::Read => "live-store",
+        Work::Build => "block-builder",
+        Work::Sample => "sampler",
+    };
+    Labels { group, partition }
+}

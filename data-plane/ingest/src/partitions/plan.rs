@@ -1,0 +1,113 @@
+//! Which partitions a process works on. Each works that out from the same view, so that nobody has to say it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use takt_follower::{Member, Role, View};
+use takt_journal::bucket::Duty;
+use takt_policy::shards::owner_of;
+
+/// The partitions for which `node` has a duty: of the ring, and of those that have `unread` records.
+///
+/// Those of the ring go by rendezvous hashing with bounded loads, so that none has more than its share and few move. A live store that
+/// reads a partition anyway comes first.
+pub(super) fn duties(view: &View, duty: Duty, node: &str, unread: &[u32]) -> BTreeSet<u32> {
+    let (role, ring) = match duty {
+        Duty::Build => (Role::BlockBuilder, &view.partitions[..]),
+        Duty::Sample if view.sampling.is_used() => (Role::Sampler, &view.partitions[..]),
+        Duty::Sample => (Role::Sampler, &[][..]),
+    };
+    let all = view.nodes.iter();
+    let all: Vec<&Member> = all.filter(|it| it.has(role) && !it.is_draining).collect();
+    let Some(own) = all.iter().find(|it| it.node == node).map(|it| it.number) else {
+        return BTreeSet::new();
+    };
+    let share = ring.len().div_ceil(all.len());
+    let (mut loads, mut mine) = (BTreeMap::<u32, usize>::new(), BTreeSet::new());
+    for partition in ring {
+        let key = partition.number.to_be_bytes();
+        let reads = |it: &&&Member| {
+            duty == Duty::Build && partition.holder(&it.node).is_some_and(|it| !it.is_heir)
+        };
+        let has_room = |it: &&&Member| loads.get(&it.number).is_none_or(|load| *load < share);
+        let owner = owner_of(
+            &key,
+            all.iter()
+                .filter(reads)
+                .filter(has_room)
+                .map(|it| it.number),
+        )
+        .or_else(|| owner_of(&key, all.iter().filter(reads).map(|it| it.number)))
+        .or_else(|| owner_of(&key, all.iter().filter(has_room).map(|it| it.number)));
+        *loads.entry(owner.unwrap_or_default()).or_default() += 1;
+        if owner == Some(own) {
+            mine.insert(partition.number);
+        }
+    }
+    // Each knows of these at another time, so one does not depend on the others.
+    let is_own = |number: &&u32| {
+        ring.iter().all(|it| it.number != **number)
+            && owner_of(&number.to_be_bytes(), all.iter().map(|it| it.number)) == Some(own)
+    };
+    mine.extend(unread.iter().filter(is_own));
+    mine
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_follower::{Holder, Partition};
+    use takt_model::UnixNano;
+    use takt_policy::shards::{Standing, number_of};
+
+    use super::*;
+
+    /// The live store of each partition, and the block builders.
+    fn view(readers: &[&str], builders: &[&str]) -> View {
+        let partition = |(number, node): (u32, &&str)| Partition {
+            number,
+            standing: Standing::Active,
+            since: UnixNano(0),
+            holders: vec![Holder {
+                node: (*node).to_owned(),
+                zone: String::new(),
+                epoch: 1,
+                is_heir: false,
+            }],
+        };
+        let builder = |node: &&str| Member {
+            node: (*node).to_owned(),
+            number: number_of(node),
+            zone: String::new(),
+            address: String::new(),
+            is_draining: false,
+            since: UnixNano(0),
+            roles: vec![Role::BlockBuilder],
+        };
+        View {
+            partitions: (0..).zip(readers).map(partition).collect(),
+            nodes: builders.iter().map(builder).collect(),
+            ..View::default()
+        }
+    }
+
+    #[test]
+    fn each_partition_has_one_builder_and_none_has_more_than_its_share() {
+        let builders = ["a", "b", "c", "d"];
+        let view = view(&["live"; 12], &builders);
+        let of_ring = builders.map(|node| duties(&view, Duty::Build, node, &[]).len());
+        assert_eq!(of_ring, [3; 4]);
+        let all = builders.map(|node| duties(&view, Duty::Build, node, &[3, 40]));
+        let mut all: Vec<u32> = all.into_iter().flatten().collect();
+        all.sort_unstable();
+        assert_eq!(all, (0..12).chain([40]).collect::<Vec<_>>());
+        assert!(duties(&view, Duty::Build, "live", &[40]).is_empty());
+        assert!(duties(&view, Duty::Sample, "a", &[40]).is_empty());
+    }
+
+    #[test]
+    fn who_has_the_columns_writes_the_blocks() {
+        let view = view(&["a", "a", "a", "b"], &["a", "b", "c"]);
+        let duties =
+            ["a", "b", "c"].map(|node| Vec::from_iter(duties(&view, Duty::Build, node, &[])));
+        assert_eq!(duties, [vec![0, 1, 2], vec![3], vec![]]);
+    }
+}

@@ -1,0 +1,79 @@
+//! Reading the notes that another process writes: one request for the next entry, and seldom a listing.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::objects::{Found, Objects};
+use crate::{Cuts, Note, OpenError};
+
+/// An entry that is not there has not been written yet, or is deleted already. Only a listing tells which.
+const LIST_EVERY: Duration = Duration::from_secs(30);
+
+/// Knows the cuts of a log as its owner has noted them, and harms nobody.
+#[derive(Debug)]
+pub struct Follower {
+    objects: Objects,
+    /// The number of the next entry.
+    next: u64,
+    cuts: Cuts,
+    listed: Instant,
+}
+
+/// Notes were deleted, or are damaged, that a follower has not read.
+#[derive(Debug, thiserror::Error)]
+#[error("some notes of its block builder cannot be read any more")]
+pub struct Missed;
+
+impl Follower {
+    pub(super) async fn begin(objects: Objects) -> Result<Self, OpenError> {
+        let (mut cuts, mut next, listed) = (Cuts::default(), 0, Instant::now());
+        if let Some((last, head)) = objects.newest().await? {
+            // What cannot be read is taken for spans that are in no block.
+            for number in head.base..=last {
+                if let Found::Entry(entry) = objects.whole(number).await? {
+                    let notes = entry.notes().unwrap_or_default();
+                    notes.iter().for_each(|note| cuts.apply(note));
+                }
+            }
+            cuts.apply(&Note::Mark(crate::Offset(head.mark)));
+            next = last + 1;
+        }
+        Ok(Self {
+            objects,
+            next,
+            cuts,
+            listed,
+        })
+    }
+
+    #[must_use]
+    pub fn cuts(&self) -> &Cuts {
+        &self.cuts
+    }
+
+    /// The notes of the next entry, which count from now on; none as long as there is none, or the store does not say.
+    ///
+    /// # Errors
+    /// When it has to begin anew.
+    pub async fn next(&mut self) -> Result<Option<Vec<Note>>, Missed> {
+        let mut is_written = false;
+        if self.listed.elapsed() >= LIST_EVERY
+            && let Ok(numbers) = self.objects.numbers().await
+        {
+            (is_written, self.listed) = (numbers.last() >= Some(&self.next), Instant::now());
+        }
+        let notes = match self.objects.whole(self.next).await {
+            Ok(Found::Entry(entry)) => entry.notes().ok_or(Missed)?,
+            Ok(Found::Absent) if !is_written => return Ok(None),
+            Ok(Found::Absent | Found::Damaged) | Err(OpenError::Newer(_)) => return Err(Missed),
+            Err(error) => {
+                tracing::debug!(%error, "notes are not read; it is tried again");
+                return Ok(None);
+            }
+        };
+        self.next += 1;
+        notes.iter().for_each(|note| self.cuts.apply(note));
+        Ok(Some(notes))
+    }
+}

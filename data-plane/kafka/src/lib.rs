@@ -1,0 +1,164 @@
+//! The journal in Kafka (ADR 59): Tempo's topic and Tempo's records, so that either side can be exchanged while spans flow.
+//!
+//! - [`Kafka::append`] writes to the partitions that it is told; `Ok` means that all in-sync replicas have the records.
+//! - A partition is a [`Log`](takt_journal::Log). Kafka has its records; what of them is in which block is noted in a log of the
+//!   bucket, whose fence makes sure that one process at a time does that. Offsets are committed for Kafka's own tools, and for
+//!   whoever takes the topic over.
+//! - Nobody joins a consumer group: who reads which partition is the control plane's word.
+//!
+//! Start reading at [`Kafka`], then `record`, `producer` and `partition`.
+
+mod client;
+mod metrics;
+mod partition;
+mod producer;
+mod record;
+mod topics;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rdkafka::consumer::BaseConsumer;
+use rdkafka::error::KafkaError;
+use takt_journal::{AppendError, Topic};
+use takt_kit::{Clock, Tasks};
+
+use client::{Client, Context};
+pub use metrics::Metrics;
+pub use partition::Opened;
+
+/// What the engine is told at start.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Some of the brokers, each as `host:port`.
+    pub brokers: Vec<String>,
+    /// For spans. Those that wait for a sampler are in another, with `-arrivals` behind this name.
+    pub topic: String,
+    pub client_id: String,
+    /// Brokers that are set up for it let this process read from the replica in this rack.
+    pub rack: String,
+    /// Under which offsets are committed, and where a partition without notes begins.
+    pub consumer_group: String,
+    pub write_timeout: Duration,
+    pub max_record_bytes: usize,
+    /// Bytes of records that may wait for brokers; more are refused at once.
+    pub max_buffered_bytes: usize,
+    /// An entry for each trace with its id, as Tempo needs it.
+    pub tempo_records: bool,
+    /// Topics are made with so many partitions, and get more when the ring has more. None: they stay as they are.
+    pub create_partitions: Option<u32>,
+    pub tls: Option<Tls>,
+    pub sasl: Option<Sasl>,
+}
+
+/// Files of PEM.
+#[derive(Debug, Clone, Default)]
+pub struct Tls {
+    /// None: those of the system.
+    pub authority: Option<PathBuf>,
+    /// The certificate of this process and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+#[derive(Clone)]
+pub struct Sasl {
+    /// As Kafka writes it: `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
+    pub mechanism: String,
+    pub username: String,
+    pub password: String,
+}
+
+impl fmt::Debug for Sasl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Sasl({}, {})", self.mechanism, self.username)
+    }
+}
+
+/// Why Kafka cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Kafka(#[from] KafkaError),
+    #[error("Kafka does not answer")]
+    Silent,
+    #[error("topic `{0}` has no such partition yet")]
+    Absent(String),
+    #[error(
+        "the partition ends at record {end}, and {known} were there: its topic was made anew, or has lost records"
+    )]
+    Shrunk { end: u64, known: u64 },
+    #[error("its notes cannot be written: {0}")]
+    Notes(#[from] AppendError),
+    #[error("the producer cannot go on: {0}")]
+    Fatal(String),
+}
+
+/// One cluster of brokers. Clones are the same.
+#[derive(Debug, Clone)]
+pub struct Kafka(Arc<Inner>);
+
+struct Inner {
+    settings: Settings,
+    context: Context,
+    /// Asks for all that is no record. One that consumes would have its answers wait behind a long poll.
+    asker: Mutex<Option<Client<BaseConsumer<Context>>>>,
+    known: Mutex<topics::Known>,
+    producer: producer::Producer,
+    clock: Arc<dyn Clock>,
+    metrics: Metrics,
+    tasks: Tasks,
+}
+
+impl fmt::Debug for Inner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Kafka({})", self.settings.topic)
+    }
+}
+
+impl Kafka {
+    /// Records are written by `tasks`, until they stop.
+    #[must_use]
+    pub fn new(settings: Settings, clock: Arc<dyn Clock>, metrics: Metrics, tasks: Tasks) -> Self {
+        Self(Arc::new(Inner {
+            asker: Mutex::default(),
+            producer: producer::Producer::new(&settings),
+            known: Mutex::default(),
+            context: Context::default(),
+            settings,
+            clock,
+            metrics,
+            tasks,
+        }))
+    }
+
+    /// Begins to connect, and waits for no broker.
+    ///
+    /// # Errors
+    /// When the settings cannot be used, such as a certificate that cannot be read.
+    pub fn connect(&self) -> Result<(), Error> {
+        self.connected().map(drop)
+    }
+
+    fn connected(&self) -> Result<Client<BaseConsumer<Context>>, Error> {
+        let Inner {
+            settings, context, ..
+        } = &*self.0;
+        match &mut *self.0.asker.lock() {
+            Some(asker) => Ok(asker.clone()),
+            none => Ok(none
+                .insert(Client::new(&client::consumer(settings), context)?)
+                .clone()),
+        }
+    }
+
+    /// What Kafka calls it.
+    fn name(&self, topic: Topic) -> String {
+        match topic {
+            Topic::SPANS => self.0.settings.topic.clone(),
+            other => format!("{}-{}", self.0.settings.topic, other.0),
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! What the engine says of itself; the names that dashboards of Tempo know are kept.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    pub(crate) written_records: Counter,
+    pub(crate) written_bytes: Counter,
+    pub(crate) failures: Counter,
+    pub(crate) waiting: Gauge,
+    pub(crate) read_bytes: Counter,
+    pub(crate) unreadable: Counter,
+    pub(crate) expired: Counter,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        let counters = [
+            (
+                "tempo_distributor_produce_records",
+                "Records that Kafka has acknowledged",
+                &metrics.written_records,
+            ),
+            (
+                "tempo_distributor_kafka_write_bytes",
+                "Bytes of those, not packed",
+                &metrics.written_bytes,
+            ),
+            (
+                "tempo_distributor_produce_failures",
+                "Records that Kafka has not acknowledged",
+                &metrics.failures,
+            ),
+            (
+                "takt_kafka_read_bytes",
+                "Bytes of records that were read, not packed",
+                &metrics.read_bytes,
+            ),
+            (
+                "takt_kafka_unreadable_records",
+                "Records that were passed over: their key is no tenant, or their value no request of Tempo's",
+                &metrics.unreadable,
+            ),
+            (
+                "takt_kafka_expired_records",
+                "Records that Kafka had deleted before they were read here",
+                &metrics.expired,
+            ),
+        ];
+        for (name, help, counter) in counters {
+            registry.register(name, help, counter.clone());
+        }
+        registry.register(
+            "takt_kafka_waiting_bytes",
+            "Bytes of records that wait for brokers",
+            metrics.waiting.clone(),
+        );
+        metrics
+    }
+}

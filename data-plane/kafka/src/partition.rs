@@ -1,0 +1,437 @@
+//! One partition as a log.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+use rdkafka::consumer::{Consumer as _, StreamConsumer};
+use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
+use rdkafka::message::BorrowedMessage;
+use rdkafka::{Message as _, Offset as Position};
+use takt_journal::{
+    Append, AppendError, Batch, Cuts, Intake, Log, LogId, Note, Offset, ReadError, Taken, Topic,
+};
+use takt_kit::Tasks;
+use takt_model::{TenantId, UnixNano};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::client::{self, Client, Context};
+use crate::{Error, Kafka, record, topics};
+
+/// How often the broker is asked where a partition ends while no question makes it.
+const ASK_EVERY: Duration = Duration::from_millis(250);
+/// A read waits so long for its first record.
+const FETCH_WITHIN: Duration = Duration::from_millis(500);
+/// A broker that has not noticed yet that another leads says for a while that a partition ends earlier than it does.
+const SHRUNK_AFTER: Duration = Duration::from_secs(20);
+/// A sampler reads each record twice.
+const CURSORS: usize = 2;
+
+/// What is known of a partition from its notes.
+#[derive(Debug)]
+pub enum Opened {
+    /// This process has them.
+    Own(Taken),
+    /// Another writes them.
+    Followed(LogId, Cuts),
+}
+
+struct Partition {
+    kafka: Kafka,
+    topic: Topic,
+    number: u32,
+    id: LogId,
+    notes: Option<Arc<dyn Log>>,
+    end: watch::Sender<Offset>,
+    /// When the broker was asked that has last said where it ends.
+    asked: watch::Sender<Instant>,
+    /// A question waits for that.
+    wanted: Notify,
+    /// The one that was used last comes last.
+    cursors: Mutex<Vec<Cursor>>,
+    /// One past the furthest record that was read, and until when all that came is.
+    read: Mutex<(Offset, UnixNano)>,
+    tasks: Tasks,
+}
+
+impl fmt::Debug for Partition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Partition({}, {})", self.topic.0, self.number)
+    }
+}
+
+/// A consumer, which fetches ahead of where it stands.
+struct Cursor {
+    consumer: Client<StreamConsumer<Context>>,
+    next: Offset,
+}
+
+impl Kafka {
+    /// A partition from where its notes say; without any, from where the consumer group has come to. It is followed by `tasks`, which fail if it
+    /// loses records.
+    ///
+    /// # Errors
+    /// When Kafka or the bucket cannot be asked.
+    pub async fn open(
+        &self,
+        (topic, number): (Topic, u32),
+        opened: Opened,
+        tasks: &Tasks,
+    ) -> Result<Taken, Error> {
+        if number >= self.partitions(topic) {
+            return Err(Error::Absent(self.name(topic)));
+        }
+        let (id, notes, mut cuts) = match opened {
+            Opened::Own(Taken { log, cuts, .. }) => (log.id(), Some(log), cuts),
+            Opened::Followed(id, cuts) => (id, None, cuts),
+        };
+        let asked = Instant::now();
+        let mut new = Vec::new();
+        let end = match self.end(topic, number, cuts.end()).await {
+            Err(shrunk @ Error::Shrunk { end, .. }) if notes.is_some() => {
+                tracing::error!(partition = number, %shrunk, "a partition is read from its beginning");
+                cuts = Cuts::default();
+                new.push(Note::All(Cuts::default()));
+                Offset(end)
+            }
+            end => end?,
+        };
+        let first = self.offsets(topic, &[number], Position::Beginning).await?[0];
+        let mut from = cuts.mark();
+        if cuts.end().0 == 0 && end.0 > 0 && new.is_empty() {
+            let committed = self.committed(topic, &[number]).await?[0];
+            from = Some(committed).filter(|it| *it <= end).unwrap_or_default();
+        }
+        if from.0 > 0 && notes.is_some() {
+            self.expired(number, from, first);
+        }
+        if from.max(first) > cuts.mark() {
+            new.push(Note::Mark(from.max(first)));
+        }
+        new.iter().for_each(|note| cuts.apply(note));
+        if let Some(notes) = notes.as_ref().filter(|_| !new.is_empty()) {
+            notes.note(new).await?;
+        }
+        let partition = Arc::new(Partition {
+            kafka: self.clone(),
+            topic,
+            number,
+            id,
+            notes,
+            end: watch::Sender::new(end),
+            asked: watch::Sender::new(asked),
+            wanted: Notify::new(),
+            cursors: Mutex::default(),
+            read: Mutex::new((cuts.mark(), self.0.clock.now())),
+            tasks: tasks.clone(),
+        });
+        tasks.spawn("kafka_partition", Arc::clone(&partition).follow());
+        Ok(Taken {
+            log: Arc::<Partition>::clone(&partition),
+            intake: partition,
+            cuts,
+        })
+    }
+
+    /// The way into a partition of spans for a sampler, which has `notes` for how far it has copied.
+    #[must_use]
+    pub fn copying(&self, number: u32, notes: Taken) -> Taken {
+        let copies = Copies {
+            kafka: self.clone(),
+            number,
+            notes: Arc::clone(&notes.log),
+        };
+        Taken {
+            intake: Arc::new(copies),
+            ..notes
+        }
+    }
+
+    /// Where a partition ends that is known to have had so many records.
+    async fn end(&self, topic: Topic, number: u32, known: Offset) -> Result<Offset, Error> {
+        let began = Instant::now();
+        loop {
+            let end = self.offsets(topic, &[number], Position::End).await?[0];
+            if end >= known {
+                return Ok(end);
+            }
+            if began.elapsed() >= SHRUNK_AFTER {
+                let (end, known) = (end.0, known.0);
+                return Err(Error::Shrunk { end, known });
+            }
+            sleep(ASK_EVERY).await;
+        }
+    }
+
+    fn expired(&self, partition: u32, from: Offset, first: Offset) {
+        if let Some(records) = first.0.checked_sub(from.0).filter(|it| *it > 0) {
+            self.0.metrics.expired.inc_by(records);
+            tracing::error!(
+                partition,
+                records,
+                "Kafka has deleted records before they were read; the topic's retention has to outlast every outage"
+            );
+        }
+    }
+}
+
+impl Partition {
+    /// Asks where it ends, once for all questions that wait.
+    async fn follow(self: Arc<Self>) -> Result<(), Error> {
+        let follow = async {
+            loop {
+                let _due = timeout(ASK_EVERY, self.wanted.notified()).await;
+                let (asked, known) = (Instant::now(), *self.end.borrow());
+                match self.kafka.end(self.topic, self.number, known).await {
+                    Ok(end) => {
+                        self.reaches(end);
+                        self.asked.send_replace(asked);
+                        let mut read = self.read.lock();
+                        if read.0 >= end {
+                            read.1 = self.kafka.0.clock.now();
+                        }
+                    }
+                    Err(shrunk @ Error::Shrunk { .. }) => return Err(shrunk),
+                    Err(error) => {
+                        tracing::debug!(%error, partition = self.number, "its end is not known");
+                        sleep(ASK_EVERY).await;
+                    }
+                }
+            }
+        };
+        tokio::select! {
+            () = self.tasks.stopped() => Ok(()),
+            failed = follow => failed,
+        }
+    }
+
+    fn reaches(&self, end: Offset) {
+        self.end
+            .send_if_modified(|known| std::mem::replace(known, end.max(*known)) < end);
+    }
+
+    fn cursor(&self, next: Offset) -> KafkaResult<Cursor> {
+        let mut cursors = self.cursors.lock();
+        if let Some(at) = cursors.iter().position(|cursor| cursor.next == next) {
+            return Ok(cursors.remove(at));
+        }
+        if cursors.len() >= CURSORS {
+            cursors.remove(0);
+        }
+        let (kafka, from) = (&self.kafka, Position::Offset(next.0.cast_signed()));
+        let consumer: Client<StreamConsumer<Context>> =
+            Client::new(&client::consumer(&kafka.0.settings), &kafka.0.context)?;
+        consumer.assign(&kafka.list(self.topic, &[self.number], from)?)?;
+        Ok(Cursor { consumer, next })
+    }
+
+    /// What has been fetched, or comes soon. The cursor is kept unless Kafka does not have what it stands at.
+    async fn fetch(&self, from: Offset, max_bytes: usize) -> Result<Batch, Error> {
+        let Cursor { consumer, next } = self.cursor(from)?;
+        let (mut batch, mut bytes) = (
+            Batch {
+                records: Vec::new(),
+                next,
+            },
+            0,
+        );
+        let mut is_out_of_range = false;
+        // Whether there is room for more.
+        let mut take = |fetched: KafkaResult<BorrowedMessage<'_>>| {
+            match fetched {
+                Ok(message) => bytes += self.take(&message, &mut batch),
+                Err(error) => {
+                    tracing::debug!(%error, partition = self.number, "it is fetched again");
+                    is_out_of_range |=
+                        error.rdkafka_error_code() == Some(RDKafkaErrorCode::AutoOffsetReset);
+                }
+            }
+            bytes < max_bytes.max(1)
+        };
+        if timeout(FETCH_WITHIN, consumer.recv())
+            .await
+            .is_ok_and(&mut take)
+        {
+            while consumer.recv().now_or_never().is_some_and(&mut take) {}
+        }
+        if is_out_of_range {
+            let first = self
+                .kafka
+                .offsets(self.topic, &[self.number], Position::Beginning)
+                .await?[0];
+            self.kafka.expired(self.number, batch.next, first);
+            batch.next = batch.next.max(first);
+            return Ok(batch);
+        }
+        // What ends a transaction of another producer has an offset, and is no record.
+        if batch.next == from
+            && let [Some(stands)] = topics::offsets(&consumer.position()?)?[..]
+        {
+            batch.next = from.max(stands);
+        }
+        let next = batch.next;
+        self.cursors.lock().push(Cursor { consumer, next });
+        Ok(batch)
+    }
+
+    /// How many bytes it counts as.
+    fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> usize {
+        let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
+        metrics.read_bytes.inc_by(length as u64);
+        batch.next = Offset(message.offset().cast_unsigned() + 1);
+        match record::decode(message) {
+            Ok(mut record) => {
+                // It is the word of whoever wrote it, and what is from the future would never be due.
+                record.received = record.received.min(self.kafka.0.clock.now());
+                batch.records.push(record);
+                batch.records.last().map_or(0, takt_journal::Record::size)
+            }
+            Err(why) => {
+                if metrics.unreadable.inc().wrapping_add(1).is_power_of_two() {
+                    tracing::error!(
+                        partition = self.number,
+                        offset = message.offset(),
+                        why,
+                        "a record is passed over; `takt_kafka_unreadable_records_total` counts all"
+                    );
+                }
+                length
+            }
+        }
+    }
+
+    fn notes(&self) -> Result<&Arc<dyn Log>, AppendError> {
+        self.notes.as_ref().ok_or(AppendError::Fenced)
+    }
+}
+
+#[async_trait]
+impl Log for Partition {
+    fn id(&self) -> LogId {
+        self.id
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn watch(&self) -> watch::Receiver<Offset> {
+        self.end.subscribe()
+    }
+
+    async fn end(&self) -> Offset {
+        let (came, mut asked) = (Instant::now(), self.asked.subscribe());
+        self.wanted.notify_one();
+        let _never_closed = asked.wait_for(|asked| *asked >= came).await.is_ok();
+        *self.end.borrow()
+    }
+
+    fn lag(&self) -> Duration {
+        let (next, until) = *self.read.lock();
+        match next < *self.end.borrow() {
+            true => self.kafka.0.clock.now().since(until),
+            false => Duration::ZERO,
+        }
+    }
+
+    async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
+        if self.tasks.is_stopped() {
+            return Err(ReadError::Closed);
+        }
+        let batch = match self.fetch(from, max_bytes).await {
+            Ok(batch) => batch,
+            Err(error) => {
+                tracing::debug!(%error, partition = self.number, "it is read again");
+                sleep(FETCH_WITHIN).await;
+                let (records, next) = (Vec::new(), from);
+                Batch { records, next }
+            }
+        };
+        self.reaches(batch.next);
+        let mut read = self.read.lock();
+        if batch.next > read.0 {
+            *read = (
+                batch.next,
+                batch.records.last().map_or(read.1, |it| it.received),
+            );
+        }
+        Ok(batch)
+    }
+
+    async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError> {
+        self.notes()?.note(notes).await
+    }
+
+    async fn forget(&self, before: Offset) -> Result<(), AppendError> {
+        self.notes()?.forget(before).await?;
+        let committed = self.kafka.commit(self.topic, self.number, before).await;
+        committed.map_err(|error| AppendError::Failed(error.to_string()))
+    }
+
+    /// Kafka deletes by its own rules.
+    async fn part(&self) -> Result<Offset, AppendError> {
+        let end = timeout(self.kafka.0.settings.write_timeout, self.end()).await;
+        end.map_err(|_| AppendError::Failed(Error::Silent.to_string()))
+    }
+
+    async fn close(&self) {}
+}
+
+#[async_trait]
+impl Intake for Partition {
+    async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError> {
+        let pieces = records.into_iter().map(|record| (self.number, record));
+        self.kafka.append(self.topic, pieces.collect()).await
+    }
+
+    async fn append(
+        &self,
+        tenant: &TenantId,
+        received: UnixNano,
+        body: Bytes,
+    ) -> Result<(), AppendError> {
+        self.append_all(vec![Append::of(tenant, received, body)])
+            .await
+    }
+
+    fn max_record_bytes(&self) -> usize {
+        self.kafka.0.settings.max_record_bytes
+    }
+}
+
+/// Kafka and the bucket are not written at one moment: a sampler that dies in between has its last copies made again.
+#[derive(Debug)]
+struct Copies {
+    kafka: Kafka,
+    number: u32,
+    notes: Arc<dyn Log>,
+}
+
+#[async_trait]
+impl Intake for Copies {
+    async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError> {
+        let copied = Note::copied(&records);
+        let pieces = records.into_iter().map(|record| (self.number, record));
+        self.kafka.append(Topic::SPANS, pieces.collect()).await?;
+        self.notes.note(copied).await
+    }
+
+    async fn append(
+        &self,
+        tenant: &TenantId,
+        received: UnixNano,
+        body: Bytes,
+    ) -> Result<(), AppendError> {
+        self.append_all(vec![Append::of(tenant, received, body)])
+            .await
+    }
+
+    fn max_record_bytes(&self) -> usize {
+        self.kafka.0.settings.max_record_bytes
+    }
+}

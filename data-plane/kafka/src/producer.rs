@@ -1,0 +1,232 @@
+//! Writing: for each partition one batch at a time, with all that has come meanwhile.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord, Producer as _};
+use takt_journal::{Append, AppendError, Topic};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::client::{self, Client, Context, REQUESTS_PER_BROKER};
+use crate::record::{self, Encoded};
+use crate::{Kafka, Settings};
+
+/// What waits is counted in these, and each piece takes one at least.
+const PERMIT_BYTES: usize = 1 << 10;
+/// A batch takes no more once it has so many.
+const BATCH_BYTES: usize = 900_000;
+/// So many bytes are not cut by a thread that serves connections.
+const LONG_BYTES: usize = 1 << 20;
+/// A sampler writes its decision into each span that it keeps, so what it reads has to be so many times shorter than what it may write.
+const GROWTH: usize = 4;
+
+type Sender = Client<FutureProducer<Context>>;
+
+pub(crate) struct Producer {
+    /// Made for the first record: who only reads needs no permission to write.
+    sender: Mutex<Option<Sender>>,
+    permits: usize,
+    room: Arc<Semaphore>,
+    queues: Mutex<BTreeMap<(Topic, u32), mpsc::Sender<Waiting>>>,
+    /// Places for requests, by the broker's number.
+    brokers: Mutex<BTreeMap<i32, Arc<Semaphore>>>,
+}
+
+/// The records of one piece.
+struct Waiting {
+    records: Vec<Encoded>,
+    done: oneshot::Sender<Result<(), AppendError>>,
+    _room: OwnedSemaphorePermit,
+}
+
+fn bytes(records: &[Encoded]) -> usize {
+    records.iter().map(|record| record.value.len()).sum()
+}
+
+impl Producer {
+    pub(crate) fn new(settings: &Settings) -> Self {
+        let permits = (settings.max_buffered_bytes / PERMIT_BYTES).clamp(1, 1 << 30);
+        Self {
+            sender: Mutex::default(),
+            permits,
+            room: Arc::new(Semaphore::new(permits)),
+            queues: Mutex::default(),
+            brokers: Mutex::default(),
+        }
+    }
+
+    /// Why nothing will be written any more, if so.
+    pub(crate) fn fatal_error(&self) -> Option<String> {
+        let sender = self.sender.lock().clone()?;
+        sender.client().fatal_error().map(|(_, why)| why)
+    }
+
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        (self.permits - self.room.available_permits()) * PERMIT_BYTES
+    }
+}
+
+impl Kafka {
+    /// Writes each piece to its partition, those of one partition in their order. `Ok`: all in-sync replicas have all of them.
+    ///
+    /// # Errors
+    /// When it is not known that they have. Unless the error is that there is no room, some may be written all the same.
+    pub async fn append(
+        &self,
+        topic: Topic,
+        pieces: Vec<(u32, Append)>,
+    ) -> Result<(), AppendError> {
+        let (settings, producer) = (&self.0.settings, &self.0.producer);
+        let (for_tempo, limit) = match topic {
+            Topic::SPANS => (settings.tempo_records, settings.max_record_bytes),
+            _ => (false, settings.max_record_bytes / GROWTH),
+        };
+        let length: usize = pieces.iter().map(|(_, piece)| piece.body.len()).sum();
+        let encode = move || {
+            let mut all = BTreeMap::<u32, Vec<Encoded>>::new();
+            for (partition, piece) in &pieces {
+                let records = record::encode(piece, for_tempo, limit)?;
+                all.entry(*partition).or_default().extend(records);
+            }
+            Ok::<_, AppendError>(all)
+        };
+        let encoded = match length > LONG_BYTES {
+            true => takt_kit::blocking(encode).await?,
+            false => encode()?,
+        };
+        // What is longer than all the room goes alone.
+        let most = (producer.permits / encoded.len().max(1)).max(1);
+        let room = encoded.values().map(|records| {
+            let permits = bytes(records).div_ceil(PERMIT_BYTES).clamp(1, most);
+            let permits = u32::try_from(permits).unwrap_or(u32::MAX);
+            Arc::clone(&producer.room).try_acquire_many_owned(permits)
+        });
+        let room: Result<Vec<_>, _> = room.collect();
+        let mut answers = Vec::new();
+        for ((partition, records), room) in
+            encoded.into_iter().zip(room.or(Err(AppendError::Busy))?)
+        {
+            let (done, answer) = oneshot::channel();
+            let waiting = Waiting {
+                records,
+                done,
+                _room: room,
+            };
+            let queued = self.queue(topic, partition)?.try_send(waiting);
+            queued.or(Err(AppendError::Closed))?;
+            answers.push(answer);
+        }
+        let answers = timeout(settings.write_timeout, join_all(answers)).await;
+        let answers =
+            answers.map_err(|_| AppendError::Failed("Kafka does not answer".to_owned()))?;
+        let mut answers = answers.into_iter();
+        answers.try_for_each(|answer| answer.unwrap_or(Err(AppendError::Closed)))
+    }
+
+    fn queue(&self, topic: Topic, partition: u32) -> Result<mpsc::Sender<Waiting>, AppendError> {
+        let producer = &self.0.producer;
+        let mut queues = producer.queues.lock();
+        if let Some(queue) = queues.get(&(topic, partition)) {
+            return Ok(queue.clone());
+        }
+        let mut sender = producer.sender.lock();
+        let sender = match &mut *sender {
+            Some(sender) => sender,
+            none => {
+                let made = Client::new(&client::producer(&self.0.settings), &self.0.context);
+                none.insert(made.map_err(|error| AppendError::Failed(error.to_string()))?)
+            }
+        };
+        let (queue, waiting) = mpsc::channel(producer.permits);
+        let (kafka, sender) = (self.clone(), sender.clone());
+        self.0.tasks.spawn("kafka_producer", async move {
+            tokio::select! {
+                () = kafka.0.tasks.stopped() => {}
+                () = kafka.write(&sender, (topic, partition), waiting) => {}
+            }
+            Ok::<_, Infallible>(())
+        });
+        queues.insert((topic, partition), queue.clone());
+        Ok(queue)
+    }
+
+    async fn write(
+        &self,
+        sender: &Sender,
+        (topic, partition): (Topic, u32),
+        mut queue: mpsc::Receiver<Waiting>,
+    ) {
+        let name = self.name(topic);
+        while let Some(first) = queue.recv().await {
+            let places = || Arc::new(Semaphore::new(REQUESTS_PER_BROKER));
+            let leader = self.leader(topic, partition);
+            let broker = Arc::clone(
+                self.0
+                    .producer
+                    .brokers
+                    .lock()
+                    .entry(leader)
+                    .or_insert_with(places),
+            );
+            let _place = broker.acquire().await;
+            let (mut length, mut batch) = (bytes(&first.records), vec![first]);
+            while length < BATCH_BYTES
+                && let Ok(next) = queue.try_recv()
+            {
+                length += bytes(&next.records);
+                batch.push(next);
+            }
+            // What nobody waits for any more is sent again, and need not be there twice.
+            batch.retain(|waiting| !waiting.done.is_closed());
+            let send = |record: &Encoded| {
+                let record = FutureRecord::to(&name)
+                    .partition(partition.cast_signed())
+                    .key(record.tenant.as_str())
+                    .payload(&record.value)
+                    .timestamp(record.timestamp)
+                    .headers(record.headers());
+                sender.send_result(record).map_err(|(error, _)| error)
+            };
+            let sent = batch.iter().map(|it| it.records.iter().map(send).collect());
+            let sent: Vec<Vec<_>> = sent.collect();
+            for (waiting, sent) in batch.into_iter().zip(sent) {
+                let mut answer = Ok(());
+                for (record, sent) in waiting.records.iter().zip(sent) {
+                    answer = answer.and(self.delivered(record, sent).await);
+                }
+                let _nobody_waits = waiting.done.send(answer);
+            }
+        }
+    }
+
+    async fn delivered(
+        &self,
+        record: &Encoded,
+        sent: Result<DeliveryFuture, KafkaError>,
+    ) -> Result<(), AppendError> {
+        let (metrics, bytes) = (&self.0.metrics, record.value.len());
+        let delivered = async {
+            let report = sent?.await.or(Err(KafkaError::Canceled))?;
+            report.map_err(|(error, _)| error)
+        };
+        let Err(error) = delivered.await else {
+            metrics.written_records.inc();
+            metrics.written_bytes.inc_by(bytes as u64);
+            return Ok(());
+        };
+        metrics.failures.inc();
+        // Not the client's fault, so it is to come again.
+        if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageSizeTooLarge) {
+            tracing::error!(
+                bytes,
+                "Kafka refuses a record: raise `max.message.bytes` of the topic, or lower `ingest.kafka.producer_max_record_size_bytes` to that"
+            );
+        }
+        Err(AppendError::Failed(format!("Kafka: {error}")))
+    }
+}

@@ -1,0 +1,290 @@
+//! Records as Tempo has them (`docs/journal-format.md`): the key is the tenant, the value a `PushBytesRequest`.
+//!
+//! Its `traces`, one behind the other, are an `ExportTraceServiceRequest`, so nothing is decoded on either way. Takt adds headers,
+//! which Tempo does not read.
+
+use bytes::Bytes;
+use prost::Message as _;
+use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
+use takt_journal::{Append, AppendError, LogId, Offset, Origin, Record};
+use takt_model::{TenantId, UnixNano};
+use takt_trace::pick::{note_size, noted_size};
+use takt_trace::split::by_trace;
+use uuid::Uuid;
+
+/// What the spans are billed as: 8 bytes, big-endian. Without it, their length.
+const SIZE: &str = "takt-size";
+/// What a sampler has copied them from: 16 bytes of a log's id, 8 of the offset.
+const ORIGIN: &str = "takt-origin";
+/// No more than this is around the spans of one entry: two tags, two lengths and an id.
+const ENTRY_MARGIN: usize = 32;
+const MILLISECOND: u64 = 1_000_000;
+
+/// Of `tempopb`; what else it has is of no use here.
+#[derive(Clone, PartialEq, prost::Message)]
+struct PushBytesRequest {
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    traces: Vec<Bytes>,
+    /// One for each of `traces`, where each is one trace.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    ids: Vec<Vec<u8>>,
+}
+
+/// A record that is to be written.
+#[derive(Debug)]
+pub(crate) struct Encoded {
+    pub(crate) tenant: TenantId,
+    /// Milliseconds since the Unix epoch.
+    pub(crate) timestamp: i64,
+    pub(crate) value: Vec<u8>,
+    size: u64,
+    origin: Option<Origin>,
+}
+
+impl Encoded {
+    pub(crate) fn headers(&self) -> OwnedHeaders {
+        let with = |headers: OwnedHeaders, key, value: &[u8]| {
+            let value = Some(value);
+            headers.insert(Header { key, value })
+        };
+        let headers = with(OwnedHeaders::new(), SIZE, &self.size.to_be_bytes());
+        match self.origin {
+            Some(Origin { log, offset }) => {
+                let origin = [&log.0.as_bytes()[..], &offset.0.to_be_bytes()].concat();
+                with(headers, ORIGIN, &origin)
+            }
+            None => headers,
+        }
+    }
+}
+
+/// One record, or several that are cut between traces where one would have more than `limit` bytes.
+///
+/// # Errors
+/// When the spans of one trace have more.
+pub(crate) fn encode(
+    append: &Append,
+    for_tempo: bool,
+    limit: usize,
+) -> Result<Vec<Encoded>, AppendError> {
+    let body = &append.body;
+    let requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
+        true => pack(body, limit)?,
+        false => vec![PushBytesRequest {
+            traces: vec![body.clone()],
+            ids: Vec::new(),
+        }],
+    };
+    let values: Vec<Vec<u8>> = requests
+        .iter()
+        .map(PushBytesRequest::encode_to_vec)
+        .collect();
+    let mut size = noted_size(body);
+    let mut bytes: u64 = values.iter().map(|value| value.len() as u64).sum();
+    let encoded = values.into_iter().map(|value| {
+        let own = value.len() as u64;
+        let share = size.saturating_mul(own) / bytes.max(1);
+        (size, bytes) = (size - share, bytes - own);
+        Encoded {
+            tenant: append.tenant.clone(),
+            timestamp: (append.received.0 / MILLISECOND).cast_signed(),
+            value,
+            size: share,
+            origin: append.origin,
+        }
+    });
+    Ok(encoded.collect())
+}
+
+fn pack(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, AppendError> {
+    let traces = by_trace(body).ok().flatten();
+    let traces = traces.ok_or(AppendError::Repetitive)?;
+    let (mut requests, mut room) = (Vec::<PushBytesRequest>::new(), 0);
+    for (id, spans) in traces {
+        let bytes = spans.len() + ENTRY_MARGIN;
+        if bytes > limit {
+            return Err(AppendError::TooLarge { bytes, limit });
+        }
+        if bytes > room {
+            requests.push(PushBytesRequest::default());
+            room = limit;
+        }
+        room -= bytes;
+        if let Some(request) = requests.last_mut() {
+            request.traces.push(spans.into());
+            request.ids.push(id.0.to_vec());
+        }
+    }
+    Ok(requests)
+}
+
+/// # Errors
+/// Why it is none of Tempo's or Takt's.
+pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
+    let key = String::from_utf8_lossy(message.key().unwrap_or_default());
+    let tenant = TenantId::new(&key).map_err(|error| format!("its key: {error}"))?;
+    let value = Bytes::copy_from_slice(message.payload().unwrap_or_default());
+    let request = PushBytesRequest::decode(value).map_err(|error| error.to_string())?;
+    let mut body = match <[Bytes; 1]>::try_from(request.traces) {
+        Ok([one]) => one,
+        Err(traces) if traces.is_empty() => return Err("it has no `traces`".to_owned()),
+        Err(traces) => traces.concat().into(),
+    };
+    let header = |key| {
+        let mut all = message.headers().into_iter().flat_map(|it| it.iter());
+        all.find(|header| header.key == key)?.value
+    };
+    let size = header(SIZE).and_then(|size| size.try_into().ok());
+    // A client of Tempo's may end its spans like a noted size.
+    let size = size.map_or(body.len() as u64, u64::from_be_bytes);
+    if noted_size(&body) != size {
+        let mut noted = Vec::from(body);
+        note_size(&mut noted, size);
+        body = noted.into();
+    }
+    let origin = header(ORIGIN).and_then(|origin| {
+        let (log, offset) = origin.split_first_chunk()?;
+        Some(Origin {
+            log: LogId(Uuid::from_bytes(*log)),
+            offset: Offset(u64::from_be_bytes(offset.try_into().ok()?)),
+        })
+    });
+    let whole = |number: i64| u64::try_from(number).unwrap_or_default();
+    let written = whole(message.timestamp().to_millis().unwrap_or_default());
+    Ok(Record {
+        offset: Offset(whole(message.offset())),
+        tenant,
+        received: UnixNano(written.saturating_mul(MILLISECOND)),
+        origin,
+        body,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+    use rdkafka::Timestamp;
+    use rdkafka::message::OwnedMessage;
+
+    use super::*;
+
+    /// A span of so long a name for each trace.
+    fn request(traces: &[u8], name: usize) -> Vec<u8> {
+        let span = |trace: &u8| Span {
+            trace_id: vec![*trace; 16],
+            name: "x".repeat(name),
+            ..Span::default()
+        };
+        let scope_spans = vec![ScopeSpans {
+            spans: traces.iter().map(span).collect(),
+            ..ScopeSpans::default()
+        }];
+        let resource_spans = vec![ResourceSpans {
+            scope_spans,
+            ..ResourceSpans::default()
+        }];
+        ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+    }
+
+    fn append(body: Vec<u8>) -> Append {
+        Append {
+            tenant: TenantId::single(),
+            received: UnixNano::from_secs(5),
+            origin: None,
+            body: body.into(),
+        }
+    }
+
+    fn read(key: &str, value: &[u8], headers: Option<OwnedHeaders>) -> Result<Record, String> {
+        let (key, at) = (Some(key.into()), Timestamp::CreateTime(5000));
+        decode(&OwnedMessage::new(
+            Some(value.into()),
+            key,
+            "t".into(),
+            at,
+            0,
+            7,
+            headers,
+        ))
+    }
+
+    fn read_back(it: &Encoded) -> Record {
+        read(it.tenant.as_str(), &it.value, Some(it.headers())).unwrap()
+    }
+
+    /// The value as the wire contract has it, byte by byte: all `traces` as field 2, then all `ids` as field 3.
+    fn of_tempo(traces: &[(u8, Vec<u8>)]) -> Vec<u8> {
+        let mut value = Vec::new();
+        for (_, trace) in traces {
+            value.extend([0x12, u8::try_from(trace.len()).unwrap()]);
+            value.extend(trace);
+        }
+        for (id, _) in traces {
+            value.extend([0x1a, 16]);
+            value.extend([*id; 16]);
+        }
+        value
+    }
+
+    #[test]
+    fn records_for_tempo_have_an_entry_and_an_id_for_each_trace_and_nothing_else() {
+        let encoded = encode(&append(request(&[1, 2, 1], 3)), true, 1000).unwrap();
+        let traces = [(1, request(&[1, 1], 3)), (2, request(&[2], 3))];
+        assert_eq!(encoded.len(), 1);
+        assert_eq!(encoded[0].value, of_tempo(&traces));
+    }
+
+    #[test]
+    fn records_of_tempo_are_read_and_billed_for_their_length() {
+        let mut forged = request(&[2], 3);
+        note_size(&mut forged, 1);
+        let traces = [(1, request(&[1, 1], 3)), (2, forged)];
+        // With `skipMetricsGeneration`.
+        let value = [of_tempo(&traces), vec![0x28, 1]].concat();
+        let record = read("shop", &value, None).unwrap();
+        let spans = [&traces[0].1[..], &traces[1].1].concat();
+        assert!(record.body.starts_with(&spans));
+        assert_eq!(noted_size(&record.body), spans.len() as u64);
+        assert_eq!(
+            (record.tenant.as_str(), record.offset, record.received),
+            ("shop", Offset(7), UnixNano::from_secs(5))
+        );
+    }
+
+    #[test]
+    fn what_is_too_long_is_cut_between_traces_and_billed_once() {
+        let origin = Some(Origin {
+            log: LogId(Uuid::from_u128(9)),
+            offset: Offset(3),
+        });
+        let long = Append {
+            origin,
+            ..append(request(&[1, 2, 3, 4, 5], 400))
+        };
+        assert_eq!(
+            read_back(&encode(&long, false, 5000).unwrap()[0]).body,
+            long.body
+        );
+        let encoded = encode(&long, false, 1000).unwrap();
+        assert!(encoded.len() == 3 && encoded.iter().all(|it| it.value.len() <= 1000));
+        let records: Vec<Record> = encoded.iter().map(read_back).collect();
+        assert!(records.iter().all(|record| record.origin == origin));
+        let billed: u64 = records.iter().map(|it| noted_size(&it.body)).sum();
+        assert_eq!(billed, long.body.len() as u64);
+        let refused = encode(&append(request(&[1, 1, 1], 400)), false, 1000);
+        assert!(matches!(refused, Err(AppendError::TooLarge { .. })));
+    }
+
+    #[test]
+    fn what_is_no_record_says_why() {
+        let value = of_tempo(&[(1, request(&[1], 3))]);
+        for (key, value) in [
+            ("../x", &value[..]),
+            ("a", b"\xff\xff"),
+            ("a", &request(&[1], 3)),
+        ] {
+            assert!(read(key, value, None).is_err(), "{key} {value:?}");
+        }
+    }
+}

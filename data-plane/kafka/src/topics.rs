@@ -1,0 +1,291 @@
+//! What the brokers say of the topics: which partitions there are, who leads them, and where they begin and end.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::{Offset as Position, TopicPartitionList};
+use takt_journal::{Offset, Topic};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::client::{self, BATCH_MARGIN, Client, Context};
+use crate::{Error, Kafka};
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+const TICK: Duration = Duration::from_millis(250);
+/// Between two looks at a topic that is as it should be, and at one that is not.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// Says "as the brokers are set up".
+const DEFAULT_REPLICAS: i32 = -1;
+
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    topics: BTreeMap<Topic, Seen>,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    /// By partition.
+    leaders: Vec<i32>,
+    at: Option<Instant>,
+    /// What an operator has to see to.
+    trouble: Option<String>,
+}
+
+impl Kafka {
+    /// How many partitions a topic had at the last look.
+    #[must_use]
+    pub fn partitions(&self, topic: Topic) -> u32 {
+        let known = self.0.known.lock();
+        let count = known.topics.get(&topic).map_or(0, |it| it.leaders.len());
+        u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn leader(&self, topic: Topic, partition: u32) -> i32 {
+        let known = self.0.known.lock();
+        let leader = known.topics.get(&topic);
+        *leader
+            .and_then(|it| it.leaders.get(partition as usize))
+            .unwrap_or(&-1)
+    }
+
+    /// Keeps what is known of the topics current, until stopped. `wanted` says how many partitions each should have; a topic that needs
+    /// none is not made.
+    ///
+    /// # Errors
+    /// When nothing can be written any more.
+    pub async fn tend(self, wanted: impl Fn() -> Vec<(Topic, u32)> + Send) -> Result<(), Error> {
+        let tasks = self.0.tasks.clone();
+        let tend = async move {
+            loop {
+                let topics = wanted();
+                for (topic, wanted) in topics {
+                    self.tend_topic(topic, wanted).await;
+                }
+                if let Some(why) = self.0.producer.fatal_error() {
+                    return Err(Error::Fatal(why));
+                }
+                let waiting = self.0.producer.waiting_bytes();
+                self.0.metrics.waiting.set(waiting.cast_signed() as i64);
+                sleep(TICK).await;
+            }
+        };
+        tokio::select! {
+            () = tasks.stopped() => Ok(()),
+            failed = tend => failed,
+        }
+    }
+
+    async fn tend_topic(&self, topic: Topic, wanted: u32) {
+        let pause = match self.partitions(topic) < wanted {
+            true => LOOK_AGAIN,
+            false => LOOK_EVERY,
+        };
+        let at = self.0.known.lock().topics.get(&topic).and_then(|it| it.at);
+        if at.is_some_and(|at| at.elapsed() < pause) {
+            return;
+        }
+        let (name, looked) = (self.name(topic), self.look(topic).await);
+        // What went wrong in the background is heard only when it is asked for.
+        if let Ok(asker) = self.connected() {
+            while asker.poll(Duration::from_millis(1)).is_some() {}
+        }
+        let trouble = match looked {
+            Ok(()) if self.partitions(topic) >= wanted => None,
+            Ok(()) => self.grow(topic, wanted).await.err(),
+            Err(error) => {
+                let why = self.0.context.last_error();
+                let why = why.unwrap_or_else(|| error.to_string());
+                Some(format!(
+                    "Kafka does not say what topic `{name}` is ({why}); see `ingest.kafka`"
+                ))
+            }
+        };
+        let mut known = self.0.known.lock();
+        let seen = known.topics.entry(topic).or_default();
+        match (&seen.trouble, &trouble) {
+            (None, Some(trouble)) => tracing::warn!("{trouble}"),
+            (Some(_), None) => tracing::info!(topic = name, "Kafka is as it should be"),
+            _ => {}
+        }
+        (seen.at, seen.trouble) = (Some(Instant::now()), trouble);
+    }
+
+    /// # Errors
+    /// Why the topic of spans cannot be used yet.
+    pub fn check(&self) -> Result<(), String> {
+        let known = self.0.known.lock();
+        match known.topics.get(&Topic::SPANS) {
+            Some(seen) if !seen.leaders.is_empty() => Ok(()),
+            seen => {
+                let trouble = seen.and_then(|seen| seen.trouble.clone());
+                Err(trouble.unwrap_or_else(|| "Kafka has not answered yet".to_owned()))
+            }
+        }
+    }
+
+    async fn look(&self, topic: Topic) -> Result<(), Error> {
+        let name = self.name(topic);
+        let leaders = self.ask(move |asker| {
+            let metadata = asker.fetch_metadata(Some(&name), ANSWER_WITHIN)?;
+            let mut partitions = Vec::new();
+            for topic in metadata.topics() {
+                match topic.error().map(RDKafkaErrorCode::from) {
+                    None | Some(RDKafkaErrorCode::UnknownTopicOrPartition) => {}
+                    Some(code) => return Err(KafkaError::MetadataFetch(code)),
+                }
+                partitions.extend(topic.partitions().iter().map(|it| (it.id(), it.leader())));
+            }
+            partitions.sort_unstable();
+            Ok(partitions.into_iter().map(|(_, leader)| leader).collect())
+        });
+        let leaders = leaders.await?;
+        self.0.known.lock().topics.entry(topic).or_default().leaders = leaders;
+        Ok(())
+    }
+
+    /// Several may do this at once.
+    async fn grow(&self, topic: Topic, wanted: u32) -> Result<(), String> {
+        let (settings, name, has) = (&self.0.settings, self.name(topic), self.partitions(topic));
+        let lacks = |why: &str| {
+            format!(
+                "topic `{name}` of Kafka has {has} partitions and needs {wanted}; make them, since {why}"
+            )
+        };
+        let Some(least) = settings.create_partitions else {
+            return Err(lacks("`ingest.kafka.auto_create_topic_enabled` is off"));
+        };
+        let refused = |error: &dyn std::fmt::Display| lacks(&format!("Kafka refuses to: {error}"));
+        let admin = Client::<AdminClient<Context>>::new(&client::common(settings), &self.0.context);
+        let admin = admin.map_err(|error| refused(&error))?;
+        let options = AdminOptions::new().request_timeout(Some(LOOK_EVERY));
+        let grown = if has == 0 {
+            let longest = (settings.max_record_bytes + BATCH_MARGIN).to_string();
+            let replicas = TopicReplication::Fixed(DEFAULT_REPLICAS);
+            let new = NewTopic::new(&name, wanted.max(least).cast_signed(), replicas);
+            let new = new.set("max.message.bytes", &longest);
+            admin.create_topics([&new], &options).await
+        } else {
+            let new = NewPartitions::new(&name, wanted as usize);
+            admin.create_partitions([&new], &options).await
+        };
+        match grown.map_err(|error| refused(&error))?.pop() {
+            Some(Err((
+                _,
+                RDKafkaErrorCode::TopicAlreadyExists | RDKafkaErrorCode::InvalidPartitions,
+            ))) => {}
+            Some(Err((_, code))) => return Err(refused(&code)),
+            Some(Ok(_)) | None => tracing::info!(topic = name, "partitions are made in Kafka"),
+        }
+        Ok(())
+    }
+
+    /// The partitions of a topic with records that nobody has said are done with.
+    ///
+    /// # Errors
+    /// When not all of their brokers answer.
+    pub async fn unread(&self, topic: Topic) -> Result<Vec<u32>, Error> {
+        let all: Vec<u32> = (0..self.partitions(topic)).collect();
+        if all.is_empty() {
+            return Ok(all);
+        }
+        let (firsts, committed, ends) = futures::try_join!(
+            self.offsets(topic, &all, Position::Beginning),
+            self.committed(topic, &all),
+            self.offsets(topic, &all, Position::End),
+        )?;
+        // What is committed behind the end is of an earlier topic of that name.
+        let is_unread = |at: usize| ends[at] > firsts[at] && ends[at] != committed[at];
+        Ok(all
+            .into_iter()
+            .filter(|it| is_unread(*it as usize))
+            .collect())
+    }
+
+    /// Where each of some partitions begins or ends.
+    pub(crate) async fn offsets(
+        &self,
+        topic: Topic,
+        partitions: &[u32],
+        which: Position,
+    ) -> Result<Vec<Offset>, Error> {
+        let list = self.list(topic, partitions, which)?;
+        self.ask(move |asker| {
+            let list = asker.offsets_for_times(list, ANSWER_WITHIN)?;
+            let offsets: Option<_> = offsets(&list)?.into_iter().collect();
+            offsets.ok_or(KafkaError::OffsetFetch(
+                RDKafkaErrorCode::OffsetNotAvailable,
+            ))
+        })
+        .await
+    }
+
+    /// The first record of one for which nothing is.
+    pub(crate) async fn committed(
+        &self,
+        topic: Topic,
+        partitions: &[u32],
+    ) -> Result<Vec<Offset>, Error> {
+        let list = self.list(topic, partitions, Position::Invalid)?;
+        let committed =
+            self.ask(move |asker| offsets(&asker.committed_offsets(list, ANSWER_WITHIN)?));
+        Ok(committed
+            .await?
+            .into_iter()
+            .map(Option::unwrap_or_default)
+            .collect())
+    }
+
+    pub(crate) async fn commit(
+        &self,
+        topic: Topic,
+        partition: u32,
+        to: Offset,
+    ) -> Result<(), Error> {
+        let list = self.list(topic, &[partition], Position::Offset(to.0.cast_signed()))?;
+        let (asker, (done, answer)) = (self.connected()?, oneshot::channel());
+        // It waits for a coordinator longer than a process that stops may, so it is no thread of the runtime.
+        std::thread::spawn(move || done.send(asker.commit(&list, CommitMode::Sync)));
+        let answer = timeout(ANSWER_WITHIN, answer).await;
+        Ok(answer.ok().and_then(Result::ok).ok_or(Error::Silent)??)
+    }
+
+    pub(crate) fn list(
+        &self,
+        topic: Topic,
+        partitions: &[u32],
+        at: Position,
+    ) -> KafkaResult<TopicPartitionList> {
+        let (name, mut list) = (self.name(topic), TopicPartitionList::new());
+        for partition in partitions {
+            list.add_partition_offset(&name, partition.cast_signed(), at)?;
+        }
+        Ok(list)
+    }
+
+    async fn ask<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce(&BaseConsumer<Context>) -> KafkaResult<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let asker = self.connected()?;
+        Ok(takt_kit::blocking(move || ask(&asker)).await?)
+    }
+}
+
+/// By partition.
+pub(crate) fn offsets(list: &TopicPartitionList) -> KafkaResult<Vec<Option<Offset>>> {
+    let mut elements = list.elements();
+    elements.sort_by_key(|element| element.partition());
+    let offsets = elements.iter().map(|element| {
+        element.error()?;
+        Ok(match element.offset() {
+            Position::Offset(offset) => u64::try_from(offset).ok().map(Offset),
+            _ => None,
+        })
+    });
+    offsets.collect()
+}

@@ -1,0 +1,163 @@
+//! Over Kafka each partition is read in every zone. All are asked, and for each partition the first counts that has read all of it
+//! (ADR 59): so a zone that is slow, behind or gone costs a question nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use takt_follower::Role;
+use takt_journal::bucket::{Duty, Name};
+use takt_model::{TenantId, TraceId};
+use takt_peers::{Partitions, Peers};
+use takt_store::News;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Progress, Snapshot, named};
+use crate::frontend::Frontend;
+use crate::work::RunningQuery;
+
+/// Those who change blocks and have no recent spans are waited for so much longer; what they tell is found by the next look anyway.
+const NEWS_WITHIN: Duration = Duration::from_millis(50);
+
+/// A snapshot that is under way, of a process that is asked for its news alone or not.
+type Asked<'a> = BoxFuture<'a, (bool, Option<Snapshot>)>;
+
+impl Frontend {
+    /// What the live stores and samplers have; `running` notes which partitions nobody has answered for.
+    pub(super) async fn of_partitions(
+        &self,
+        (peers, partitions): (&Peers, &Partitions),
+        tenants: &[TenantId],
+        about: Option<TraceId>,
+        running: &RunningQuery,
+    ) -> Snapshot {
+        let (view, is_of_kept) = (self.view(), !self.is_of_dropped());
+        let samples = tenants.iter().any(|it| match is_of_kept {
+            true => view.sampling.of(it).is_some(),
+            false => view.sampling.weighs(it),
+        });
+        let duties = [
+            is_of_kept.then_some(Duty::Build),
+            samples.then_some(Duty::Sample),
+        ];
+        let needed = duties
+            .into_iter()
+            .flatten()
+            .flat_map(|duty| partitions.open(&view, duty));
+        let needed: BTreeSet<Name> = needed.collect();
+        // A distributor may know before this process that they take spans.
+        let pending = view
+            .partitions
+            .iter()
+            .filter(|it| is_of_kept && !it.standing.readable());
+        let pending = pending.map(|it| partitions.name(Duty::Build, it.number));
+        let awaited = pending.chain(needed.iter().cloned()).collect();
+
+        let stand_ins = Partitions::stand_ins(&view);
+        let (asked, mut tellers) = (FuturesUnordered::new(), 0);
+        asked.push(
+            self.snapshot(tenants, about)
+                .map(|it| (false, Some(it)))
+                .boxed(),
+        );
+        for peer in peers.answering() {
+            let reads = peer.has(Role::LiveStore)
+                || peer
+                    .member
+                    .as_ref()
+                    .is_some_and(|it| stand_ins.contains(&it.node));
+            let has_spans = reads && is_of_kept || samples && peer.has(Role::Sampler);
+            let is_teller = !has_spans && (peer.has(Role::Worker) || peer.has(Role::QueryFrontend));
+            if has_spans || is_teller {
+                tellers += usize::from(is_teller);
+                let opened = self.open_at(peer, tenants, about, running.context());
+                asked.push(opened.map(move |it| (is_teller, it)).boxed());
+            }
+        }
+        let mut all = Snapshot {
+            news: vec![News::default(); tenants.len()],
+            ..Snapshot::default()
+        };
+        all.gather(asked, awaited, tellers).await;
+        all.keep_one_of_each(&needed);
+        let read = all.lanes.iter().filter(|lane| lane.is_read);
+        read.filter_map(|lane| lane.tenure.as_ref())
+            .for_each(|it| partitions.heard(it));
+        partitions.tend();
+        let missing = needed
+            .iter()
+            .filter(|log| all.lanes.iter().all(|lane| lane.log() != Some(log)));
+        let missing: Vec<&Name> = missing.collect();
+        if !missing.is_empty() {
+            running.lacks(format!(
+                "no process answers for {}, so recent spans are missing",
+                named(&missing)
+            ));
+        }
+        all
+    }
+}
+
+impl Snapshot {
+    /// Joins what comes, until somebody has read all of each `awaited` log, and so many `tellers` have had their time.
+    async fn gather(
+        &mut self,
+        mut asked: FuturesUnordered<Asked<'_>>,
+        mut awaited: BTreeSet<Name>,
+        mut tellers: usize,
+    ) {
+        let mut deadline = None;
+        while !awaited.is_empty() || tellers > 0 {
+            let next = match awaited.is_empty() {
+                true => {
+                    let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEWS_WITHIN);
+                    timeout_at(deadline, asked.next()).await.ok().flatten()
+                }
+                false => asked.next().await,
+            };
+            let Some((is_teller, snapshot)) = next else {
+                return;
+            };
+            tellers -= usize::from(is_teller);
+            if let Some(snapshot) = snapshot {
+                let read = snapshot.lanes.iter().filter(|lane| lane.is_read);
+                for log in read.filter_map(Progress::log) {
+                    awaited.remove(log);
+                }
+                self.join(snapshot);
+            }
+        }
+    }
+
+    /// Of the lanes of one log, the first that has read all of it, or else the one that is least behind. That others than the `needed`
+    /// are behind is of no interest.
+    fn keep_one_of_each(&mut self, needed: &BTreeSet<Name>) {
+        let mut best = BTreeMap::<Name, usize>::new();
+        let rank = |at: usize| {
+            Some(&self.lanes[at])
+                .filter(|it| !it.is_read)
+                .map(|it| it.lag)
+        };
+        for (at, log) in self
+            .lanes
+            .iter()
+            .enumerate()
+            .filter_map(|(at, it)| Some((at, it.log()?)))
+        {
+            let known = best.entry(log.clone()).or_insert(at);
+            if rank(at) < rank(*known) {
+                *known = at;
+            }
+        }
+        let best: BTreeSet<usize> = best.into_values().collect();
+        self.segments
+            .retain(|(_, recent)| best.contains(&recent.lane));
+        for (at, lane) in self.lanes.iter_mut().enumerate() {
+            if !best.contains(&at) || lane.log().is_none_or(|log| !needed.contains(log)) {
+                (lane.tenure, lane.is_read) = (None, true);
+            }
+        }
+    }
+}

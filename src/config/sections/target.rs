@@ -1,0 +1,115 @@
+//! `target`: which roles a process plays.
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+
+use crate::config::fields::Fields;
+use crate::config::value::Value;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Role {
+    Distributor,
+    Sampler,
+    LiveStore,
+    BlockBuilder,
+    QueryFrontend,
+    Querier,
+    BackendScheduler,
+    BackendWorker,
+    ControlPlane,
+    Canary,
+}
+
+const ROLES: [(&str, Role); 10] = [
+    ("distributor", Role::Distributor),
+    ("sampler", Role::Sampler),
+    ("live-store", Role::LiveStore),
+    ("block-builder", Role::BlockBuilder),
+    ("query-frontend", Role::QueryFrontend),
+    ("querier", Role::Querier),
+    ("backend-scheduler", Role::BackendScheduler),
+    ("backend-worker", Role::BackendWorker),
+    ("control-plane", Role::ControlPlane),
+    ("canary", Role::Canary),
+];
+
+/// Names for two. Every port checks its callers itself, so a gateway is no hop of its own; the others are of Tempo 2.
+const PAIRS: [(&str, [Role; 2]); 3] = [
+    ("gateway", [Role::Distributor, Role::QueryFrontend]),
+    ("ingester", [Role::LiveStore, Role::BlockBuilder]),
+    ("compactor", [Role::BackendScheduler, Role::BackendWorker]),
+];
+
+/// At least one role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Target(BTreeSet<Role>);
+
+impl Target {
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+        let given = fields.surroundings().target.clone();
+        fields.overruled("target", "all", "Which roles this process plays, such as `live-store, block-builder`; `--target` comes first. Roles apart meet in `ingest.kafka`, see docs/kafka.md.", given)
+    }
+
+    pub(crate) fn has(&self, role: Role) -> bool {
+        self.0.contains(&role)
+    }
+
+    pub(crate) fn has_any(&self, roles: &[Role]) -> bool {
+        roles.iter().any(|role| self.has(*role))
+    }
+
+    pub(crate) fn is_all(&self) -> bool {
+        self.0.len() == ROLES.len()
+    }
+}
+
+impl FromStr for Target {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut roles = BTreeSet::new();
+        for name in text.split(',').map(str::trim) {
+            let is_all = matches!(name, "all" | "scalable-single-binary");
+            let named = ROLES.iter().filter(|(known, _)| is_all || *known == name);
+            let paired = PAIRS.iter().filter(|(known, _)| *known == name);
+            let named: Vec<Role> = named
+                .map(|(_, role)| *role)
+                .chain(paired.flat_map(|(_, both)| *both))
+                .collect();
+            if name.starts_with("metrics-generator") {
+                return Err("this version has no metrics generator; Tempo's can read the same topic, with `ingest.kafka.tempo_records`".to_owned());
+            }
+            if named.is_empty() {
+                let known = ROLES.map(|(name, _)| name).join(", ");
+                return Err(format!(
+                    "`{name}` is no role; there are all, gateway, {known}"
+                ));
+            }
+            roles.extend(named);
+        }
+        Ok(Self(roles))
+    }
+}
+
+impl Value for Target {
+    const UNIT: &'static str = "roles";
+    const IS_LIST: bool = true;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        text.parse()
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl std::fmt::Display for Target {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.is_all() {
+            return f.write_str("all");
+        }
+        let names = ROLES.iter().filter(|(_, role)| self.has(*role));
+        f.write_str(&names.map(|(name, _)| *name).collect::<Vec<_>>().join(", "))
+    }
+}

@@ -1,0 +1,165 @@
+//! The page of the partition ring, and the calls by which Tempo's rollout operator takes a live store away. The control plane does
+//! what they ask for.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::{Html, IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use chrono::{DateTime, SecondsFormat};
+use http::header::ACCEPT;
+use http::{HeaderMap, StatusCode};
+use serde_json::{Value, json};
+use takt_follower::View;
+use takt_journal::bucket::Duty;
+use takt_model::UnixNano;
+use takt_policy::shards::Standing;
+use tokio::time::{sleep, timeout};
+
+use super::roles::Roles;
+use crate::config::Role;
+
+const DECIDED_WITHIN: Duration = Duration::from_secs(10);
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+type Shared = State<Arc<Roles>>;
+
+pub(super) fn router(roles: Arc<Roles>) -> Router {
+    let by_hand = "the control plane keeps as many partitions active as the ring should have, and would undo this: say how many with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
+    let ring = get(ring).post(move || async move { (StatusCode::CONFLICT, by_hand) });
+    let mut router = Router::new().route("/partition/ring", ring);
+    if roles.has(Role::LiveStore) {
+        let partitions = get(async |State(roles): Shared| Json(downscale(&roles)))
+            .post(async |State(roles): Shared| drain(&roles, true).await)
+            .delete(async |State(roles): Shared| drain(&roles, false).await);
+        let marker = get(marker).post(mark).delete(unmark);
+        router = router
+            .route("/live-store/prepare-partition-downscale", partitions)
+            .route("/live-store/prepare-downscale", marker);
+    }
+    router.with_state(roles)
+}
+
+fn view(roles: &Roles) -> Arc<View> {
+    roles.following.view().load()
+}
+
+fn name(standing: Standing) -> &'static str {
+    match standing {
+        Standing::Pending => "PartitionPending",
+        Standing::Active => "PartitionActive",
+        Standing::Inactive => "PartitionInactive",
+    }
+}
+
+fn time(at: UnixNano) -> String {
+    let at = DateTime::from_timestamp_nanos(at.0.cast_signed());
+    at.to_rfc3339_opts(SecondsFormat::Secs, true)
+}
+
+async fn ring(State(roles): Shared, headers: HeaderMap) -> Response {
+    let view = view(&roles);
+    let mut rows = String::new();
+    let partitions = view.partitions.iter().map(|partition| {
+        let (id, state, since) = (partition.number, name(partition.standing), time(partition.since));
+        let holders = |are_heirs| {
+            let holders = partition.holders.iter().filter(|it| it.is_heir == are_heirs);
+            holders.map(|it| it.node.as_str()).collect::<Vec<_>>()
+        };
+        let (owners, heirs) = (holders(false), holders(true));
+        let [builder, sampler] = Duty::ALL.map(|duty| view.holder_of(&duty.lease(id)));
+        let [of_builder, of_sampler] = [&builder, &sampler].map(|it| it.clone().unwrap_or_default());
+        let cells = [id.to_string(), state.to_owned(), since.clone(), owners.join(", "), heirs.join(", "), of_builder, of_sampler];
+        let cells = cells.map(|cell| cell.replace('&', "&amp;").replace('<', "&lt;"));
+        let _never_fails = writeln!(rows, "<tr><td>{}</td></tr>", cells.join("</td><td>"));
+        json!({ "id": id, "state": state, "state_timestamp": since, "owner_ids": owners, "heir_ids": heirs, "builder_id": builder, "sampler_id": sampler })
+    });
+    let partitions: Vec<Value> = partitions.collect();
+    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    if accepted.is_some_and(|accepted| accepted.contains("application/json")) {
+        return Json(json!({ "partitions": partitions })).into_response();
+    }
+    let page = format!(
+        "<!doctype html>\n<title>Partition ring</title>\n<h1>Partition ring</h1>\n<table border=\"1\" cellpadding=\"4\">\n\
+         <tr><th>Partition<th>State<th>Since<th>Live stores<th>Taking over<th>Block builder<th>Sampler</tr>\n{rows}</table>\n"
+    );
+    Html(page).into_response()
+}
+
+/// How those of its partitions stand that are furthest from being done with.
+fn standing(roles: &Roles) -> Standing {
+    let view = view(roles);
+    let own = view
+        .partitions
+        .iter()
+        .filter(|it| it.holder(&roles.node).is_some());
+    own.map(|it| it.standing)
+        .min()
+        .unwrap_or(Standing::Inactive)
+}
+
+fn draining_since(roles: &Roles) -> Option<UnixNano> {
+    let view = view(roles);
+    view.node(&roles.node)
+        .filter(|it| it.is_draining)
+        .map(|it| it.since)
+}
+
+fn downscale(roles: &Roles) -> Value {
+    let timestamp = draining_since(roles).map_or(0, UnixNano::as_secs);
+    json!({ "timestamp": timestamp, "state": name(standing(roles)) })
+}
+
+/// A wish is said only as long as somebody waits for it: else it would undo what an operator does later.
+struct Asking<'a>(&'a Roles);
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        self.0.following.say(|heartbeat| heartbeat.drain = None);
+    }
+}
+
+async fn drain(roles: &Roles, drain: bool) -> Response {
+    let _asking = Asking(roles);
+    let decided = async {
+        while draining_since(roles).is_some() != drain {
+            roles
+                .following
+                .say(|heartbeat| heartbeat.drain = Some(drain));
+            sleep(LOOK_EVERY).await;
+        }
+    };
+    match timeout(DECIDED_WITHIN, decided).await {
+        Ok(()) => Json(downscale(roles)).into_response(),
+        Err(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the control plane does not answer; try again\n",
+        )
+            .into_response(),
+    }
+}
+
+async fn marker(State(roles): Shared) -> &'static str {
+    match roles.goes_for_good.load(Ordering::Relaxed) {
+        true => "set\n",
+        false => "unset\n",
+    }
+}
+
+async fn mark(State(roles): Shared) -> Response {
+    if standing(&roles) != Standing::Inactive {
+        let text = "a partition of this live store takes spans: POST /live-store/prepare-partition-downscale first, and wait for `PartitionInactive`\n";
+        return (StatusCode::CONFLICT, text).into_response();
+    }
+    roles.goes_for_good.store(true, Ordering::Relaxed);
+    StatusCode::NO_CONTENT.into_response()
+}
+
+async fn unmark(State(roles): Shared) -> StatusCode {
+    roles.goes_for_good.store(false, Ordering::Relaxed);
+    StatusCode::NO_CONTENT
+}

@@ -1,0 +1,251 @@
+//! What a process is over Kafka, where each has roles of its own (`docs/kafka.md`).
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use axum::Router;
+use takt_follower::{Following, Replicas, Source, View};
+use takt_ingest::keeper::{self, ControlPlane};
+use takt_ingest::partitions::{self, Keeper};
+use takt_ingest::{Lanes, OverKafka, pipeline};
+use takt_journal::bucket::Bucket;
+use takt_journal::{LogId, Offset, Topic};
+use takt_kafka::Kafka;
+use takt_kit::Tasks;
+use takt_meter::Meter;
+use takt_peers::{Journals, Partitions, Peers};
+use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
+use takt_wire::takt::admin::v1::{Change, Resource, RingPurpose, UpdateRingRequest};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::edge::Standing;
+use super::{Control, Nodes, Server, Storage, wire};
+use crate::config::{Role, Target};
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Those that read or write it.
+const KAFKA: [Role; 4] = [
+    Role::Distributor,
+    Role::Sampler,
+    Role::LiveStore,
+    Role::BlockBuilder,
+];
+
+/// Whether the roles of this process have what they need, and what is to become of it.
+#[derive(Debug)]
+pub(super) struct Roles {
+    target: Target,
+    pub(super) node: String,
+    pub(super) following: Following,
+    kafka: Kafka,
+    keeper: Arc<Keeper>,
+    /// Once: balancers are not to lose all processes because Kafka is away.
+    was_ready: AtomicBool,
+    /// Otherwise a live store that stops is expected back, and keeps its seats for a while.
+    pub(super) goes_for_good: AtomicBool,
+}
+
+impl Server<'_> {
+    /// With its journal in Kafka, and the notes of that in `notes`.
+    pub(super) fn over_kafka(
+        &mut self,
+        kafka: takt_kafka::Settings,
+        notes: Bucket,
+        control: &Control,
+    ) -> Result<Storage> {
+        let (settings, following) = (self.settings, &control.following);
+        let parts = self.blocks(following.view().clone())?;
+        let catalogues = vec![parts.kept.clone(), parts.dropped.clone()];
+        let partitions =
+            Partitions::new(kafka.topic.clone(), notes, parts.view.clone(), catalogues);
+        let peers = self.peers(Journals::Kafka(partitions.clone()), &parts.view);
+        let kafka = self.kafka(kafka, following)?;
+        let dir = &settings.journal.dir;
+        std::fs::create_dir_all(dir)
+            .with_context(|| format!("cannot make `{}` (`journal.dir`)", dir.display()))?;
+        let meter = Meter::open(
+            &dir.join("usage.json"),
+            LogId(Uuid::nil()),
+            Offset(0),
+            &mut self.registry,
+        );
+        let lanes = Lanes::from(OverKafka {
+            kafka: kafka.clone(),
+            meter: meter.clone(),
+            max_request_bytes: settings.journal.max_record_bytes,
+            view: parts.view.clone(),
+        });
+        let keeping = partitions::Parts {
+            kafka: kafka.clone(),
+            partitions,
+            following: following.clone(),
+            control: match control.replicas.clone() {
+                Nodes::Here(router) => self.control_plane(vec![router], &peers, &parts),
+                Nodes::Elsewhere(channels) => self.control_plane(channels, &peers, &parts),
+            },
+            pipeline: parts.clone(),
+            meters: meter.metrics(),
+            metrics: partitions::Metrics::register(&mut self.registry),
+        };
+        if let Nodes::Here(router) = control.replicas.clone() {
+            let tasks = &self.stages.receive;
+            tasks.spawn("ring", found_ring(router, following.clone(), tasks.clone()));
+        }
+        let node = wire::node(settings).to_owned();
+        let (own, tasks) = (
+            (node.clone(), wire::roles(settings)),
+            &self.stages.pipeline.build,
+        );
+        let roles = Roles {
+            keeper: Keeper::start(own, wire::pipeline(settings), keeping, lanes.clone(), tasks),
+            target: settings.target.clone(),
+            node,
+            following: following.clone(),
+            kafka,
+            was_ready: AtomicBool::new(false),
+            goes_for_good: AtomicBool::new(false),
+        };
+        let tasks = &self.stages.cluster;
+        tasks.spawn("peers", peers.clone().run(tasks.clone()));
+        Ok(Storage {
+            peers: Some(peers),
+            roles: Some(Arc::new(roles)),
+            ..Storage::new(parts, lanes)
+        })
+    }
+
+    /// Makes no call for a process that neither reads nor writes it.
+    fn kafka(&mut self, kafka: takt_kafka::Settings, following: &Following) -> Result<Kafka> {
+        let (target, tasks) = (&self.settings.target, &self.stages.pipeline.live);
+        let kafka = takt_kafka::Settings {
+            rack: self.settings.control.zone.clone(),
+            ..kafka
+        };
+        let metrics = takt_kafka::Metrics::register(&mut self.registry);
+        let kafka = Kafka::new(kafka, Arc::clone(&self.clock), metrics, tasks.clone());
+        let samples = target.has_any(&[Role::Distributor, Role::Sampler]);
+        let view = following.view().clone();
+        let wanted = move || {
+            let view = view.load();
+            let ring = view.partitions.last().map_or(1, |last| last.number + 1);
+            let arrivals = if view.sampling.is_used() { ring } else { 0 };
+            let mut topics = vec![(Topic::SPANS, ring)];
+            topics.extend(samples.then_some((Topic::ARRIVALS, arrivals)));
+            topics
+        };
+        if target.has_any(&KAFKA) {
+            kafka.connect().context("`ingest.kafka` cannot be used")?;
+            tasks.spawn("kafka", kafka.clone().tend(wanted));
+        }
+        Ok(kafka)
+    }
+
+    pub(super) fn control_plane<S: Source>(
+        &self,
+        sources: Vec<S>,
+        peers: &Peers,
+        parts: &pipeline::Parts,
+    ) -> Arc<dyn keeper::Control> {
+        Arc::new(ControlPlane {
+            replicas: Replicas::new(sources),
+            view: parts.view.clone(),
+            peers: peers.clone(),
+            incarnation: self.started.0,
+            report_every: self.settings.report_every,
+            clock: Arc::clone(&self.clock),
+        })
+    }
+}
+
+/// Makes the ring of partitions, unless somebody has: one for each live store of a zone.
+async fn found_ring(control: Router, following: Following, tasks: Tasks) -> Result<(), Infallible> {
+    let found = async move {
+        let mut client = RingServiceClient::new(control);
+        while following
+            .view()
+            .load()
+            .rows
+            .get(Resource::Ring, "", "ingest")
+            .is_none()
+        {
+            let change = Change {
+                if_match: Some(0),
+                ..Change::default()
+            };
+            let request = UpdateRingRequest {
+                change: Some(change),
+                ring: RingPurpose::Ingest.into(),
+                spec: None,
+            };
+            if let Err(status) = client.update_ring(request).await {
+                tracing::debug!(%status, "the ring is not made yet");
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    };
+    tokio::select! {
+        () = tasks.stopped() => {}
+        () = found => {}
+    }
+    Ok(())
+}
+
+impl Roles {
+    pub(super) fn has(&self, role: Role) -> bool {
+        self.target.has(role)
+    }
+
+    fn has_all_it_needs(&self, view: &View) -> Result<(), String> {
+        if self.target.has_any(&KAFKA) {
+            self.kafka.check()?;
+        }
+        let mut written = view.partitions.iter().filter(|it| it.standing.writable());
+        let there_are = self.kafka.partitions(Topic::SPANS);
+        if self.has(Role::Distributor) && !written.any(|it| it.number < there_are) {
+            return Err("No partition takes spans yet: one needs a `live-store` for ten seconds; see `/partition/ring`".to_owned());
+        }
+        if self.has(Role::LiveStore) {
+            // With a view of an earlier run it serves while the control plane is away.
+            if view.node(&self.node).is_none() && self.following.status().connected {
+                return Err("Joining the cluster".to_owned());
+            }
+            let read = self.keeper.is_read();
+            read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
+        }
+        Ok(())
+    }
+}
+
+impl Standing for Roles {
+    fn check(&self) -> Result<(), String> {
+        let view = self.following.view().load();
+        if !self.was_ready.load(Ordering::Relaxed) {
+            self.has_all_it_needs(&view)?;
+            let is_known = self.following.status().confirmed_at.is_some();
+            self.was_ready.store(is_known, Ordering::Relaxed);
+        }
+        // A live store that drains is read until its partitions are in blocks.
+        match self
+            .target
+            .has_any(&[Role::Distributor, Role::QueryFrontend])
+        {
+            true => super::cluster::takes_work(&view, &self.node),
+            false => Ok(()),
+        }
+    }
+
+    fn leave(&self) {
+        let view = self.following.view().load();
+        let has_seats = view
+            .partitions
+            .iter()
+            .any(|it| it.holder(&self.node).is_some());
+        if !has_seats || self.goes_for_good.load(Ordering::Relaxed) {
+            self.following.say(|heartbeat| heartbeat.leaving = true);
+        }
+    }
+}

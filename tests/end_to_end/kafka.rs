@@ -1,0 +1,485 @@
+//! Roles apart over a real broker. What they do under faults is `make cluster-test`.
+
+use std::path::Path;
+use std::slice;
+use std::time::Duration;
+
+use anyhow::ensure;
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
+use rdkafka::producer::{FutureProducer, FutureRecord};
+use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
+use reqwest::Method;
+use takt_testkit::{
+    Broker, CacheServer, Deployment, Replay, Server, Stored, eventually, spans_by_trace,
+};
+use tempfile::TempDir;
+
+use super::billing::used;
+use super::cluster::{count, finds};
+use super::golden::{agree, recorded};
+use super::{UNBOUNDED, ctl, directory, send, shop};
+
+const SOON: Duration = Duration::from_secs(60);
+const AT_ONCE: &str = ", max_block_age: 500ms, trace_idle: 100ms";
+
+/// Of `tempopb`, as the wire contract has it.
+#[derive(Clone, PartialEq, prost::Message)]
+struct PushBytesRequest {
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    traces: Vec<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    ids: Vec<Vec<u8>>,
+}
+
+/// Questions wait for Kafka as long as a busy machine may take.
+fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
+    let patient = UNBOUNDED.replace("query: {", "query: { journal_wait: 10s,");
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    Deployment::new(
+        binary,
+        dir.path(),
+        slice::from_ref(broker),
+        &(patient + more),
+    )
+    .expect("a port is free")
+}
+
+async fn broker(dir: &TempDir, more: &str) -> Option<Broker> {
+    Broker::for_test(dir.path(), more)
+        .await
+        .expect("Kafka starts")
+}
+
+async fn reaches(server: &Server, metric: &str, wanted: u64) {
+    let reached = eventually(SOON, || async {
+        let now = server.metric(metric).await?;
+        ensure!(now == wanted, "{metric} is {now}, not {wanted}");
+        Ok(())
+    });
+    let reached = reached.await;
+    assert!(reached.is_ok(), "{reached:?}\n{}", server.log());
+}
+
+async fn call(server: &Server, method: Method, path: &str) -> (u16, String) {
+    let url = format!("{}{path}", server.client().base());
+    let answer = reqwest::Client::new().request(method, url).send().await;
+    let answer = answer.expect("an answer");
+    (
+        answer.status().as_u16(),
+        answer.text().await.expect("a body"),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
+    let (dir, corpus) = (directory(), shop());
+    let caches = tokio::try_join!(CacheServer::redis(dir.path(), ""), CacheServer::memcached());
+    let (Some(broker), (Some(redis), Some(memcached))) =
+        (broker(&dir, "").await, caches.expect("they start"))
+    else {
+        return;
+    };
+    let more = format!(
+        "metering: {{ report_every: 300ms }}\ncache: {{ caches: {{
+           blocks: {{ roles: [trace-id-index, parquet-footer], timeout: 1s, memcached: {{ addresses: [\"{}\"] }} }},
+           jobs: {{ roles: [frontend-search], timeout: 1s, redis: {{ endpoint: \"{}\" }} }} }} }}",
+        memcached.address(),
+        redis.address()
+    );
+    let deployment = deployment(&dir, &broker, &more);
+    let nodes = [
+        ("control", "control-plane"),
+        ("distributor", "distributor"),
+        ("live-a", "live-store"),
+        ("live-b", "live-store"),
+        ("builder", "block-builder"),
+        ("frontend", "query-frontend"),
+        ("querier", "querier"),
+        ("scheduler", "backend-scheduler"),
+        ("worker", "backend-worker"),
+    ];
+    let started = deployment.start(Some(3), nodes).await.expect("they start");
+    let [
+        control,
+        distributor,
+        mut a,
+        mut b,
+        mut builder,
+        frontend,
+        querier,
+        _scheduler,
+        _worker,
+    ] = started;
+    Deployment::settled(&distributor, 3, 2)
+        .await
+        .expect("both zones have all");
+    ctl(&control, &["tenant", "create", "single-tenant"]);
+    let (spans, golden) = (corpus.spans() as u64, recorded(&dir));
+    send(&distributor, &corpus, 0..corpus.len()).await;
+    assert_eq!(
+        count(&frontend, "").await.expect("an answer"),
+        (spans, None),
+        "at once"
+    );
+    assert_eq!(call(&distributor, Method::GET, "/api/search").await.0, 404);
+    agree(&frontend, &golden, "live stores");
+
+    a.kill().expect("it runs");
+    assert_eq!(
+        count(&frontend, "").await.expect("an answer"),
+        (spans, None),
+        "without a zone"
+    );
+    b.kill().expect("it runs");
+    let (found, why) = count(&frontend, "").await.expect("an answer");
+    assert!(
+        found < spans
+            && why.is_some_and(|it| it.contains("no process answers for partition 0, partition 1"))
+    );
+    b.run().await.expect("it reads its partitions again");
+    finds(&frontend, "", spans).await;
+
+    builder.stop().await.expect("it writes what it has");
+    assert_eq!(
+        Stored::under(&deployment.blocks()).expect("blocks").spans as u64,
+        spans
+    );
+    reaches(&b, "takt_live_spans ", 0).await;
+    agree(&frontend, &golden, "blocks");
+    assert!(
+        querier
+            .metric("takt_store_blocks_opened")
+            .await
+            .expect("an answer")
+            > 0
+    );
+    let bytes = (0..corpus.len()).map(|it| corpus.request(it, Replay::default()).len() as u64);
+    let (bytes, used) = (bytes.sum(), used(&control));
+    let used = ["received_bytes", "received_spans"].map(|it| used.get(it).copied());
+    assert_eq!(used, [Some(bytes), Some(spans)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_and_written_as_it_reads() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let mut client = ClientConfig::new();
+    client.set("bootstrap.servers", broker.address());
+    let admin: AdminClient<_> = client.create().expect("a client");
+    let topic = NewTopic::new("tempo", 8, TopicReplication::Fixed(1));
+    admin
+        .create_topics([&topic], &AdminOptions::new())
+        .await
+        .expect("the topic is made");
+    let producer: FutureProducer = client.create().expect("a client");
+    let value = |index| {
+        let traces = vec![corpus.request(index, Replay::default()).to_vec()];
+        prost::Message::encode_to_vec(&PushBytesRequest {
+            traces,
+            ids: Vec::new(),
+        })
+    };
+    // In a partition that Takt's ring has not: one that Tempo has stored, two that are no records, and one to be found.
+    let records = [
+        ("single-tenant", value(0)),
+        ("single-tenant", b"\xff".to_vec()),
+        ("../a", value(1)),
+        ("single-tenant", value(2)),
+    ];
+    for (key, value) in &records {
+        let record = FutureRecord::to("tempo")
+            .partition(5)
+            .key(*key)
+            .payload(value);
+        producer.send(record, SOON).await.expect("it is written");
+    }
+    let at = |partition, offset| {
+        let mut list = TopicPartitionList::new();
+        list.add_partition_offset("tempo", partition, offset)
+            .expect("an offset");
+        list
+    };
+    client
+        .set("group.id", "block-builder")
+        .set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = client.create().expect("a client");
+    let committed = eventually(SOON, || async {
+        Ok(consumer.commit(&at(5, Offset::Offset(1)), CommitMode::Sync)?)
+    });
+    committed.await.expect("it is committed");
+
+    let mut deployment = deployment(&dir, &broker, "");
+    deployment.kafka =
+        ", topic: tempo, consumer_group: block-builder, tempo_records: true".to_owned();
+    let nodes = [
+        ("one", "control-plane, gateway, live-store"),
+        ("builder", "block-builder"),
+    ];
+    let [one, mut builder] = deployment.start(Some(1), nodes).await.expect("they start");
+    finds(&one, "", corpus.spans_of(2) as u64).await;
+    reaches(&builder, "takt_kafka_unreadable_records", 2).await;
+
+    send(&one, &corpus, [3]).await;
+    consumer
+        .assign(&at(0, Offset::Beginning))
+        .expect("it is assigned");
+    let written = consumer.poll(SOON).expect("in time").expect("a record");
+    assert_eq!(written.key(), Some(&b"single-tenant"[..]));
+    let written: PushBytesRequest =
+        prost::Message::decode(written.payload().expect("a value")).expect("Tempo's");
+    assert_eq!(written.traces.len(), written.ids.len());
+    let mut expected = spans_by_trace(&corpus.request(3, Replay::default())).expect("OTLP");
+    for (trace, id) in written.traces.iter().zip(&written.ids) {
+        let id = u128::from_be_bytes(id[..].try_into().expect("sixteen bytes"));
+        let found = Vec::from_iter(spans_by_trace(trace).expect("OTLP"));
+        assert_eq!(
+            (found.len(), u128::from_str_radix(&found[0].0, 16)),
+            (1, Ok(id))
+        );
+        assert_eq!(expected.remove(&found[0].0), Some(found[0].1));
+    }
+    assert!(expected.is_empty());
+
+    builder.stop().await.expect("it writes what it has");
+    finds(&one, "", (corpus.spans_of(2) + corpus.spans_of(3)) as u64).await;
+    for (partition, end) in [(5, 4), (0, 1)] {
+        let committed = consumer.committed_offsets(at(partition, Offset::Invalid), SOON);
+        let committed = committed.expect("an answer").elements()[0].offset();
+        assert_eq!(committed, Offset::Offset(end), "Tempo would go on there");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in_tempo() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let mut deployment = deployment(&dir, &broker, "");
+    deployment.ingest = format!("{AT_ONCE}, max_live_bytes: 1MiB");
+    let nodes = [
+        ("door", "control-plane, gateway"),
+        ("one", "live-store"),
+        ("two", "live-store"),
+    ];
+    let [door, one, mut two] = deployment.start(None, nodes).await.expect("they start");
+    Deployment::settled(&door, 2, 1)
+        .await
+        .expect("each has a partition");
+    let sent = |requests| {
+        (0..requests)
+            .map(|it| corpus.spans_of(it) as u64)
+            .sum::<u64>()
+    };
+    // Nobody writes blocks, so memory is full before long.
+    let mut requests = 0;
+    let (found, why) = loop {
+        send(&door, &corpus, requests..requests + 4).await;
+        requests += 4;
+        if let (found, Some(why)) = count(&door, "").await.expect("an answer") {
+            break (found, why);
+        }
+    };
+    assert!(
+        found < sent(requests) && why.contains("still reading partition"),
+        "{why}"
+    );
+    let lag = "tempo_ingest_group_partition_lag{";
+    let lags = eventually(SOON, || async {
+        ensure!(one.metric(lag).await? + two.metric(lag).await? > 0);
+        Ok(())
+    });
+    lags.await.expect("it is in the metrics");
+    let _builder = deployment
+        .spawn("builder", "block-builder")
+        .expect("it starts");
+    finds(&door, "", sent(requests)).await;
+
+    let (partitions, marker) = (
+        "/live-store/prepare-partition-downscale",
+        "/live-store/prepare-downscale",
+    );
+    let active = r#"{"state":"PartitionActive","timestamp":0}"#;
+    let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
+    assert_eq!(
+        json(&call(&two, Method::GET, partitions).await.1),
+        json(active)
+    );
+    assert_eq!(call(&two, Method::POST, marker).await.0, 409);
+    assert_ne!(
+        json(&call(&two, Method::POST, partitions).await.1)["timestamp"],
+        0
+    );
+    assert_eq!(
+        json(&call(&two, Method::DELETE, partitions).await.1)["timestamp"],
+        0
+    );
+    assert_eq!(call(&two, Method::POST, partitions).await.0, 200);
+    send(&door, &corpus, requests..requests + 2).await;
+    Deployment::settled(&door, 1, 1)
+        .await
+        .expect("its partition goes when it is in blocks");
+    assert_eq!(call(&two, Method::POST, marker).await.0, 204);
+    assert_eq!(call(&two, Method::GET, marker).await.1, "set\n");
+    two.stop().await.expect("it drains");
+    finds(&door, "", sent(requests + 2)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_all() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let mut deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
+    deployment.ingest = ", decision_wait: 3s".to_owned();
+    let nodes = [
+        ("door", "control-plane, gateway, compactor"),
+        ("ingester", "ingester"),
+        ("sampler", "sampler"),
+    ];
+    let [door, ingester, mut sampler] = deployment.start(Some(2), nodes).await.expect("they start");
+    Deployment::settled(&door, 2, 1)
+        .await
+        .expect("both take spans");
+    ctl(&door, &["tenant", "create", "single-tenant"]);
+    let half = "{probabilistic: {share: 500000000}}";
+    ctl(
+        &door,
+        &[
+            "policy",
+            "create",
+            "single-tenant",
+            "--name",
+            "half",
+            "--rule",
+            half,
+        ],
+    );
+    // Refused until the topic of arrivals is made.
+    let first = eventually(SOON, || async {
+        Ok(door
+            .sender()
+            .await?
+            .send(corpus.request(0, Replay::default()))
+            .await?)
+    });
+    first.await.expect("it is taken");
+    send(&door, &corpus, 1..4).await;
+    let traces =
+        (0..4).flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
+    let (kept, dropped): (Vec<_>, Vec<_>) =
+        traces.partition(|(id, _)| format!("{id:0>32}").as_bytes()[18] >= b'8');
+    let spans = |traces: &[(String, usize)]| traces.iter().map(|(_, spans)| *spans as u64).sum();
+    sampler.kill().expect("it runs");
+    let (_, why) = count(&door, "").await.expect("an answer");
+    assert!(why.is_some_and(|it| it.contains("the sampler of partition 0")));
+    sampler.run().await.expect("it starts again");
+    finds(&door, " with (extrapolate=false)", spans(&kept)).await;
+    finds(
+        &door,
+        " with (extrapolate=false, dropped=true)",
+        spans(&dropped),
+    )
+    .await;
+    // One lane for each partition, which both answers and builds.
+    reaches(&ingester, "takt_live_spans ", spans(&kept)).await;
+
+    ctl(
+        &door,
+        &[
+            "job",
+            "redact-traces",
+            "--tenant",
+            "single-tenant",
+            "--query",
+            "{ true }",
+        ],
+    );
+    let done = eventually(SOON, || async {
+        let jobs = ctl(
+            &door,
+            &["job", "list", "--kinds", "redaction", "-o", "json"],
+        );
+        ensure!(jobs.contains("JOB_STATE_DONE"), "{jobs}");
+        Ok(())
+    });
+    done.await.expect("the traces are taken out");
+    for hint in ["", " with (dropped=true)"] {
+        assert_eq!(count(&door, hint).await.expect("an answer"), (0, None));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn brokers_are_reached_by_tls_and_sasl_and_a_process_says_why_not() {
+    let (dir, corpus) = (directory(), shop());
+    let certified = |file: &str| {
+        let made =
+            rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+        let (certificate, both) = (
+            dir.path().join(file),
+            dir.path().join(format!("{file}.both")),
+        );
+        std::fs::write(&certificate, made.cert.pem()).expect("a file");
+        std::fs::write(&both, made.signing_key.serialize_pem() + &made.cert.pem()).expect("a file");
+        (certificate, both)
+    };
+    let ((authority, keys), (stranger, _)) = (certified("broker"), certified("stranger"));
+    let secured = format!(
+        "listener.security.protocol.map=CLIENTS:SASL_SSL,WITHIN:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={}\nsasl.enabled.mechanisms=PLAIN\n\
+         listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_takt=\"sesame\";\n",
+        keys.display()
+    );
+    let Some(broker) = broker(&dir, &secured).await else {
+        return;
+    };
+    let mut deployment = deployment(&dir, &broker, "");
+    let shown = |authority: &Path, password: &str| {
+        format!(
+            ", tls_enabled: true, tls_ca_path: {}, sasl_username: takt, sasl_password: {password}",
+            authority.display()
+        )
+    };
+    for (node, fields, why) in [
+        (
+            "guesses",
+            shown(&authority, "barley"),
+            "Invalid username or password",
+        ),
+        (
+            "doubts",
+            shown(&stranger, "sesame"),
+            "certificate verify failed",
+        ),
+    ] {
+        deployment.kafka = fields;
+        let refused = deployment.spawn(node, "distributor").expect("it starts");
+        let told = eventually(SOON, || async {
+            let answer = refused.client().get("/ready").await?;
+            ensure!(
+                answer.status == 503 && answer.text().contains(why),
+                "{}",
+                answer.text()
+            );
+            Ok(())
+        });
+        told.await.expect("it says why it is not ready");
+    }
+    deployment.kafka = shown(&authority, "sesame");
+    let [all] = deployment
+        .start(None, [("one", "all")])
+        .await
+        .expect("it starts");
+    send(&all, &corpus, [0]).await;
+    finds(&all, "", corpus.spans_of(0) as u64).await;
+    assert!(
+        !call(&all, Method::GET, "/status/config")
+            .await
+            .1
+            .contains("sesame")
+    );
+}

@@ -1,0 +1,317 @@
+//! Real brokers of Apache Kafka on loopback, each its own controller too, and processes of Takt that have roles over them.
+
+use std::fmt::Write as _;
+use std::fs::{self, OpenOptions};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+
+use crate::server::free_ports;
+use crate::{Server, Signal, eventually};
+
+/// What a broker logs when it is ready.
+const STARTED: &str = "Kafka Server started";
+/// Sixteen bytes in URL-safe base64.
+const CLUSTER_ID: &str = "dGFrdC10ZXN0LWthZmthAA";
+
+/// Killed when dropped.
+#[derive(Debug)]
+pub struct Broker {
+    jars: PathBuf,
+    dir: PathBuf,
+    port: u16,
+    process: Option<Child>,
+}
+
+impl Broker {
+    /// So many, from the directory of `jars`, with their files below `dir`. `more` are properties that come in the place of others;
+    /// clients come to the listener `CLIENTS`.
+    ///
+    /// # Errors
+    /// When they do not start.
+    pub async fn start(
+        jars: &Path,
+        dir: &Path,
+        count: usize,
+        more: &str,
+    ) -> anyhow::Result<Vec<Self>> {
+        let ports: Vec<[u16; 3]> = (0..count).map(|_| free_ports()).collect::<Result<_, _>>()?;
+        let voters = ports
+            .iter()
+            .zip(1..)
+            .map(|([.., port], id)| format!("{id}@127.0.0.1:{port}"));
+        let (voters, in_sync) = (voters.collect::<Vec<_>>().join(","), count / 2 + 1);
+        let mut brokers = Vec::new();
+        for ([port, within, controller], id) in ports.into_iter().zip(1..) {
+            let dir = dir.join(format!("broker-{id}"));
+            fs::create_dir_all(dir.join("data"))?;
+            let meta = format!(
+                "version=1\nnode.id={id}\ncluster.id={CLUSTER_ID}\ndirectory.id=dGFrdC1kaXJlY3Rvcn{id:03}A\n"
+            );
+            fs::write(dir.join("data/meta.properties"), meta)?;
+            let mut properties = format!(
+                "process.roles=broker,controller\nnode.id={id}\nlog.dirs=data\n\
+                 controller.quorum.voters={voters}\ncontroller.listener.names=CONTROLLER\ninter.broker.listener.name=WITHIN\n\
+                 listeners=CLIENTS://127.0.0.1:{port},WITHIN://127.0.0.1:{within},CONTROLLER://127.0.0.1:{controller}\n\
+                 listener.security.protocol.map=CLIENTS:PLAINTEXT,WITHIN:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+                 auto.create.topics.enable=false\nmin.insync.replicas={in_sync}\noffsets.topic.num.partitions=1\n\
+                 broker.heartbeat.interval.ms=500\nbroker.session.timeout.ms=5000\nreplica.lag.time.max.ms=5000\n\
+                 leader.imbalance.check.interval.seconds=5\nlog.cleaner.dedupe.buffer.size=2097152\n"
+            );
+            for of in ["default", "offsets.topic"] {
+                writeln!(properties, "{of}.replication.factor={count}")?;
+            }
+            fs::write(dir.join("server.properties"), properties + more)?;
+            let (jars, process) = (jars.to_owned(), None);
+            brokers.push(Self {
+                jars,
+                dir,
+                port,
+                process,
+            });
+        }
+        brokers.iter_mut().try_for_each(Self::spawn)?;
+        for broker in &brokers {
+            broker.ready().await?;
+        }
+        Ok(brokers)
+    }
+
+    /// One of the jars that `make test` names in the environment; nothing without them.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn for_test(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
+        match crate::cache::program("TAKT_TEST_KAFKA") {
+            Some(jars) => Ok(Self::start(&jars, dir, 1, more).await?.pop()),
+            None => Ok(None),
+        }
+    }
+
+    fn spawn(&mut self) -> anyhow::Result<()> {
+        let mut log = OpenOptions::new();
+        let log = log
+            .create(true)
+            .write(true)
+            .truncate(true)
+            .open(self.dir.join("log"))?;
+        let process = Command::new("java")
+            .args([
+                "-XX:+UseSerialGC",
+                "-XX:TieredStopAtLevel=1",
+                "-Xmx384m",
+                "-cp",
+            ])
+            .arg(self.jars.join("*"))
+            .args(["kafka.Kafka", "server.properties"])
+            .current_dir(&self.dir)
+            .stdout(Stdio::null())
+            .stderr(log)
+            .spawn();
+        self.process = Some(process.context("starting `java`")?);
+        Ok(())
+    }
+
+    async fn ready(&self) -> anyhow::Result<()> {
+        eventually(Duration::from_secs(120), || async {
+            let log = fs::read_to_string(self.dir.join("log"))?;
+            let last: Vec<&str> = log.lines().rev().take(20).collect();
+            ensure!(
+                log.contains(STARTED),
+                "the broker has not started: {last:#?}"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    #[must_use]
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// # Errors
+    /// When it is not running.
+    pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        signal.send(self.process.as_ref().context("it does not run")?.id())
+    }
+
+    /// Whether it runs or not.
+    pub fn kill(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            let _gone_already = process.kill().and_then(|()| process.wait());
+        }
+    }
+
+    /// Starts it again, with what it had.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn restart(&mut self) -> anyhow::Result<()> {
+        self.kill();
+        self.spawn()?;
+        self.ready().await
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// What the processes of a deployment over Kafka have in common. Their blocks are in `blocks` below its directory.
+#[derive(Debug, Clone)]
+pub struct Deployment {
+    binary: PathBuf,
+    dir: PathBuf,
+    brokers: String,
+    /// The port for nodes of the one that has the control plane.
+    control: u16,
+    /// Fields of the sections `ingest` and `ingest.kafka`, each with a comma before it.
+    pub ingest: String,
+    pub kafka: String,
+    /// Further sections, as for [`Server::start`].
+    pub more: String,
+}
+
+impl Deployment {
+    /// # Errors
+    /// When there is no port.
+    pub fn new(binary: &Path, dir: &Path, brokers: &[Broker], more: &str) -> anyhow::Result<Self> {
+        let ([control], brokers) = (free_ports()?, brokers.iter().map(Broker::address));
+        Ok(Self {
+            binary: binary.to_owned(),
+            dir: dir.to_owned(),
+            brokers: brokers.collect::<Vec<_>>().join(","),
+            control,
+            ingest: String::new(),
+            kafka: String::new(),
+            more: more.to_owned(),
+        })
+    }
+
+    #[must_use]
+    pub fn blocks(&self) -> PathBuf {
+        self.dir.join("blocks")
+    }
+
+    /// Starts a process with some roles, and does not wait for it. What stands behind a `-` in its name is its zone.
+    ///
+    /// # Errors
+    /// When there are no ports, or its files cannot be written.
+    pub fn spawn(&self, node: &str, target: &str) -> anyhow::Result<Server> {
+        let Self {
+            brokers,
+            control,
+            ingest,
+            kafka,
+            more,
+            ..
+        } = self;
+        let (dir, [port]) = (self.dir.join(node), free_ports()?);
+        let has_control = target == "all" || target.contains("control-plane");
+        let port = if has_control { *control } else { port };
+        let zone = node.split_once('-').map_or("a", |(_, zone)| zone);
+        fs::create_dir_all(&dir)?;
+        let config = format!(
+            "{more}\ntarget: [{target}]\ncluster: {{ enabled: true, interval: 50ms }}\n\
+             ingest: {{ kafka: {{ address: \"{brokers}\"{kafka} }}{ingest} }}\n\
+             storage: {{ local: {{ path: {} }} }}\n\
+             control: {{ node: {node}, zone: {zone}, listen_address: \"127.0.0.1:{port}\", addresses: \"127.0.0.1:{control}\", waits: {{ lost_after: 9s }} }}\n",
+            self.blocks().display(),
+        );
+        let mut server = Server::prepare(&self.binary, &dir, &config)?;
+        server.spawn()?;
+        Ok(server)
+    }
+
+    /// Starts all, each a name and its roles, and waits until they are ready. The first has the control plane, and its ring so many
+    /// partitions.
+    ///
+    /// # Errors
+    /// As [`Server::start`].
+    pub async fn start<const N: usize>(
+        &self,
+        partitions: Option<u32>,
+        nodes: [(&str, &str); N],
+    ) -> anyhow::Result<[Server; N]> {
+        let servers = nodes
+            .into_iter()
+            .map(|(node, target)| self.spawn(node, target));
+        let mut servers: Vec<Server> = servers.collect::<Result<_, _>>()?;
+        let scaled = eventually(Duration::from_secs(60), || async {
+            self.scale(&servers[0], partitions)
+        });
+        scaled.await.with_context(|| servers[0].log())?;
+        for server in &mut servers {
+            server.ready().await?;
+        }
+        Ok(servers.try_into().expect("one for each"))
+    }
+
+    /// Says how many partitions the ring is to have; none: one for each live store of a zone. They come and go without long waits.
+    ///
+    /// # Errors
+    /// When the control plane refuses.
+    pub fn scale(&self, control: &Server, partitions: Option<u32>) -> anyhow::Result<()> {
+        let told = Command::new(&self.binary)
+            .args(["ctl", "--endpoint", control.client().base(), "--token-file"])
+            .arg(control.data("control/admin.token"))
+            .args([
+                "ring",
+                "update",
+                "--ring=ingest",
+                "--min-wait-milliseconds=1000",
+                "--lookback-milliseconds=3000",
+            ])
+            .args(partitions.map(|count| format!("--partitions={count}")))
+            .output()?;
+        ensure!(
+            told.status.success(),
+            "{}",
+            String::from_utf8_lossy(&told.stderr)
+        );
+        Ok(())
+    }
+
+    /// Waits until the ring has so many partitions, all active, each with so many live stores and nobody taking over.
+    ///
+    /// # Errors
+    /// When that takes more than a minute.
+    pub async fn settled(server: &Server, partitions: usize, zones: usize) -> anyhow::Result<()> {
+        eventually(Duration::from_secs(60), || async {
+            let ring = Self::ring(server).await?;
+            let is_settled = |it: &serde_json::Value| {
+                let count = |of: &str| it[of].as_array().map(Vec::len);
+                it["state"] == "PartitionActive"
+                    && count("owner_ids") == Some(zones)
+                    && count("heir_ids") == Some(0)
+            };
+            ensure!(
+                ring.len() == partitions && ring.iter().all(is_settled),
+                "{ring:?}"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    /// The partitions as a process shows them.
+    ///
+    /// # Errors
+    /// When it does not.
+    pub async fn ring(server: &Server) -> anyhow::Result<Vec<serde_json::Value>> {
+        let request =
+            reqwest::Client::new().get(format!("{}/partition/ring", server.client().base()));
+        let mut ring: serde_json::Value = request
+            .header("accept", "application/json")
+            .send()
+            .await?
+            .json()
+            .await?;
+        Ok(serde_json::from_value(ring["partitions"].take())?)
+    }
+}
