@@ -387,7 +387,7 @@ fn a_role_says_what_it_lacks() {
     let over_kafka = |target: &str, more: &str| {
         format!(
             "target: {target}\ncluster: {{ enabled: true }}\ningest: {{ kafka: {{ address: \"k:9092\" }} }}\n\
-             storage: {{ local: {{ path: /shared }} }}\ncontrol: {{ listen_address: \"0.0.0.0:9096\"{more} }}\n"
+             storage: {{ local: {{ path: /shared }} }}\ncontrol: {{ listen_address: \"127.0.0.1:9096\"{more} }}\n"
         )
     };
     let elsewhere = ", addresses: \"c:9096\"";
@@ -422,4 +422,22 @@ fn a_role_says_what_it_lacks() {
         settings.control.addresses.is_empty(),
         "one file serves all roles"
     );
+}
+
+#[test]
+fn the_file_of_the_guide_to_kafka_serves_every_role() {
+    let guide = include_str!("../../docs/kafka.md").lines();
+    let file = guide.skip_while(|line| !line.ends_with("# takt.yaml"));
+    let file = file.map_while(|line| line.strip_prefix("    "));
+    let file = file.collect::<Vec<_>>().join("\n").replace("${ZONE}", "a");
+    for target in [
+        "all",
+        "gateway",
+        "ingester",
+        "compactor",
+        "sampler, querier",
+    ] {
+        let settings = read(&format!("{file}\ntarget: {target}")).unwrap().settings;
+        assert!(settings.ingest.kafka.is_some());
+    }
 }

@@ -235,11 +235,11 @@ impl Membership {
 }
 
 impl Standing for Membership {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<String, String> {
         if !self.is_introduced.load(Ordering::Relaxed) {
             return Err("Joining the cluster; the log says what is waited for".to_owned());
         }
-        takes_work(&self.following.view().load(), &self.node)
+        takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }
 
     /// From now on no new spans are sent here, and another process gets its vote.

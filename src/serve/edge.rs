@@ -83,9 +83,11 @@ async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
 
 /// How a process stands in its cluster.
 pub(super) trait Standing: std::fmt::Debug + Send + Sync {
+    /// Lines with what is wrong, though it serves.
+    ///
     /// # Errors
     /// Why a balancer should send nothing here.
-    fn check(&self) -> Result<(), String>;
+    fn check(&self) -> Result<String, String>;
 
     /// It is about to stop.
     fn leave(&self);
@@ -135,8 +137,14 @@ impl Readiness {
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
             self.was_read.store(true, Ordering::Relaxed);
         }
-        self.membership.iter().try_for_each(|it| it.check())?;
-        self.view()
+        // First, since roles pass as long as there is none.
+        let view = self.view();
+        let troubles = self.membership.as_ref().map(|it| it.check()).transpose()?;
+        let troubles = troubles.unwrap_or_default();
+        match view {
+            Ok(view) => Ok(format!("{view}{troubles}")),
+            Err(why) => Err(format!("{why}\n{troubles}").trim_end().to_owned()),
+        }
     }
 
     /// How old the view is that everything is served on.
@@ -167,7 +175,17 @@ pub(super) fn pages(
     ready: Readiness,
 ) -> Pages {
     let yaml = config.to_yaml();
-    let states = stages.states();
+    let mut states = stages.states();
+    let of_roles = [
+        ("receivers", Role::Distributor),
+        ("sampler", Role::Sampler),
+        ("block_builder", Role::BlockBuilder),
+        ("live_store", Role::LiveStore),
+        ("control", Role::ControlPlane),
+    ];
+    for (stage, role) in of_roles {
+        states.retain(|(name, _)| *name != stage || config.settings.target.has(role));
+    }
     Pages {
         first_steps: first_steps::text(&config.settings),
         build: BuildInfo {

@@ -123,7 +123,26 @@ impl Drop for Asking<'_> {
     }
 }
 
+/// Why it cannot be drained.
+fn why_not(roles: &Roles) -> Option<&'static str> {
+    let view = view(roles);
+    let own = view.node(&roles.node).filter(|it| !it.is_draining)?;
+    let mut others = view.members.iter().filter(|it| it.node != own.node);
+    match standing(roles) {
+        Standing::Pending => {
+            Some("a partition of this live store is pending; try again when it is active\n")
+        }
+        Standing::Active if !others.any(|it| it.zone == own.zone && !it.is_draining) => Some(
+            "this is the last live store of its zone, so its partitions have nowhere to go; start another, or just stop it\n",
+        ),
+        Standing::Active | Standing::Inactive => None,
+    }
+}
+
 async fn drain(roles: &Roles, drain: bool) -> Response {
+    if let Some(why) = why_not(roles).filter(|_| drain) {
+        return (StatusCode::CONFLICT, why).into_response();
+    }
     let _asking = Asking(roles);
     let decided = async {
         while draining_since(roles).is_some() != drain {

@@ -127,14 +127,22 @@ impl Server<'_> {
         };
         let metrics = takt_kafka::Metrics::register(&mut self.registry);
         let kafka = Kafka::new(kafka, Arc::clone(&self.clock), metrics, tasks.clone());
-        let samples = target.has_any(&[Role::Distributor, Role::Sampler]);
+        let makes_arrivals = target.has_any(&[Role::Distributor, Role::Sampler]);
         let view = following.view().clone();
         let wanted = move || {
             let view = view.load();
             let ring = view.partitions.last().map_or(1, |last| last.number + 1);
-            let arrivals = if view.sampling.is_used() { ring } else { 0 };
+            let arrivals = if makes_arrivals && view.sampling.is_used() {
+                ring
+            } else {
+                0
+            };
             let mut topics = vec![(Topic::SPANS, ring)];
-            topics.extend(samples.then_some((Topic::ARRIVALS, arrivals)));
+            topics.extend(
+                view.sampling
+                    .was_used()
+                    .then_some((Topic::ARRIVALS, arrivals)),
+            );
             topics
         };
         if target.has_any(&KAFKA) {
@@ -221,21 +229,22 @@ impl Roles {
 }
 
 impl Standing for Roles {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<String, String> {
         let view = self.following.view().load();
-        if !self.was_ready.load(Ordering::Relaxed) {
+        // Without a view, that is what it lacks.
+        if !self.was_ready.load(Ordering::Relaxed) && self.following.status().confirmed_at.is_some()
+        {
             self.has_all_it_needs(&view)?;
-            let is_known = self.following.status().confirmed_at.is_some();
-            self.was_ready.store(is_known, Ordering::Relaxed);
+            self.was_ready.store(true, Ordering::Relaxed);
         }
         // A live store that drains is read until its partitions are in blocks.
-        match self
+        if self
             .target
             .has_any(&[Role::Distributor, Role::QueryFrontend])
         {
-            true => super::cluster::takes_work(&view, &self.node),
-            false => Ok(()),
+            super::cluster::takes_work(&view, &self.node)?;
         }
+        Ok(self.kafka.troubles())
     }
 
     fn leave(&self) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
@@ -22,6 +23,18 @@ use super::{UNBOUNDED, ctl, directory, send, shop};
 
 const SOON: Duration = Duration::from_secs(60);
 const AT_ONCE: &str = ", max_block_age: 500ms, trace_idle: 100ms";
+
+const APART: [(&str, &str); 9] = [
+    ("control", "control-plane"),
+    ("distributor", "distributor"),
+    ("live-a", "live-store"),
+    ("live-b", "live-store"),
+    ("builder", "block-builder"),
+    ("frontend", "query-frontend"),
+    ("querier", "querier"),
+    ("scheduler", "backend-scheduler"),
+    ("worker", "backend-worker"),
+];
 
 /// Of `tempopb`, as the wire contract has it.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -88,18 +101,7 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
         redis.address()
     );
     let deployment = deployment(&dir, &broker, &more);
-    let nodes = [
-        ("control", "control-plane"),
-        ("distributor", "distributor"),
-        ("live-a", "live-store"),
-        ("live-b", "live-store"),
-        ("builder", "block-builder"),
-        ("frontend", "query-frontend"),
-        ("querier", "querier"),
-        ("scheduler", "backend-scheduler"),
-        ("worker", "backend-worker"),
-    ];
-    let started = deployment.start(Some(3), nodes).await.expect("they start");
+    let started = deployment.start(Some(3), APART).await.expect("they start");
     let [
         control,
         distributor,
@@ -147,67 +149,133 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
     );
     reaches(&b, "takt_live_spans ", 0).await;
     agree(&frontend, &golden, "blocks");
-    assert!(
-        querier
-            .metric("takt_store_blocks_opened")
-            .await
-            .expect("an answer")
-            > 0
-    );
+    for metric in ["takt_store_blocks_opened", "takt_cache_writes_total"] {
+        assert!(
+            querier.metric(metric).await.expect("an answer") > 0,
+            "{metric}"
+        );
+    }
+    assert_eq!(querier.log().matches("a cache answers").count(), 2);
     let bytes = (0..corpus.len()).map(|it| corpus.request(it, Replay::default()).len() as u64);
     let (bytes, used) = (bytes.sum(), used(&control));
     let used = ["received_bytes", "received_spans"].map(|it| used.get(it).copied());
     assert_eq!(used, [Some(bytes), Some(spans)]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_and_written_as_it_reads() {
-    let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
-    let mut client = ClientConfig::new();
-    client.set("bootstrap.servers", broker.address());
-    let admin: AdminClient<_> = client.create().expect("a client");
-    let topic = NewTopic::new("tempo", 8, TopicReplication::Fixed(1));
-    admin
-        .create_topics([&topic], &AdminOptions::new())
-        .await
-        .expect("the topic is made");
-    let producer: FutureProducer = client.create().expect("a client");
-    let value = |index| {
-        let traces = vec![corpus.request(index, Replay::default()).to_vec()];
-        prost::Message::encode_to_vec(&PushBytesRequest {
-            traces,
-            ids: Vec::new(),
-        })
-    };
-    // In a partition that Takt's ring has not: one that Tempo has stored, two that are no records, and one to be found.
-    let records = [
-        ("single-tenant", value(0)),
-        ("single-tenant", b"\xff".to_vec()),
-        ("../a", value(1)),
-        ("single-tenant", value(2)),
-    ];
-    for (key, value) in &records {
-        let record = FutureRecord::to("tempo")
-            .partition(5)
-            .key(*key)
-            .payload(value);
-        producer.send(record, SOON).await.expect("it is written");
+/// Other clients of the topic `tempo`, which has eight partitions, and of the group of Tempo's block builders.
+struct Others {
+    config: ClientConfig,
+    admin: AdminClient<DefaultClientContext>,
+    producer: FutureProducer,
+    consumer: BaseConsumer,
+}
+
+impl Others {
+    async fn of(broker: &Broker) -> Self {
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", broker.address());
+        let admin: AdminClient<_> = config.create().expect("a client");
+        let topic = NewTopic::new("tempo", 8, TopicReplication::Fixed(1));
+        let made = admin.create_topics([&topic], &AdminOptions::new()).await;
+        made.expect("the topic is made");
+        let producer = config.create().expect("a client");
+        config
+            .set("group.id", "block-builder")
+            .set("enable.auto.commit", "false");
+        let consumer = config.create().expect("a client");
+        Self {
+            config,
+            admin,
+            producer,
+            consumer,
+        }
     }
-    let at = |partition, offset| {
+
+    async fn write(&self, partition: i32, key: &str, request: &[u8]) {
+        let (traces, ids) = (vec![request.to_vec()], vec![vec![1; 16]]);
+        let value = prost::Message::encode_to_vec(&PushBytesRequest { traces, ids });
+        self.write_raw(partition, key, &value).await;
+    }
+
+    async fn write_raw(&self, partition: i32, key: &str, value: &[u8]) {
+        let record = FutureRecord::to("tempo")
+            .partition(partition)
+            .key(key)
+            .payload(value);
+        self.producer
+            .send(record, SOON)
+            .await
+            .expect("it is written");
+    }
+
+    fn at(partition: i32, offset: Offset) -> TopicPartitionList {
         let mut list = TopicPartitionList::new();
         list.add_partition_offset("tempo", partition, offset)
             .expect("an offset");
         list
+    }
+
+    /// The first record of partition 0 has an entry for each trace of a request, with its id.
+    fn reads(&self, request: &[u8]) {
+        self.consumer
+            .assign(&Self::at(0, Offset::Beginning))
+            .expect("it is assigned");
+        let written = self
+            .consumer
+            .poll(SOON)
+            .expect("in time")
+            .expect("a record");
+        assert_eq!(written.key(), Some(&b"single-tenant"[..]));
+        let written: PushBytesRequest =
+            prost::Message::decode(written.payload().expect("a value")).expect("Tempo's");
+        assert_eq!(written.traces.len(), written.ids.len());
+        let mut expected = spans_by_trace(request).expect("OTLP");
+        for (trace, id) in written.traces.iter().zip(&written.ids) {
+            let id = u128::from_be_bytes(id[..].try_into().expect("sixteen bytes"));
+            let found = Vec::from_iter(spans_by_trace(trace).expect("OTLP"));
+            assert_eq!(
+                (found.len(), u128::from_str_radix(&found[0].0, 16)),
+                (1, Ok(id))
+            );
+            assert_eq!(expected.remove(&found[0].0), Some(found[0].1));
+        }
+        assert!(expected.is_empty());
+    }
+
+    /// Waits until Takt has made it anew.
+    async fn delete_topic(&self) {
+        let deleted = self
+            .admin
+            .delete_topics(&["tempo"], &AdminOptions::new())
+            .await;
+        deleted.expect("it is deleted");
+        let is_new = eventually(SOON, || async {
+            let fresh: BaseConsumer = self.config.create()?;
+            ensure!(fresh.fetch_watermarks("tempo", 0, Duration::from_secs(1))? == (0, 0));
+            Ok(())
+        });
+        is_new.await.expect("Takt makes it anew");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it_reads_and_may_be_made_anew()
+ {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
     };
-    client
-        .set("group.id", "block-builder")
-        .set("enable.auto.commit", "false");
-    let consumer: BaseConsumer = client.create().expect("a client");
+    let request = |index| corpus.request(index, Replay::default());
+    let spans = |requests: &[usize]| requests.iter().map(|it| corpus.spans_of(*it) as u64).sum();
+    let others = Others::of(&broker).await;
+    // In a partition that Takt's ring has not: one that Tempo has stored, two that are no records, and one to be found.
+    others.write(5, "single-tenant", &request(0)).await;
+    others.write_raw(5, "single-tenant", b"\xff").await;
+    others.write(5, "../a", &request(1)).await;
+    others.write(5, "single-tenant", &request(2)).await;
+    let stored = Others::at(5, Offset::Offset(1));
     let committed = eventually(SOON, || async {
-        Ok(consumer.commit(&at(5, Offset::Offset(1)), CommitMode::Sync)?)
+        Ok(others.consumer.commit(&stored, CommitMode::Sync)?)
     });
     committed.await.expect("it is committed");
 
@@ -219,37 +287,37 @@ async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_and_written_a
         ("builder", "block-builder"),
     ];
     let [one, mut builder] = deployment.start(Some(1), nodes).await.expect("they start");
-    finds(&one, "", corpus.spans_of(2) as u64).await;
+    finds(&one, "", spans(&[2])).await;
     reaches(&builder, "takt_kafka_unreadable_records", 2).await;
+    builder.kill().expect("it runs");
+    others.write(6, "single-tenant", &request(3)).await;
+    finds(&one, "", spans(&[2, 3])).await;
+    send(&one, &corpus, [4]).await;
+    others.reads(&request(4));
 
-    send(&one, &corpus, [3]).await;
-    consumer
-        .assign(&at(0, Offset::Beginning))
-        .expect("it is assigned");
-    let written = consumer.poll(SOON).expect("in time").expect("a record");
-    assert_eq!(written.key(), Some(&b"single-tenant"[..]));
-    let written: PushBytesRequest =
-        prost::Message::decode(written.payload().expect("a value")).expect("Tempo's");
-    assert_eq!(written.traces.len(), written.ids.len());
-    let mut expected = spans_by_trace(&corpus.request(3, Replay::default())).expect("OTLP");
-    for (trace, id) in written.traces.iter().zip(&written.ids) {
-        let id = u128::from_be_bytes(id[..].try_into().expect("sixteen bytes"));
-        let found = Vec::from_iter(spans_by_trace(trace).expect("OTLP"));
-        assert_eq!(
-            (found.len(), u128::from_str_radix(&found[0].0, 16)),
-            (1, Ok(id))
-        );
-        assert_eq!(expected.remove(&found[0].0), Some(found[0].1));
-    }
-    assert!(expected.is_empty());
-
+    builder.run().await.expect("it starts again");
+    reaches(&builder, "takt_live_spans ", spans(&[2, 3, 4])).await;
     builder.stop().await.expect("it writes what it has");
-    finds(&one, "", (corpus.spans_of(2) + corpus.spans_of(3)) as u64).await;
+    reaches(&one, "takt_live_spans ", 0).await;
+    finds(&one, "", spans(&[2, 3, 4])).await;
     for (partition, end) in [(5, 4), (0, 1)] {
-        let committed = consumer.committed_offsets(at(partition, Offset::Invalid), SOON);
+        let committed = others
+            .consumer
+            .committed_offsets(Others::at(partition, Offset::Invalid), SOON);
         let committed = committed.expect("an answer").elements()[0].offset();
         assert_eq!(committed, Offset::Offset(end), "Tempo would go on there");
     }
+
+    // It has passed the offset of the notes when a builder comes.
+    others.delete_topic().await;
+    for index in [5, 6] {
+        let sent = eventually(SOON, || async {
+            Ok(one.sender().await?.send(request(index)).await?)
+        });
+        sent.await.expect("it is taken");
+    }
+    builder.run().await.expect("it starts again");
+    finds(&one, "", spans(&[2, 3, 4, 5, 6])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -284,7 +352,7 @@ async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in
         }
     };
     assert!(
-        found < sent(requests) && why.contains("still reading partition"),
+        found < sent(requests) && why.contains("reading is behind for partition"),
         "{why}"
     );
     let lag = "tempo_ingest_group_partition_lag{";
@@ -318,6 +386,11 @@ async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in
         0
     );
     assert_eq!(call(&two, Method::POST, partitions).await.0, 200);
+    assert_eq!(
+        call(&one, Method::POST, partitions).await.0,
+        409,
+        "the last one"
+    );
     send(&door, &corpus, requests..requests + 2).await;
     Deployment::settled(&door, 1, 1)
         .await

@@ -36,6 +36,12 @@ impl Sampling {
         !self.tail.is_empty()
     }
 
+    /// Whether any has, or may have had.
+    #[must_use]
+    pub fn was_used(&self) -> bool {
+        !(self.tail.is_empty() && self.head.is_empty() && self.emptied.is_empty())
+    }
+
     /// What its SDKs are told; none if they are to sample everything.
     #[must_use]
     pub fn head(&self, tenant: &TenantId) -> Option<&Arc<Head>> {

@@ -30,6 +30,7 @@ pub struct Lanes {
     held: watch::Sender<Vec<Arc<Lane>>>,
     spool: Option<Spool>,
     over: Option<OverKafka>,
+    unread: Arc<Mutex<Vec<Name>>>,
     restoring: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
 }
 
@@ -61,6 +62,7 @@ impl Lanes {
             held: watch::Sender::new(held),
             spool: None,
             over,
+            unread: Arc::default(),
             restoring: Arc::default(),
         }
     }
@@ -76,6 +78,16 @@ impl Lanes {
     pub fn own(&self) -> Option<Arc<Lane>> {
         let held = self.held.borrow();
         held.first().filter(|_| self.over.is_none()).cloned()
+    }
+
+    /// Logs that have records and are in no ring, as a live store has found them: an answer needs them, too.
+    #[must_use]
+    pub fn unread(&self) -> Vec<Name> {
+        self.unread.lock().clone()
+    }
+
+    pub(crate) fn found_unread(&self, logs: Vec<Name>) {
+        *self.unread.lock() = logs;
     }
 
     pub(crate) fn kafka(&self) -> Option<&Kafka> {

@@ -29,7 +29,7 @@ use takt_kit::Tasks;
 use takt_peers::Partitions;
 use takt_policy::shards::Standing;
 use takt_wire::takt::control::v1::{PartitionReport, RingPurpose};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use self::lanes::Ended;
 pub use self::metrics::Metrics;
@@ -39,8 +39,10 @@ use crate::{Lane, Lanes, pipeline};
 const TICK: Duration = Duration::from_millis(250);
 /// Between two attempts at what Kafka, the bucket or the control plane did not do.
 const RETRY: Duration = Duration::from_secs(1);
-/// How often all partitions of a topic are looked at for records that nobody reads.
-const SURVEY_EVERY: Duration = Duration::from_secs(5);
+/// How often partitions outside the ring are looked at for records.
+const SURVEY_EVERY: Duration = Duration::from_secs(2);
+/// So long one of those is still worked on after it had none: more may come, and others may not know yet.
+const STRAY_FOR: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Work {
@@ -83,7 +85,8 @@ struct State {
     leases: BTreeSet<Name>,
     /// Those that were taken from it. Its view may be old, so it takes them back on nothing but the control plane's word.
     fenced: BTreeSet<Name>,
-    unread: BTreeMap<Duty, Vec<u32>>,
+    /// Partitions outside the ring, and when records were last found in them.
+    strays: BTreeMap<(Duty, u32), Instant>,
     /// Why jobs have no lane.
     troubles: BTreeMap<Job, String>,
 }
@@ -199,15 +202,15 @@ impl Keeper {
     fn wanted(&self, view: &View) -> BTreeSet<Job> {
         let (state, mut wanted) = (self.state.lock(), BTreeSet::new());
         for (work, duty) in [(Work::Build, Duty::Build), (Work::Sample, Duty::Sample)] {
-            let unread = state.unread.get(&duty).map_or(&[][..], Vec::as_slice);
-            for partition in plan::duties(view, duty, &self.node, unread) {
+            for partition in plan::duties(view, duty, &self.node, &state.strays(duty)) {
                 let holder = view.holder_of(&duty.lease(partition));
                 if holder.is_none_or(|holder| holder == self.node) {
                     wanted.insert((work, partition));
                 }
             }
         }
-        for partition in self.seats(view) {
+        let strays = plan::strays_read(view, &self.node, &state.strays(Duty::Build));
+        for partition in self.seats(view).into_iter().chain(strays) {
             // A builder has the same columns.
             let builder = state.lanes.get(&(Work::Build, partition));
             let is_built = builder.is_some_and(|lane| lane.has_read());
@@ -253,6 +256,10 @@ impl Keeper {
         match ended {
             None => {}
             Some(Ok(())) => tracing::info!(?work, partition, "a partition is given up"),
+            // It is being made; if it cannot be, that is said by who tries.
+            Some(Err(why @ Ended::Kafka(takt_kafka::Error::Absent(_)))) => {
+                state.troubles.insert(job, why.to_string());
+            }
             Some(Err(why)) => {
                 self.parts.metrics.restarts.inc_by(lane.is_some().into());
                 let why = why.to_string();
@@ -302,20 +309,37 @@ impl Keeper {
 
     /// Tempo's distributors write to partitions of their own choice, and one of Takt's with an old view to some that are gone. Never ends.
     async fn survey(&self) {
-        let surveys = [
+        let is_live_store = self.roles.contains(&Role::LiveStore);
+        let mut surveys = vec![
             (Role::BlockBuilder, Duty::Build, Topic::SPANS),
             (Role::Sampler, Duty::Sample, Topic::ARRIVALS),
         ];
+        surveys.retain(|(role, ..)| is_live_store || self.roles.contains(role));
+        let mut found = BTreeMap::new();
         loop {
-            sleep(SURVEY_EVERY).await;
-            for (role, duty, topic) in surveys {
-                if self.roles.contains(&role) {
-                    match self.parts.kafka.unread(topic).await {
-                        Ok(unread) => drop(self.state.lock().unread.insert(duty, unread)),
-                        Err(error) => tracing::debug!(%error, "it is not known what is unread"),
+            for (_, duty, topic) in surveys.iter().copied() {
+                let view = self.view();
+                let is_stray = |number: &u32| {
+                    plan::ring(&view, duty)
+                        .iter()
+                        .all(|it| it.number != *number)
+                };
+                match self.parts.kafka.unread(topic, is_stray).await {
+                    Ok(unread) => {
+                        let strays = &mut self.state.lock().strays;
+                        strays.retain(|(of, _), at| *of != duty || at.elapsed() < STRAY_FOR);
+                        strays.extend(unread.iter().map(|it| ((duty, *it), Instant::now())));
+                        found.insert(duty, unread);
                     }
+                    Err(error) => tracing::debug!(%error, "it is not known what is unread"),
                 }
             }
+            let partitions = &self.parts.partitions;
+            let logs = found
+                .iter()
+                .flat_map(|(duty, all)| all.iter().map(|it| partitions.name(*duty, *it)));
+            self.lanes.found_unread(logs.collect());
+            sleep(SURVEY_EVERY).await;
         }
     }
 
@@ -353,6 +377,11 @@ impl Keeper {
 }
 
 impl State {
+    fn strays(&self, duty: Duty) -> Vec<u32> {
+        let strays = self.strays.keys().filter(|(of, _)| *of == duty);
+        strays.map(|(_, partition)| *partition).collect()
+    }
+
     /// The lanes that have the spans of a partition.
     fn answering(&self, partition: u32) -> impl Iterator<Item = &Arc<Lane>> {
         let both = [Work::Read, Work::Build].into_iter();

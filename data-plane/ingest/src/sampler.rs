@@ -82,6 +82,8 @@ pub struct Sampler {
     /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
     unsettled: VecDeque<(Offset, usize)>,
     forgotten: watch::Sender<Offset>,
+    /// When it had last done all that could be done.
+    turned: watch::Sender<Instant>,
     /// How far the arrivals were read, and so counted, when the meter last wrote that down.
     metered: Offset,
     allowances: Arc<Mutex<Allowances>>,
@@ -114,6 +116,7 @@ impl Sampler {
             copied: watch::Sender::new(from),
             unsettled: VecDeque::new(),
             forgotten: watch::Sender::new(from),
+            turned: watch::Sender::new(Instant::now()),
             metered: from,
             allowances: Arc::default(),
             parts,
@@ -124,6 +127,7 @@ impl Sampler {
             read: sampler.read.subscribe(),
             copied: sampler.copied.subscribe(),
             forgotten: sampler.forgotten.subscribe(),
+            turned: sampler.turned.subscribe(),
             window: Arc::clone(&sampler.window),
         };
         (sampler, arrivals)
@@ -159,6 +163,7 @@ impl Sampler {
             {
                 break;
             }
+            self.turned.send_replace(Instant::now());
             self.parts.metrics.observe(&mut self.window.lock());
             if forget_at <= Instant::now() {
                 self.forget().await;

@@ -223,9 +223,13 @@ impl Bucket {
     /// # Errors
     /// When it does not, or cannot be asked.
     pub async fn check(&self) -> Result<(), OpenError> {
+        let dir = self.root.clone().join("check");
+        // A directory that is empty is deleted, also under the hands of another process that checks.
+        self.store
+            .put(&dir.clone().join("keep"), PutPayload::new())
+            .await?;
         for _ in 0..RACES {
-            let name = takt_kit::ids::random().to_string();
-            let path = self.root.clone().join("check").join(name);
+            let path = dir.clone().join(takt_kit::ids::random().to_string());
             let create = async |racer: u8| {
                 let bytes = PutPayload::from(vec![racer; 1024]);
                 match self

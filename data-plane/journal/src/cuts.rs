@@ -44,8 +44,18 @@ pub enum Note {
     Copied(Origin),
     /// How far the records are counted, and what of that is still to be billed, as whoever counts writes it. The last one stands.
     Usage(Arc<str>),
+    /// Where the records are another's to keep: one that is behind all that is noted. By it a log is told from a later one of its name.
+    Seen(Seen),
     /// Everything that is known: each segment begins with it.
     All(Cuts),
+}
+
+/// A record, and the time that it says it is of, in the unit of whoever keeps it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Seen {
+    pub offset: u64,
+    pub timestamp: i64,
 }
 
 impl Note {
@@ -66,6 +76,7 @@ pub struct Cuts {
     /// The last copy from each source.
     copied: Vec<Origin>,
     usage: Option<Arc<str>>,
+    seen: Option<Seen>,
 }
 
 impl Cuts {
@@ -93,6 +104,12 @@ impl Cuts {
     #[must_use]
     pub fn usage(&self) -> Option<&str> {
         self.usage.as_deref()
+    }
+
+    /// The last [`Note::Seen`].
+    #[must_use]
+    pub fn seen(&self) -> Option<Seen> {
+        self.seen
     }
 
     /// As if nobody had said how far everything is in blocks.
@@ -130,6 +147,7 @@ impl Cuts {
                 self.copied.push(*origin);
             }
             Note::Usage(usage) => self.usage = Some(Arc::clone(usage)),
+            Note::Seen(seen) => self.seen = Some(*seen),
             Note::All(cuts) => *self = cuts.clone(),
         }
     }
@@ -204,6 +222,7 @@ enum Written {
     Mark(u64),
     Copied(WrittenOrigin),
     Usage(Arc<str>),
+    Seen(Seen),
     All {
         mark: u64,
         cuts: Vec<WrittenCut>,
@@ -213,6 +232,8 @@ enum Written {
         also_copied: Vec<WrittenOrigin>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         usage: Option<Arc<str>>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        seen: Option<Seen>,
     },
 }
 
@@ -256,6 +277,7 @@ impl From<Note> for Written {
             Note::Mark(offset) => Self::Mark(offset.0),
             Note::Copied(origin) => Self::Copied(origin.into()),
             Note::Usage(usage) => Self::Usage(usage),
+            Note::Seen(seen) => Self::Seen(seen),
             Note::All(cuts) => {
                 let all = cuts.tenants.iter();
                 let all = all.flat_map(|(tenant, cuts)| cuts.iter().map(move |cut| (tenant, cut)));
@@ -266,6 +288,7 @@ impl From<Note> for Written {
                     copied: copied.next(),
                     also_copied: copied.collect(),
                     usage: cuts.usage.clone(),
+                    seen: cuts.seen,
                 }
             }
         }
@@ -314,12 +337,14 @@ impl TryFrom<Written> for Note {
             Written::Mark(offset) => Self::Mark(Offset(offset)),
             Written::Copied(origin) => Self::Copied(origin.into()),
             Written::Usage(usage) => Self::Usage(usage),
+            Written::Seen(seen) => Self::Seen(seen),
             Written::All {
                 mark,
                 cuts,
                 copied,
                 also_copied,
                 usage,
+                seen,
             } => {
                 let mut tenants = BTreeMap::<_, Vec<Cut>>::new();
                 for cut in cuts {
@@ -335,6 +360,7 @@ impl TryFrom<Written> for Note {
                         .map(Origin::from)
                         .collect(),
                     usage,
+                    seen,
                 })
             }
         })

@@ -32,7 +32,7 @@ use takt_model::{TenantId, UnixNano};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use cuts::{Covered, Cut, Cuts, Note};
+pub use cuts::{Covered, Cut, Cuts, Note, Seen};
 pub use local::{Fsync, Journal, Local, Settings};
 pub use metrics::Metrics;
 
@@ -236,7 +236,7 @@ pub trait Log: fmt::Debug + Send + Sync {
         *self.watch().borrow()
     }
 
-    /// Where others append: how long ago the last record came that was read, if more have come since.
+    /// Where others append: how long ago the last record came that was read, if more have come since or may have.
     fn lag(&self) -> Duration {
         Duration::ZERO
     }

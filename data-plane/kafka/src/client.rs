@@ -13,8 +13,8 @@ use crate::Settings;
 
 /// No more requests than this are under way to one broker. With more waiting, librdkafka's thread for it spins.
 pub(crate) const REQUESTS_PER_BROKER: usize = 4;
-/// Of a batch around its one record.
-pub(crate) const BATCH_MARGIN: usize = 16 << 10;
+/// Of a batch around the value of its one record, with the padding of the longest.
+pub(crate) const BATCH_MARGIN: usize = 768 << 10;
 
 /// Hears what goes wrong in the background. Clones are the same.
 #[derive(Debug, Clone, Default)]
@@ -124,6 +124,10 @@ pub(crate) fn consumer(settings: &Settings) -> ClientConfig {
         .set("enable.auto.commit", "false")
         .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "error")
+        // As Tempo reads: an open transaction of another producer is not to hide what is behind it.
+        .set("isolation.level", "read_uncommitted")
+        // All of a fetch is unpacked at once, to no more than 32 MiB with the padding of records.
+        .set("max.partition.fetch.bytes", "262144")
         .set("queued.max.messages.kbytes", "8192")
         .set("fetch.queue.backoff.ms", "10")
         .set("fetch.error.backoff.ms", "100");

@@ -87,9 +87,11 @@ pub enum Error {
     #[error("topic `{0}` has no such partition yet")]
     Absent(String),
     #[error(
-        "the partition ends at record {end}, and {known} were there: its topic was made anew, or has lost records"
+        "the partition has not the records that it had: its topic was made anew, or has lost some"
     )]
-    Shrunk { end: u64, known: u64 },
+    Replaced,
+    #[error("the partition ends earlier than it did")]
+    Shorter,
     #[error("its notes cannot be written: {0}")]
     Notes(#[from] AppendError),
     #[error("the producer cannot go on: {0}")]

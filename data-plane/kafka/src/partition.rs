@@ -13,7 +13,8 @@ use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset as Position};
 use takt_journal::{
-    Append, AppendError, Batch, Cuts, Intake, Log, LogId, Note, Offset, ReadError, Taken, Topic,
+    Append, AppendError, Batch, Cuts, Intake, Log, LogId, Note, Offset, ReadError, Seen, Taken,
+    Topic,
 };
 use takt_kit::Tasks;
 use takt_model::{TenantId, UnixNano};
@@ -29,6 +30,7 @@ const ASK_EVERY: Duration = Duration::from_millis(250);
 const FETCH_WITHIN: Duration = Duration::from_millis(500);
 /// A broker that has not noticed yet that another leads says for a while that a partition ends earlier than it does.
 const SHRUNK_AFTER: Duration = Duration::from_secs(20);
+const VERIFIED_WITHIN: Duration = Duration::from_secs(5);
 /// A sampler reads each record twice.
 const CURSORS: usize = 2;
 
@@ -56,6 +58,8 @@ struct Partition {
     cursors: Mutex<Vec<Cursor>>,
     /// One past the furthest record that was read, and until when all that came is.
     read: Mutex<(Offset, UnixNano)>,
+    /// That record.
+    seen: Mutex<Option<Seen>>,
     tasks: Tasks,
 }
 
@@ -65,9 +69,18 @@ impl fmt::Debug for Partition {
     }
 }
 
+type Consumer = Client<StreamConsumer<Context>>;
+
+fn seen_of(message: &BorrowedMessage<'_>) -> Seen {
+    Seen {
+        offset: message.offset().cast_unsigned(),
+        timestamp: message.timestamp().to_millis().unwrap_or_default(),
+    }
+}
+
 /// A consumer, which fetches ahead of where it stands.
 struct Cursor {
-    consumer: Client<StreamConsumer<Context>>,
+    consumer: Consumer,
     next: Offset,
 }
 
@@ -92,22 +105,23 @@ impl Kafka {
         };
         let asked = Instant::now();
         let mut new = Vec::new();
-        let end = match self.end(topic, number, cuts.end()).await {
-            Err(shrunk @ Error::Shrunk { end, .. }) if notes.is_some() => {
-                tracing::error!(partition = number, %shrunk, "a partition is read from its beginning");
+        match self.verify((topic, number), cuts.seen()).await {
+            Err(replaced @ Error::Replaced) if notes.is_some() => {
+                tracing::error!(partition = number, %replaced, "a partition is read from its beginning");
+                self.commit(topic, number, Offset(0)).await?;
                 cuts = Cuts::default();
                 new.push(Note::All(Cuts::default()));
-                Offset(end)
             }
-            end => end?,
-        };
-        let first = self.offsets(topic, &[number], Position::Beginning).await?[0];
+            verified => verified?,
+        }
+        let end = self.offset((topic, number), Position::End).await?;
+        let first = self.offset((topic, number), Position::Beginning).await?;
         let mut from = cuts.mark();
-        if cuts.end().0 == 0 && end.0 > 0 && new.is_empty() {
+        if cuts.end().0 == 0 && end.0 > 0 {
             let committed = self.committed(topic, &[number]).await?[0];
             from = Some(committed).filter(|it| *it <= end).unwrap_or_default();
         }
-        if from.0 > 0 && notes.is_some() {
+        if (from.0 > 0 || cuts.seen().is_some()) && notes.is_some() {
             self.expired(number, from, first);
         }
         if from.max(first) > cuts.mark() {
@@ -128,6 +142,7 @@ impl Kafka {
             wanted: Notify::new(),
             cursors: Mutex::default(),
             read: Mutex::new((cuts.mark(), self.0.clock.now())),
+            seen: Mutex::new(cuts.seen()),
             tasks: tasks.clone(),
         });
         tasks.spawn("kafka_partition", Arc::clone(&partition).follow());
@@ -152,20 +167,53 @@ impl Kafka {
         }
     }
 
-    /// Where a partition ends that is known to have had so many records.
-    async fn end(&self, topic: Topic, number: u32, known: Offset) -> Result<Offset, Error> {
-        let began = Instant::now();
-        loop {
-            let end = self.offsets(topic, &[number], Position::End).await?[0];
-            if end >= known {
-                return Ok(end);
-            }
+    async fn offset(
+        &self,
+        (topic, number): (Topic, u32),
+        which: Position,
+    ) -> Result<Offset, Error> {
+        Ok(self.offsets(topic, &[number], which).await?[0])
+    }
+
+    /// Whether a partition still has a record that was seen in it, or has deleted it by its rules. Offsets alone do not tell: those of
+    /// a topic that is made anew begin at 0, and soon reach those of its notes.
+    async fn verify(&self, at: (Topic, u32), seen: Option<Seen>) -> Result<(), Error> {
+        let (Some(seen), began) = (seen, Instant::now()) else {
+            return Ok(());
+        };
+        while self.offset(at, Position::End).await?.0 <= seen.offset {
             if began.elapsed() >= SHRUNK_AFTER {
-                let (end, known) = (end.0, known.0);
-                return Err(Error::Shrunk { end, known });
+                return Err(Error::Replaced);
             }
             sleep(ASK_EVERY).await;
         }
+        if self.offset(at, Position::Beginning).await?.0 > seen.offset {
+            return Ok(());
+        }
+        let consumer = self.consumer(at, Offset(seen.offset))?;
+        let found = async {
+            loop {
+                // Errors are of other brokers, too.
+                if let Ok(seen) = consumer.recv().await.map(|message| seen_of(&message)) {
+                    return seen;
+                }
+            }
+        };
+        match timeout(VERIFIED_WITHIN, found)
+            .await
+            .or(Err(Error::Silent))?
+            == seen
+        {
+            true => Ok(()),
+            false => Err(Error::Replaced),
+        }
+    }
+
+    fn consumer(&self, (topic, number): (Topic, u32), from: Offset) -> KafkaResult<Consumer> {
+        let consumer = Consumer::new(&client::consumer(&self.0.settings), &self.0.context)?;
+        let from = Position::Offset(from.0.cast_signed());
+        consumer.assign(&self.list(topic, &[number], from)?)?;
+        Ok(consumer)
     }
 
     fn expired(&self, partition: u32, from: Offset, first: Offset) {
@@ -184,21 +232,18 @@ impl Partition {
     /// Asks where it ends, once for all questions that wait.
     async fn follow(self: Arc<Self>) -> Result<(), Error> {
         let follow = async {
+            // What was read last before the broker failed to answer: the topic may have been away.
+            let mut doubted = None;
             loop {
                 let _due = timeout(ASK_EVERY, self.wanted.notified()).await;
-                let (asked, known) = (Instant::now(), *self.end.borrow());
-                match self.kafka.end(self.topic, self.number, known).await {
-                    Ok(end) => {
-                        self.reaches(end);
-                        self.asked.send_replace(asked);
-                        let mut read = self.read.lock();
-                        if read.0 >= end {
-                            read.1 = self.kafka.0.clock.now();
-                        }
-                    }
-                    Err(shrunk @ Error::Shrunk { .. }) => return Err(shrunk),
+                let (known, seen) = (*self.end.borrow(), *self.seen.lock());
+                match self.ask(known, doubted).await {
+                    Ok(()) => doubted = None,
+                    // The next lane finds out what is left.
+                    Err(failed @ (Error::Replaced | Error::Shorter)) => return Err(failed),
                     Err(error) => {
                         tracing::debug!(%error, partition = self.number, "its end is not known");
+                        doubted = doubted.or(seen);
                         sleep(ASK_EVERY).await;
                     }
                 }
@@ -208,6 +253,23 @@ impl Partition {
             () = self.tasks.stopped() => Ok(()),
             failed = follow => failed,
         }
+    }
+
+    async fn ask(&self, known: Offset, doubted: Option<Seen>) -> Result<(), Error> {
+        let at = (self.topic, self.number);
+        self.kafka.verify(at, doubted).await?;
+        let asked = Instant::now();
+        let end = self.kafka.offset(at, Position::End).await?;
+        if end < known {
+            return Err(Error::Shorter);
+        }
+        self.reaches(end);
+        self.asked.send_replace(asked);
+        let mut read = self.read.lock();
+        if read.0 >= end {
+            read.1 = self.kafka.0.clock.now();
+        }
+        Ok(())
     }
 
     fn reaches(&self, end: Offset) {
@@ -223,10 +285,7 @@ impl Partition {
         if cursors.len() >= CURSORS {
             cursors.remove(0);
         }
-        let (kafka, from) = (&self.kafka, Position::Offset(next.0.cast_signed()));
-        let consumer: Client<StreamConsumer<Context>> =
-            Client::new(&client::consumer(&kafka.0.settings), &kafka.0.context)?;
-        consumer.assign(&kafka.list(self.topic, &[self.number], from)?)?;
+        let consumer = self.kafka.consumer((self.topic, self.number), next)?;
         Ok(Cursor { consumer, next })
     }
 
@@ -262,8 +321,8 @@ impl Partition {
         if is_out_of_range {
             let first = self
                 .kafka
-                .offsets(self.topic, &[self.number], Position::Beginning)
-                .await?[0];
+                .offset((self.topic, self.number), Position::Beginning)
+                .await?;
             self.kafka.expired(self.number, batch.next, first);
             batch.next = batch.next.max(first);
             return Ok(batch);
@@ -284,6 +343,11 @@ impl Partition {
         let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
         metrics.read_bytes.inc_by(length as u64);
         batch.next = Offset(message.offset().cast_unsigned() + 1);
+        let mut seen = self.seen.lock();
+        if seen.is_none_or(|seen| seen.offset < batch.next.0 - 1) {
+            *seen = Some(seen_of(message));
+        }
+        drop(seen);
         match record::decode(message) {
             Ok(mut record) => {
                 // It is the word of whoever wrote it, and what is from the future would never be due.
@@ -333,7 +397,8 @@ impl Log for Partition {
 
     fn lag(&self) -> Duration {
         let (next, until) = *self.read.lock();
-        match next < *self.end.borrow() {
+        let is_unknown = self.asked.borrow().elapsed() > 4 * ASK_EVERY;
+        match is_unknown || next < *self.end.borrow() {
             true => self.kafka.0.clock.now().since(until),
             false => Duration::ZERO,
         }
@@ -363,11 +428,13 @@ impl Log for Partition {
         Ok(batch)
     }
 
-    async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError> {
+    async fn note(&self, mut notes: Vec<Note>) -> Result<(), AppendError> {
+        notes.extend(self.seen.lock().map(Note::Seen));
         self.notes()?.note(notes).await
     }
 
     async fn forget(&self, before: Offset) -> Result<(), AppendError> {
+        self.note(vec![Note::Mark(before)]).await?;
         self.notes()?.forget(before).await?;
         let committed = self.kafka.commit(self.topic, self.number, before).await;
         committed.map_err(|error| AppendError::Failed(error.to_string()))

@@ -16,6 +16,9 @@ use uuid::Uuid;
 const SIZE: &str = "takt-size";
 /// What a sampler has copied them from: 16 bytes of a log's id, 8 of the offset.
 const ORIGIN: &str = "takt-origin";
+/// Bytes that cannot be packed, one for so many of the value. Readers unpack whatever they fetch, and a few kilobytes could be gigabytes.
+const PADDING: &str = "takt-padding";
+const PACKS_AT_MOST: usize = 128;
 /// No more than this is around the spans of one entry: two tags, two lengths and an id.
 const ENTRY_MARGIN: usize = 32;
 const MILLISECOND: u64 = 1_000_000;
@@ -48,6 +51,7 @@ impl Encoded {
             headers.insert(Header { key, value })
         };
         let headers = with(OwnedHeaders::new(), SIZE, &self.size.to_be_bytes());
+        let headers = with(headers, PADDING, &noise(self.value.len() / PACKS_AT_MOST));
         match self.origin {
             Some(Origin { log, offset }) => {
                 let origin = [&log.0.as_bytes()[..], &offset.0.to_be_bytes()].concat();
@@ -56,6 +60,18 @@ impl Encoded {
             None => headers,
         }
     }
+}
+
+/// At least so many bytes, by xorshift.
+fn noise(bytes: usize) -> Vec<u8> {
+    let mut state = takt_kit::ids::seed() | 1;
+    let next = |_| {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        state.to_le_bytes()
+    };
+    (0..bytes.div_ceil(8)).flat_map(next).collect()
 }
 
 /// One record, or several that are cut between traces where one would have more than `limit` bytes.
@@ -68,12 +84,17 @@ pub(crate) fn encode(
     limit: usize,
 ) -> Result<Vec<Encoded>, AppendError> {
     let body = &append.body;
+    let whole = |ids| {
+        let traces = vec![body.clone()];
+        vec![PushBytesRequest { traces, ids }]
+    };
     let requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
+        // What a sampler has kept was acknowledged long ago. Tempo takes it for one trace.
+        true if append.origin.is_some() && body.len() + ENTRY_MARGIN <= limit => {
+            pack(body, limit).unwrap_or_else(|_| whole(vec![vec![0; 16]]))
+        }
         true => pack(body, limit)?,
-        false => vec![PushBytesRequest {
-            traces: vec![body.clone()],
-            ids: Vec::new(),
-        }],
+        false => whole(Vec::new()),
     };
     let values: Vec<Vec<u8>> = requests
         .iter()
@@ -150,7 +171,8 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
         })
     });
     let whole = |number: i64| u64::try_from(number).unwrap_or_default();
-    let written = whole(message.timestamp().to_millis().unwrap_or_default());
+    // Without one it is from the future, which is taken for now.
+    let written = message.timestamp().to_millis().map_or(u64::MAX, whole);
     Ok(Record {
         offset: Offset(whole(message.offset())),
         tenant,
@@ -274,6 +296,42 @@ mod tests {
         assert_eq!(billed, long.body.len() as u64);
         let refused = encode(&append(request(&[1, 1, 1], 400)), false, 1000);
         assert!(matches!(refused, Err(AppendError::TooLarge { .. })));
+    }
+
+    #[test]
+    fn what_cannot_be_cut_by_trace_is_refused_to_a_client_and_not_to_a_sampler() {
+        let mut request =
+            ExportTraceServiceRequest::decode(&request(&Vec::from_iter(0..=255), 1)[..]).unwrap();
+        request.resource_spans[0].schema_url = "x".repeat(200_000);
+        let mut append = append(request.encode_to_vec());
+        assert_eq!(
+            encode(&append, true, 1 << 20).unwrap_err(),
+            AppendError::Repetitive
+        );
+        append.origin = Some(Origin {
+            log: LogId(Uuid::nil()),
+            offset: Offset(0),
+        });
+        assert_eq!(
+            read_back(&encode(&append, true, 1 << 20).unwrap()[0]).body,
+            append.body
+        );
+    }
+
+    #[test]
+    fn no_record_packs_to_less_than_its_part() {
+        let encoded = encode(&append(request(&[1], 1 << 20)), false, 2 << 20).unwrap();
+        let headers = encoded[0].headers();
+        let all: Vec<u8> = headers
+            .iter()
+            .flat_map(|it| it.value.unwrap().to_vec())
+            .collect();
+        let packed = zstd::encode_all(&[&encoded[0].value[..], &all].concat()[..], 19).unwrap();
+        assert!(
+            packed.len() >= (1 << 20) / PACKS_AT_MOST,
+            "{}",
+            packed.len()
+        );
     }
 
     #[test]

@@ -128,6 +128,14 @@ impl Kafka {
         }
     }
 
+    /// What an operator has to see to, a line for each topic.
+    #[must_use]
+    pub fn troubles(&self) -> String {
+        let known = self.0.known.lock();
+        let troubles = known.topics.values().filter_map(|it| it.trouble.clone());
+        troubles.map(|trouble| trouble + "\n").collect()
+    }
+
     async fn look(&self, topic: Topic) -> Result<(), Error> {
         let name = self.name(topic);
         let leaders = self.ask(move |asker| {
@@ -184,12 +192,16 @@ impl Kafka {
         Ok(())
     }
 
-    /// The partitions of a topic with records that nobody has said are done with.
+    /// Those of some partitions that have records which nobody has said are done with.
     ///
     /// # Errors
     /// When not all of their brokers answer.
-    pub async fn unread(&self, topic: Topic) -> Result<Vec<u32>, Error> {
-        let all: Vec<u32> = (0..self.partitions(topic)).collect();
+    pub async fn unread(
+        &self,
+        topic: Topic,
+        is_asked: impl Fn(&u32) -> bool,
+    ) -> Result<Vec<u32>, Error> {
+        let all: Vec<u32> = (0..self.partitions(topic)).filter(is_asked).collect();
         if all.is_empty() {
             return Ok(all);
         }
@@ -199,11 +211,8 @@ impl Kafka {
             self.offsets(topic, &all, Position::End),
         )?;
         // What is committed behind the end is of an earlier topic of that name.
-        let is_unread = |at: usize| ends[at] > firsts[at] && ends[at] != committed[at];
-        Ok(all
-            .into_iter()
-            .filter(|it| is_unread(*it as usize))
-            .collect())
+        let is_unread = |at: &usize| ends[*at] > firsts[*at] && ends[*at] != committed[*at];
+        Ok((0..all.len()).filter(is_unread).map(|at| all[at]).collect())
     }
 
     /// Where each of some partitions begins or ends.

@@ -1,7 +1,7 @@
 //! Over Kafka: which partitions an answer needs, as the control plane says (ADR 59).
 //!
-//! Those are the partitions of the ring, and those outside it that somebody has a lease for because records were found in them. Who
-//! reads one tells of each block that is stored from it; of those before it began, the catalogue has to find out.
+//! Live stores tell of others that have records. Who reads one tells of each block that is stored from it; of those before it began, the
+//! catalogue has to find out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -28,6 +28,8 @@ struct Inner {
     catalogues: Vec<Catalogue>,
     /// Of those who have answered for each log lately.
     terms: Mutex<BTreeMap<Name, VecDeque<u64>>>,
+    /// At the last look.
+    open: Mutex<BTreeSet<Name>>,
 }
 
 impl Partitions {
@@ -39,6 +41,7 @@ impl Partitions {
             view,
             catalogues,
             terms: Mutex::default(),
+            open: Mutex::default(),
         }))
     }
 
@@ -53,24 +56,29 @@ impl Partitions {
         Name::of_partition(duty, &self.0.topic, partition)
     }
 
-    /// The logs that may have spans which no block has.
+    /// The logs of the ring.
     #[must_use]
-    pub fn open(&self, view: &View, duty: Duty) -> BTreeSet<Name> {
+    pub fn of_ring(&self, view: &View, duty: Duty) -> BTreeSet<Name> {
         let is_in_use = duty == Duty::Build || view.sampling.is_used();
         let ring = view.partitions.iter();
         let ring = ring.filter(|it| is_in_use && it.standing.readable());
-        let others = leased(view, duty).into_iter().map(|(number, _)| number);
-        let others = others.filter(|it| !is_in_use || view.partition(*it).is_none());
-        let numbers = ring.map(|it| it.number).chain(others);
-        numbers.map(|it| self.name(duty, it)).collect()
+        ring.map(|it| self.name(duty, it.number)).collect()
     }
 
-    /// The block builders that have partitions which no live store reads.
+    /// Those, and all others that somebody has the lease for.
     #[must_use]
-    pub fn stand_ins(view: &View) -> BTreeSet<String> {
-        let leased = leased(view, Duty::Build).into_iter();
-        let outside = leased.filter(|(number, _)| view.partition(*number).is_none());
-        outside.map(|(_, node)| node).collect()
+    pub fn open(&self, view: &View, duty: Duty) -> BTreeSet<Name> {
+        let prefix = format!("{}/", duty.name());
+        let leases = view.leases(&prefix);
+        let leased = leases.filter_map(|it| it.lease[prefix.len()..].parse().ok());
+        let is_pending = |number: &u32| {
+            view.partition(*number)
+                .is_some_and(|it| !it.standing.readable())
+        };
+        let others = leased
+            .filter(|it| !is_pending(it))
+            .map(|it| self.name(duty, it));
+        others.chain(self.of_ring(view, duty)).collect()
     }
 
     /// Somebody has answered who has read all of a log. Ask for blocks after this.
@@ -91,25 +99,14 @@ impl Partitions {
             .into_iter()
             .flat_map(|duty| self.open(&view, duty));
         let open: BTreeSet<Name> = open.collect();
-        let mut terms = self.0.terms.lock();
-        if terms.keys().any(|log| !open.contains(log)) {
-            terms.retain(|log, _| open.contains(log));
+        let mut known = self.0.open.lock();
+        if !known.is_subset(&open) {
             self.outdate();
         }
-        for log in open {
-            terms.entry(log).or_default();
-        }
+        *known = open;
     }
 
     pub(crate) fn outdate(&self) {
         self.0.catalogues.iter().for_each(Catalogue::outdate);
     }
-}
-
-/// Partitions, and the nodes that have a duty for them.
-fn leased(view: &View, duty: Duty) -> Vec<(u32, String)> {
-    let prefix = format!("{}/", duty.name());
-    let leases = view.leases(&prefix);
-    let leased = leases.filter_map(|it| Some((it.lease[prefix.len()..].parse().ok()?, it.node)));
-    leased.collect()
 }

@@ -69,7 +69,8 @@ pub fn router(state: ApiState) -> Router {
 
 /// The pages for operators alone, for a process that answers no questions.
 pub fn pages_router(state: ApiState) -> Router {
-    let elsewhere = "404 page not found: this process is no `query-frontend`\n";
+    let elsewhere =
+        "404 page not found: no role of this process has it; questions go to a `query-frontend`\n";
     status::router()
         .route_layer(middleware::from_fn_with_state(state.clone(), observe))
         .fallback(any(move || async move {

@@ -33,8 +33,11 @@ use crate::work::RunningQuery;
 
 /// So many logs are named in an answer that lacks them; a header has to hold it.
 const NAMED: usize = 4;
-/// Kept spans come late anyway. A sampler that is further behind than this makes answers partial.
-const SAMPLER_BEHIND: Duration = Duration::from_secs(30);
+/// Kept spans come late anyway. A sampler of a partition that is further behind than this makes answers partial.
+const SAMPLER_BEHIND: Duration = Duration::from_secs(15);
+
+/// The lag of a log that a process knows of, and does not read.
+const NOT_HERE: Duration = Duration::from_nanos(u64::MAX);
 
 /// Recent spans of one tenant in one lane. They never change.
 #[derive(Debug, Clone)]
@@ -170,9 +173,10 @@ impl Frontend {
                 0 => "the newest spans".to_owned(),
                 lag => format!("spans of the last {lag} s"),
             };
-            running.lacks(format!(
-                "the live store is still reading {what}, so {which} may be missing"
-            ));
+            running.lacks(match logs.iter().any(|log| log.duty().is_some()) {
+                true => format!("reading is behind for {what}, or Kafka does not answer, so {which} may be missing"),
+                false => format!("the live store is still reading {what}, so {which} may be missing"),
+            });
         }
         all
     }
@@ -196,6 +200,12 @@ impl Frontend {
         if let Some(own) = progress.first_mut() {
             own.is_read &= is_sent;
         }
+        // Who has a lane for one of them has said more.
+        progress.extend(self.lanes().unread().into_iter().map(|log| Progress {
+            tenure: Some(Tenure { log, term: 0 }),
+            is_read: false,
+            lag: NOT_HERE,
+        }));
         // Before its spans: what leaves the sampler meanwhile is found where it went.
         let trace = about.map(|id| self.trace_state(&lanes, tenants, id));
         let of = tenants.to_vec();
@@ -226,8 +236,9 @@ impl Frontend {
     }
 
     async fn progress(&self, lane: &Lane) -> Progress {
+        let is_apart = lane.live_of(Topic::SPANS).is_none();
         let sampler = lane.arrivals.as_ref().map(Arrivals::lag);
-        let sampler = sampler.filter(|lag| *lag > SAMPLER_BEHIND);
+        let sampler = sampler.filter(|lag| is_apart && *lag > SAMPLER_BEHIND);
         let (is_read, lag) = match (sampler, lane.live_of(self.topic())) {
             (Some(lag), _) => (false, lag),
             (None, Some(live)) => (live.catch_up(self.journal_wait()).await, live.log().lag()),

@@ -24,8 +24,6 @@ const NODES: [(&str, &str); 5] = [
 ];
 const PARTITIONS: u32 = 4;
 const SENDERS: usize = 16;
-/// What Tempo's guide plans for one partition.
-const PLANNED_BYTES: f64 = 10e6;
 const PROBES: usize = 1000;
 /// Between two of them: with requests of 250 kB, some 10 MB/s in all.
 const PROBE_EVERY: Duration = Duration::from_millis(25);
@@ -88,6 +86,9 @@ pub(crate) async fn run(
         percentiles(&found)
     )?;
 
+    total += (0..PROBES)
+        .map(|it| corpus.spans_of(it % corpus.len()))
+        .sum::<usize>();
     let [_, _, live, builder, frontend] = &mut all;
     builder.stop().await?;
     live.stop().await?;
@@ -96,17 +97,17 @@ pub(crate) async fn run(
     builder.spawn()?;
     live.spawn()?;
     let partial = caught_up(frontend).await?;
-    let rate = backlog.bytes as f64 / began.elapsed().as_secs_f64();
-    writeln!(
-        out,
-        "| a backlog of {:.1} GB until answers are whole ({partial} were partial) | {:.1?}: {:.0} MB/s, {:.1} times what one partition is planned for |",
-        backlog.bytes as f64 / 1e9,
-        began.elapsed(),
-        rate / 1e6,
-        rate / PLANNED_BYTES
-    )?;
+    let (took, bytes) = (began.elapsed(), backlog.bytes as f64);
     let [live, builder] =
         [live.usage()?, builder.usage()?].map(|it| it.peak_resident_bytes / 1_000_000);
+    ensure!(partial > 0, "no answer was partial");
+    all_are_found(frontend, total + backlog.spans).await?;
+    writeln!(
+        out,
+        "| a backlog of {:.1} GB until answers are whole; {partial} were partial | {took:.1?}: {:.0} MB/s |",
+        bytes / 1e9,
+        bytes / took.as_secs_f64() / 1e6,
+    )?;
     writeln!(
         out,
         "| peak memory meanwhile, live store / block builder, of {MAX_MEMORY} each | {live} / {builder} MB |"
@@ -161,4 +162,27 @@ async fn caught_up(frontend: &Server) -> anyhow::Result<usize> {
         sleep(Duration::from_millis(250)).await;
     }
     anyhow::bail!("answers stay partial")
+}
+
+async fn all_are_found(frontend: &Server, spans: usize) -> anyhow::Result<()> {
+    let now = load::now()?.as_secs();
+    let (start, end) = ((now - 7200).to_string(), (now + 60).to_string());
+    let question = [
+        ("q", "{ } | count_over_time()"),
+        ("start", &start),
+        ("end", &end),
+    ];
+    let answer = frontend
+        .client()
+        .get_with("/api/metrics/query", &question)
+        .await?;
+    let found = answer.json()?["series"][0]["value"]
+        .as_f64()
+        .unwrap_or_default();
+    ensure!(
+        format!("{found:.0}") == spans.to_string(),
+        "of {spans} spans: {}",
+        answer.text()
+    );
+    Ok(())
 }

@@ -35,7 +35,7 @@ impl Metrics {
         );
         registry.register(
             "tempo_ingest_group_partition_lag_seconds",
-            "How long ago the last record came that it has read, while there are more",
+            "How long ago the last record came that it has read, while there are more or Kafka does not answer",
             metrics.seconds.clone(),
         );
         registry.register(
@@ -47,17 +47,15 @@ impl Metrics {
     }
 
     pub(super) fn observe(&self, job: Job, lane: &Lane) {
-        let (log, read) = match &lane.arrivals {
-            Some(arrivals) => (&arrivals.log, *arrivals.read.borrow()),
-            None => (lane.live.log(), lane.live.consumed()),
+        let (log, read, lag) = match &lane.arrivals {
+            Some(arrivals) => (&arrivals.log, *arrivals.read.borrow(), arrivals.lag()),
+            None => (lane.live.log(), lane.live.consumed(), lane.live.log().lag()),
         };
         let (records, labels) = (log.watch().borrow().0.saturating_sub(read.0), labels(job));
         self.records
             .get_or_create(&labels)
             .set(records.cast_signed());
-        self.seconds
-            .get_or_create(&labels)
-            .set(log.lag().as_secs_f64());
+        self.seconds.get_or_create(&labels).set(lag.as_secs_f64());
     }
 
     pub(super) fn forget(&self, job: Job) {

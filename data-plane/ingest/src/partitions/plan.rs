@@ -2,9 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_follower::{Member, Role, View};
+use takt_follower::{Member, Partition, Role, View};
 use takt_journal::bucket::Duty;
-use takt_policy::shards::owner_of;
+use takt_policy::shards::{number_of, owner_of};
+
+/// The partitions that have a lane for a duty whether there are records or not.
+pub(super) fn ring(view: &View, duty: Duty) -> &[Partition] {
+    match duty == Duty::Build || view.sampling.is_used() {
+        true => &view.partitions,
+        false => &[],
+    }
+}
+
+/// Which of some partitions outside the ring `node` reads: those of a zone that have seats share them, since those are always asked.
+pub(super) fn strays_read(view: &View, node: &str, strays: &[u32]) -> Vec<u32> {
+    let Some(own) = view.node(node).filter(|_| !strays.is_empty()) else {
+        return Vec::new();
+    };
+    let holders = view.partitions.iter().flat_map(|it| &it.holders);
+    let seated = holders.filter(|it| it.zone == own.zone && view.node(&it.node).is_some());
+    let seated: BTreeSet<u32> = seated.map(|it| number_of(&it.node)).collect();
+    let is_own =
+        |number: &&u32| owner_of(&number.to_be_bytes(), seated.iter().copied()) == Some(own.number);
+    strays.iter().filter(is_own).copied().collect()
+}
 
 /// The partitions for which `node` has a duty: of the ring, and of those that have `unread` records.
 ///
@@ -12,9 +33,8 @@ use takt_policy::shards::owner_of;
 /// reads a partition anyway comes first.
 pub(super) fn duties(view: &View, duty: Duty, node: &str, unread: &[u32]) -> BTreeSet<u32> {
     let (role, ring) = match duty {
-        Duty::Build => (Role::BlockBuilder, &view.partitions[..]),
-        Duty::Sample if view.sampling.is_used() => (Role::Sampler, &view.partitions[..]),
-        Duty::Sample => (Role::Sampler, &[][..]),
+        Duty::Build => (Role::BlockBuilder, ring(view, duty)),
+        Duty::Sample => (Role::Sampler, ring(view, duty)),
     };
     let all = view.nodes.iter();
     let all: Vec<&Member> = all.filter(|it| it.has(role) && !it.is_draining).collect();
@@ -54,9 +74,9 @@ pub(super) fn duties(view: &View, duty: Duty, node: &str, unread: &[u32]) -> BTr
 
 #[cfg(test)]
 mod tests {
-    use takt_follower::{Holder, Partition};
+    use takt_follower::Holder;
     use takt_model::UnixNano;
-    use takt_policy::shards::{Standing, number_of};
+    use takt_policy::shards::Standing;
 
     use super::*;
 

@@ -18,6 +18,7 @@ pub struct Arrivals {
     pub(crate) read: watch::Receiver<Offset>,
     pub(super) copied: watch::Receiver<Offset>,
     pub(super) forgotten: watch::Receiver<Offset>,
+    pub(super) turned: watch::Receiver<tokio::time::Instant>,
     pub(super) window: Arc<Mutex<Window>>,
 }
 
@@ -35,10 +36,10 @@ impl Arrivals {
         }
     }
 
-    /// How long ago the last arrival came that is read, where that is known.
+    /// How long ago the last arrival came that is read, where that is known; or since when what is kept cannot be written.
     #[must_use]
     pub fn lag(&self) -> Duration {
-        self.log.lag()
+        self.log.lag().max(self.turned.borrow().elapsed())
     }
 
     /// Has the spans that still come of a trace follow those that were brought back.

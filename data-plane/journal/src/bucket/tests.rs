@@ -197,3 +197,39 @@ async fn fences_go_after_thirty_days_and_open_logs_never() {
         assert_eq!(world.spans(&open).numbers().await.unwrap(), [0]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_hears_of_each_stored_block_or_that_it_has_missed_some() {
+    let world = World::new();
+    let name = Name::of_partition(Duty::Build, "topic", 3);
+    let held = world.bucket.take_notes(name.clone(), "a", &world.tasks);
+    let log = held.await.unwrap().take(Topic::SPANS).await.unwrap().log;
+    let (tenant, block) = (TenantId::single(), takt_model::BlockId(Uuid::nil()));
+    let cut = crate::Cut {
+        block,
+        from: Offset(0),
+        to: Offset(5),
+        carried: BTreeSet::new(),
+        is_stored: false,
+    };
+    log.note(vec![Note::Begun(tenant.clone(), cut)])
+        .await
+        .unwrap();
+    let (mut follower, mut asleep) =
+        futures::try_join!(world.bucket.follow(&name), world.bucket.follow(&name)).unwrap();
+    assert_eq!(follower.cuts().pending(), [(tenant.clone(), block)]);
+    // In one entry, which says everything anew.
+    let stored = Note::Stored(tenant, block);
+    log.note(vec![stored.clone(), Note::Mark(Offset(5))])
+        .await
+        .unwrap();
+    assert!(follower.next().await.unwrap().unwrap().contains(&stored));
+    assert_eq!(
+        (follower.next().await.unwrap(), follower.cuts().mark()),
+        (None, Offset(5))
+    );
+
+    log.forget(Offset(6)).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert!(asleep.next().await.is_err());
+}

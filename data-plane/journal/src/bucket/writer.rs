@@ -124,7 +124,10 @@ impl Tail {
         // An entry is not kept for its notes alone: it may have spans that are to be gone.
         if self.number >= head.base + BASE_EVERY || head.base < marked && head.mark > self.head.mark
         {
-            (head.base, notes) = (self.number, vec![Note::All(self.cuts.clone())]);
+            // Everything does not name the blocks that the mark has passed, and who follows has to hear of each.
+            notes.retain(|note| matches!(note, Note::Stored(..)));
+            notes.push(Note::All(self.cuts.clone()));
+            head.base = self.number;
         }
         head.needed = marked.min(head.base);
         (head, notes, records)

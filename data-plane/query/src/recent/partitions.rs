@@ -14,7 +14,7 @@ use takt_peers::{Partitions, Peers};
 use takt_store::News;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Progress, Snapshot, named};
+use super::{NOT_HERE, Progress, Snapshot, named};
 use crate::frontend::Frontend;
 use crate::work::RunningQuery;
 
@@ -34,19 +34,24 @@ impl Frontend {
         running: &RunningQuery,
     ) -> Snapshot {
         let (view, is_of_kept) = (self.view(), !self.is_of_dropped());
-        let samples = tenants.iter().any(|it| match is_of_kept {
-            true => view.sampling.of(it).is_some(),
-            false => view.sampling.weighs(it),
-        });
-        let duties = [
-            is_of_kept.then_some(Duty::Build),
-            samples.then_some(Duty::Sample),
-        ];
-        let needed = duties
-            .into_iter()
-            .flatten()
-            .flat_map(|duty| partitions.open(&view, duty));
-        let needed: BTreeSet<Name> = needed.collect();
+        // Spans may wait for a sampler after the last policy is gone.
+        let samples = tenants.iter().any(|it| view.sampling.weighs(it));
+        let mut needed = BTreeSet::new();
+        if is_of_kept {
+            needed.extend(partitions.of_ring(&view, Duty::Build));
+            if view.partitions.is_empty() {
+                running.lacks(
+                    "no live store has a partition yet, so recent spans are missing".to_owned(),
+                );
+            }
+        }
+        if samples {
+            needed.extend(partitions.open(&view, Duty::Sample));
+        }
+        let matters = |log: &Name| match log.duty() {
+            Some(Duty::Build) => is_of_kept,
+            Some(Duty::Sample) | None => samples,
+        };
         // A distributor may know before this process that they take spans.
         let pending = view
             .partitions
@@ -55,7 +60,6 @@ impl Frontend {
         let pending = pending.map(|it| partitions.name(Duty::Build, it.number));
         let awaited = pending.chain(needed.iter().cloned()).collect();
 
-        let stand_ins = Partitions::stand_ins(&view);
         let (asked, mut tellers) = (FuturesUnordered::new(), 0);
         asked.push(
             self.snapshot(tenants, about)
@@ -63,12 +67,8 @@ impl Frontend {
                 .boxed(),
         );
         for peer in peers.answering() {
-            let reads = peer.has(Role::LiveStore)
-                || peer
-                    .member
-                    .as_ref()
-                    .is_some_and(|it| stand_ins.contains(&it.node));
-            let has_spans = reads && is_of_kept || samples && peer.has(Role::Sampler);
+            let has_spans =
+                is_of_kept && peer.has(Role::LiveStore) || samples && peer.has(Role::Sampler);
             let is_teller = !has_spans && (peer.has(Role::Worker) || peer.has(Role::QueryFrontend));
             if has_spans || is_teller {
                 tellers += usize::from(is_teller);
@@ -80,7 +80,14 @@ impl Frontend {
             news: vec![News::default(); tenants.len()],
             ..Snapshot::default()
         };
-        all.gather(asked, awaited, tellers).await;
+        all.gather(asked, (awaited, &matters), tellers).await;
+        let unread = all.lanes.iter().filter(|lane| lane.lag == NOT_HERE);
+        needed.extend(
+            unread
+                .filter_map(Progress::log)
+                .filter(|log| matters(log))
+                .cloned(),
+        );
         all.keep_one_of_each(&needed);
         let read = all.lanes.iter().filter(|lane| lane.is_read);
         read.filter_map(|lane| lane.tenure.as_ref())
@@ -101,11 +108,12 @@ impl Frontend {
 }
 
 impl Snapshot {
-    /// Joins what comes, until somebody has read all of each `awaited` log, and so many `tellers` have had their time.
+    /// Joins what comes, until somebody has read all of each `awaited` log and of each other that is told of and `matters`,
+    /// and so many `tellers` have had their time.
     async fn gather(
         &mut self,
         mut asked: FuturesUnordered<Asked<'_>>,
-        mut awaited: BTreeSet<Name>,
+        (mut awaited, matters): (BTreeSet<Name>, &(impl Fn(&Name) -> bool + Sync)),
         mut tellers: usize,
     ) {
         let mut deadline = None;
@@ -122,11 +130,18 @@ impl Snapshot {
             };
             tellers -= usize::from(is_teller);
             if let Some(snapshot) = snapshot {
-                let read = snapshot.lanes.iter().filter(|lane| lane.is_read);
+                let unread = snapshot.lanes.iter().filter(|lane| lane.lag == NOT_HERE);
+                awaited.extend(
+                    unread
+                        .filter_map(Progress::log)
+                        .filter(|log| matters(log))
+                        .cloned(),
+                );
+                self.join(snapshot);
+                let read = self.lanes.iter().filter(|lane| lane.is_read);
                 for log in read.filter_map(Progress::log) {
                     awaited.remove(log);
                 }
-                self.join(snapshot);
             }
         }
     }
@@ -155,7 +170,10 @@ impl Snapshot {
         self.segments
             .retain(|(_, recent)| best.contains(&recent.lane));
         for (at, lane) in self.lanes.iter_mut().enumerate() {
-            if !best.contains(&at) || lane.log().is_none_or(|log| !needed.contains(log)) {
+            if !best.contains(&at)
+                || lane.lag == NOT_HERE
+                || lane.log().is_none_or(|log| !needed.contains(log))
+            {
                 (lane.tenure, lane.is_read) = (None, true);
             }
         }

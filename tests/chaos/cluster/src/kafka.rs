@@ -150,7 +150,7 @@ impl Trial {
         eventually(SOON, goes_on).await?;
         ensure!(
             self.load.answers().1 == partial,
-            "answers are partial without a zone"
+            "answers are partial or fail without a zone"
         );
         self.zones[0].run().await?;
         self.whole("a zone killed").await

@@ -56,10 +56,10 @@ impl Load {
         self.0.lock().repeated.clone()
     }
 
-    /// How many were whole so far, and how many partial.
+    /// How many were whole so far, and how many were not.
     pub(crate) fn answers(&self) -> (u64, u64) {
         let state = self.0.lock();
-        (state.whole, state.partial)
+        (state.whole, state.partial + state.failed)
     }
 
     /// Waits until new spans are acknowledged, and all `clients` get whole answers. How long that took.
