@@ -13,8 +13,8 @@ use crate::{Server, Signal, eventually};
 
 /// What a broker logs when it is ready.
 const STARTED: &str = "Kafka Server started";
-/// Sixteen bytes in URL-safe base64.
-const CLUSTER_ID: &str = "dGFrdC10ZXN0LWthZmthAA";
+
+const CLUSTER_ID: &str = "takt-test-kafka-000000";
 
 /// Killed when dropped.
 #[derive(Debug)]
