@@ -1,5 +1,5 @@
 <!-- Apache Kafka's broker, for tests: `make tools` copies its jars. -->
-<project xmlns="http://maven.apache.org/POM/4.0.0">
+<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>takt</groupId>
   <artifactId>kafka-for-tests</artifactId>
