@@ -12,7 +12,7 @@ import { Refusal } from "../../ui/Refusal";
 import { Section, Sections } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
 import css from "./cluster.module.css";
-import { type Lane, lanes, type Takeover, takeovers } from "./journals";
+import { isOverKafka, type Lane, lanes, type Takeover, takeovers } from "./journals";
 
 /** Who answers for whose recent spans, and whose journals were brought into blocks by another. */
 export function Lanes() {
@@ -21,13 +21,23 @@ export function Lanes() {
   const history = useQuery(ResourceService.method.listHistory, { resources: [Resource.LEASE], pageSize: 200 });
   const error = nodes.error ?? leases.error ?? history.error;
   const past = history.data && takeovers(history.data.entries);
+  const overKafka = nodes.pages?.some((one) => isOverKafka(one.nodes));
   return (
     <div className={page.page}>
       <header className={page.head}>
         <h1>Lanes</h1>
       </header>
       {error && <Refusal error={error} />}
-      {nodes.pages && leases.pages && past && (
+      {overKafka && (
+        <p>
+          Over Kafka each partition is a lane:{" "}
+          <Link to="/ring/$purpose" params={{ purpose: "ingest" }} className={css.link}>
+            the ring
+          </Link>{" "}
+          shows who answers for it.
+        </p>
+      )}
+      {!overKafka && nodes.pages && leases.pages && past && (
         <Sections>
           <Section title="Who answers for spans that are in no block yet">
             <Plain

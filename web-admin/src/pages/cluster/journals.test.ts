@@ -1,13 +1,13 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 import { type Lease, LeaseSchema, NodeSchema, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { lanes, type Takeover, takeovers } from "./journals";
+import { isOverKafka, lanes, type Takeover, takeovers } from "./journals";
 
 const LEASE = "journal/c.example.1700000000000.0";
 const OWN = "journal/a.1700000000000.0";
 const said = (...sentences: string[]) =>
   sentences.map((sentence, at) => ({ at: BigInt(at + 1), sentences: [sentence] })).reverse();
-const node = (node: string, state: NodeState) => create(NodeSchema, { node, state, roles: ["live_store"] });
+const node = (node: string, state: NodeState) => create(NodeSchema, { node, state, roles: ["ingester", "live_store"] });
 
 test("a takeover that was cut short and the one after it each have their own end", () => {
   const history = said(
@@ -34,4 +34,9 @@ test("nobody answers for a lost process until another has its lease, and nobody 
   const after = (verb: string) => takeovers(said(`Node a has the lease ${LEASE}`, `Node a ${verb} the lease ${LEASE}`));
   expect(who([], after("loses"))).toEqual(["c.example undefined", "a a"]);
   expect(who([], after("gives back"))).toEqual(["a a"]);
+});
+
+test("live stores without journals are those of Kafka", () => {
+  expect(isOverKafka([node("a", NodeState.JOINED)])).toBe(false);
+  expect(isOverKafka([create(NodeSchema, { roles: ["live_store"] })])).toBe(true);
 });

@@ -34,6 +34,11 @@ export function takeovers(entries: readonly Pick<AuditEntry, "at" | "sentences">
 /** The recent spans of one journal, and the process that answers for them: nobody, while its writer is lost and it is not taken over. */
 export type Lane = { id: string; writer: string; zone: string; by?: string; since: bigint };
 
+/** A live store with a journal of its own is an ingester as well. */
+export function isOverKafka(nodes: readonly Node[]): boolean {
+  return nodes.some(({ roles }) => roles.includes("live_store") && !roles.includes("ingester"));
+}
+
 /** What nobody answers for first, then what is taken over. */
 export function lanes(nodes: readonly Node[], leases: readonly Lease[], past: readonly Takeover[]): Lane[] {
   const zoneOf = (name: string) => nodes.find(({ node }) => node === name)?.zone ?? "";
