@@ -8,7 +8,7 @@ use anyhow::ensure;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
-use rdkafka::producer::{FutureProducer, FutureRecord};
+use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use reqwest::Method;
 use takt_testkit::{
@@ -242,6 +242,22 @@ impl Others {
         assert!(expected.is_empty());
     }
 
+    /// Leaves a transaction open in partition 0, with a record that is none.
+    async fn begin_transaction(&self) -> FutureProducer {
+        let mut config = self.config.clone();
+        let producer: FutureProducer = config
+            .set("transactional.id", "open")
+            .create()
+            .expect("a client");
+        producer
+            .init_transactions(SOON)
+            .expect("it has a coordinator");
+        producer.begin_transaction().expect("it begins");
+        let record = FutureRecord::to("tempo").partition(0).key("a").payload("");
+        producer.send(record, SOON).await.expect("it is written");
+        producer
+    }
+
     /// Waits until Takt has made it anew.
     async fn delete_topic(&self) {
         let deleted = self
@@ -318,6 +334,11 @@ async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it
     }
     builder.run().await.expect("it starts again");
     finds(&one, "", spans(&[2, 3, 4, 5, 6])).await;
+
+    let _open = others.begin_transaction().await;
+    send(&one, &corpus, [7]).await;
+    let found = count(&one, "").await.expect("an answer");
+    assert_eq!(found, (spans(&[2, 3, 4, 5, 6, 7]), None), "at once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -483,6 +504,20 @@ async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_a
     done.await.expect("the traces are taken out");
     for hint in ["", " with (dropped=true)"] {
         assert_eq!(count(&door, hint).await.expect("an answer"), (0, None));
+    }
+    waits_without_a_policy(&door, &mut sampler).await;
+}
+
+/// Spans that wait for a sampler are missed also when the last policy is gone.
+async fn waits_without_a_policy(door: &Server, sampler: &mut Server) {
+    sampler.kill().expect("it runs");
+    send(door, &shop(), [4]).await;
+    ctl(door, &["policy", "delete", "single-tenant", "half"]);
+    // For longer than the deletion takes to reach the frontend.
+    for _ in 0..5 {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        let (_, why) = count(door, "").await.expect("an answer");
+        assert!(why.is_some_and(|it| it.contains("the sampler of partition")));
     }
 }
 

@@ -9,12 +9,14 @@
 //! Start reading at [`Kafka`], then `record`, `producer` and `partition`.
 
 mod client;
+mod intake;
 mod metrics;
 mod partition;
 mod producer;
 mod record;
 mod topics;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -107,7 +109,7 @@ struct Inner {
     context: Context,
     /// Asks for all that is no record. One that consumes would have its answers wait behind a long poll.
     asker: Mutex<Option<Client<BaseConsumer<Context>>>>,
-    known: Mutex<topics::Known>,
+    known: Mutex<BTreeMap<Topic, topics::Known>>,
     producer: producer::Producer,
     clock: Arc<dyn Clock>,
     metrics: Metrics,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rdkafka::consumer::{Consumer as _, StreamConsumer};
@@ -13,11 +12,10 @@ use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset as Position};
 use takt_journal::{
-    Append, AppendError, Batch, Cuts, Intake, Log, LogId, Note, Offset, ReadError, Seen, Taken,
-    Topic,
+    AppendError, Batch, Cuts, Log, LogId, Note, Offset, ReadError, Seen, Taken, Topic,
 };
 use takt_kit::Tasks;
-use takt_model::{TenantId, UnixNano};
+use takt_model::UnixNano;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -147,24 +145,10 @@ impl Kafka {
         });
         tasks.spawn("kafka_partition", Arc::clone(&partition).follow());
         Ok(Taken {
-            log: Arc::<Partition>::clone(&partition),
-            intake: partition,
+            log: partition,
+            intake: self.intake((topic, number), None),
             cuts,
         })
-    }
-
-    /// The way into a partition of spans for a sampler, which has `notes` for how far it has copied.
-    #[must_use]
-    pub fn copying(&self, number: u32, notes: Taken) -> Taken {
-        let copies = Copies {
-            kafka: self.clone(),
-            number,
-            notes: Arc::clone(&notes.log),
-        };
-        Taken {
-            intake: Arc::new(copies),
-            ..notes
-        }
     }
 
     async fn offset(
@@ -199,13 +183,10 @@ impl Kafka {
                 }
             }
         };
-        match timeout(VERIFIED_WITHIN, found)
-            .await
-            .or(Err(Error::Silent))?
-            == seen
-        {
-            true => Ok(()),
-            false => Err(Error::Replaced),
+        match timeout(VERIFIED_WITHIN, found).await {
+            Ok(found) if found == seen => Ok(()),
+            Ok(_) => Err(Error::Replaced),
+            Err(_) => Err(Error::Silent),
         }
     }
 
@@ -447,58 +428,4 @@ impl Log for Partition {
     }
 
     async fn close(&self) {}
-}
-
-#[async_trait]
-impl Intake for Partition {
-    async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError> {
-        let pieces = records.into_iter().map(|record| (self.number, record));
-        self.kafka.append(self.topic, pieces.collect()).await
-    }
-
-    async fn append(
-        &self,
-        tenant: &TenantId,
-        received: UnixNano,
-        body: Bytes,
-    ) -> Result<(), AppendError> {
-        self.append_all(vec![Append::of(tenant, received, body)])
-            .await
-    }
-
-    fn max_record_bytes(&self) -> usize {
-        self.kafka.0.settings.max_record_bytes
-    }
-}
-
-/// Kafka and the bucket are not written at one moment: a sampler that dies in between has its last copies made again.
-#[derive(Debug)]
-struct Copies {
-    kafka: Kafka,
-    number: u32,
-    notes: Arc<dyn Log>,
-}
-
-#[async_trait]
-impl Intake for Copies {
-    async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError> {
-        let copied = Note::copied(&records);
-        let pieces = records.into_iter().map(|record| (self.number, record));
-        self.kafka.append(Topic::SPANS, pieces.collect()).await?;
-        self.notes.note(copied).await
-    }
-
-    async fn append(
-        &self,
-        tenant: &TenantId,
-        received: UnixNano,
-        body: Bytes,
-    ) -> Result<(), AppendError> {
-        self.append_all(vec![Append::of(tenant, received, body)])
-            .await
-    }
-
-    fn max_record_bytes(&self) -> usize {
-        self.kafka.0.settings.max_record_bytes
-    }
 }

@@ -9,15 +9,16 @@ use parking_lot::Mutex;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord, Producer as _};
 use takt_journal::{Append, AppendError, Topic};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use takt_kit::{Budget, Reservation};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::client::{self, Client, Context, REQUESTS_PER_BROKER};
 use crate::record::{self, Encoded};
 use crate::{Kafka, Settings};
 
-/// What waits is counted in these, and each piece takes one at least.
-const PERMIT_BYTES: usize = 1 << 10;
+/// A piece that waits counts as so many at least, which bounds their number.
+const LEAST_BYTES: usize = 1 << 10;
 /// A batch takes no more once it has so many.
 const BATCH_BYTES: usize = 900_000;
 /// So many bytes are not cut by a thread that serves connections.
@@ -30,8 +31,7 @@ type Sender = Client<FutureProducer<Context>>;
 pub(crate) struct Producer {
     /// Made for the first record: who only reads needs no permission to write.
     sender: Mutex<Option<Sender>>,
-    permits: usize,
-    room: Arc<Semaphore>,
+    room: Budget,
     queues: Mutex<BTreeMap<(Topic, u32), mpsc::Sender<Waiting>>>,
     /// Places for requests, by the broker's number.
     brokers: Mutex<BTreeMap<i32, Arc<Semaphore>>>,
@@ -41,7 +41,7 @@ pub(crate) struct Producer {
 struct Waiting {
     records: Vec<Encoded>,
     done: oneshot::Sender<Result<(), AppendError>>,
-    _room: OwnedSemaphorePermit,
+    _room: Reservation,
 }
 
 fn bytes(records: &[Encoded]) -> usize {
@@ -50,11 +50,9 @@ fn bytes(records: &[Encoded]) -> usize {
 
 impl Producer {
     pub(crate) fn new(settings: &Settings) -> Self {
-        let permits = (settings.max_buffered_bytes / PERMIT_BYTES).clamp(1, 1 << 30);
         Self {
             sender: Mutex::default(),
-            permits,
-            room: Arc::new(Semaphore::new(permits)),
+            room: Budget::new(settings.max_buffered_bytes),
             queues: Mutex::default(),
             brokers: Mutex::default(),
         }
@@ -67,7 +65,7 @@ impl Producer {
     }
 
     pub(crate) fn waiting_bytes(&self) -> usize {
-        (self.permits - self.room.available_permits()) * PERMIT_BYTES
+        self.room.used()
     }
 }
 
@@ -100,12 +98,11 @@ impl Kafka {
             false => encode()?,
         };
         // What is longer than all the room goes alone.
-        let most = (producer.permits / encoded.len().max(1)).max(1);
-        let room = encoded.values().map(|records| {
-            let permits = bytes(records).div_ceil(PERMIT_BYTES).clamp(1, most);
-            let permits = u32::try_from(permits).unwrap_or(u32::MAX);
-            Arc::clone(&producer.room).try_acquire_many_owned(permits)
-        });
+        let most = (producer.room.limit() / encoded.len().max(1)).max(LEAST_BYTES);
+        let counted = encoded
+            .values()
+            .map(|it| bytes(it).clamp(LEAST_BYTES, most));
+        let room = counted.map(|bytes| producer.room.reserve(bytes));
         let room: Result<Vec<_>, _> = room.collect();
         let mut answers = Vec::new();
         for ((partition, records), room) in
@@ -142,7 +139,7 @@ impl Kafka {
                 none.insert(made.map_err(|error| AppendError::Failed(error.to_string()))?)
             }
         };
-        let (queue, waiting) = mpsc::channel(producer.permits);
+        let (queue, waiting) = mpsc::channel(producer.room.limit() / LEAST_BYTES + 1);
         let (kafka, sender) = (self.clone(), sender.clone());
         self.0.tasks.spawn("kafka_producer", async move {
             tokio::select! {

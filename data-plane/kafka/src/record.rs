@@ -89,9 +89,12 @@ pub(crate) fn encode(
         vec![PushBytesRequest { traces, ids }]
     };
     let requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
-        // What a sampler has kept was acknowledged long ago. Tempo takes it for one trace.
+        // What a sampler has kept was acknowledged long ago, and cannot be refused.
         true if append.origin.is_some() && body.len() + ENTRY_MARGIN <= limit => {
-            pack(body, limit).unwrap_or_else(|_| whole(vec![vec![0; 16]]))
+            pack(body, limit).unwrap_or_else(|error| {
+                tracing::warn!(tenant = %append.tenant, %error, "kept spans are written as one entry: Takt finds them, Tempo has them under trace 0");
+                whole(vec![vec![0; 16]])
+            })
         }
         true => pack(body, limit)?,
         false => whole(Vec::new()),

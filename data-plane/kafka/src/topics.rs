@@ -1,6 +1,5 @@
 //! What the brokers say of the topics: which partitions there are, who leads them, and where they begin and end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication};
@@ -22,13 +21,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(500);
 /// Says "as the brokers are set up".
 const DEFAULT_REPLICAS: i32 = -1;
 
+/// Of one topic.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
-    topics: BTreeMap<Topic, Seen>,
-}
-
-#[derive(Debug, Default)]
-struct Seen {
     /// By partition.
     leaders: Vec<i32>,
     at: Option<Instant>,
@@ -41,13 +36,13 @@ impl Kafka {
     #[must_use]
     pub fn partitions(&self, topic: Topic) -> u32 {
         let known = self.0.known.lock();
-        let count = known.topics.get(&topic).map_or(0, |it| it.leaders.len());
+        let count = known.get(&topic).map_or(0, |it| it.leaders.len());
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     pub(crate) fn leader(&self, topic: Topic, partition: u32) -> i32 {
         let known = self.0.known.lock();
-        let leader = known.topics.get(&topic);
+        let leader = known.get(&topic);
         *leader
             .and_then(|it| it.leaders.get(partition as usize))
             .unwrap_or(&-1)
@@ -85,7 +80,7 @@ impl Kafka {
             true => LOOK_AGAIN,
             false => LOOK_EVERY,
         };
-        let at = self.0.known.lock().topics.get(&topic).and_then(|it| it.at);
+        let at = self.0.known.lock().get(&topic).and_then(|it| it.at);
         if at.is_some_and(|at| at.elapsed() < pause) {
             return;
         }
@@ -106,7 +101,7 @@ impl Kafka {
             }
         };
         let mut known = self.0.known.lock();
-        let seen = known.topics.entry(topic).or_default();
+        let seen = known.entry(topic).or_default();
         match (&seen.trouble, &trouble) {
             (None, Some(trouble)) => tracing::warn!("{trouble}"),
             (Some(_), None) => tracing::info!(topic = name, "Kafka is as it should be"),
@@ -119,7 +114,7 @@ impl Kafka {
     /// Why the topic of spans cannot be used yet.
     pub fn check(&self) -> Result<(), String> {
         let known = self.0.known.lock();
-        match known.topics.get(&Topic::SPANS) {
+        match known.get(&Topic::SPANS) {
             Some(seen) if !seen.leaders.is_empty() => Ok(()),
             seen => {
                 let trouble = seen.and_then(|seen| seen.trouble.clone());
@@ -132,7 +127,7 @@ impl Kafka {
     #[must_use]
     pub fn troubles(&self) -> String {
         let known = self.0.known.lock();
-        let troubles = known.topics.values().filter_map(|it| it.trouble.clone());
+        let troubles = known.values().filter_map(|it| it.trouble.clone());
         troubles.map(|trouble| trouble + "\n").collect()
     }
 
@@ -152,7 +147,7 @@ impl Kafka {
             Ok(partitions.into_iter().map(|(_, leader)| leader).collect())
         });
         let leaders = leaders.await?;
-        self.0.known.lock().topics.entry(topic).or_default().leaders = leaders;
+        self.0.known.lock().entry(topic).or_default().leaders = leaders;
         Ok(())
     }
 

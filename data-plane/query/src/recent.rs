@@ -156,9 +156,8 @@ impl Frontend {
             }
         };
         let is_read = |lane: &Progress| {
-            all.lanes
-                .iter()
-                .any(|it| it.is_read && it.log() == lane.log())
+            let is_read_elsewhere = |it: &Progress| it.is_read && it.log() == lane.log();
+            lane.is_read || all.lanes.iter().any(is_read_elsewhere)
         };
         let behind: Vec<&Progress> = all.lanes.iter().filter(|lane| !is_read(lane)).collect();
         if let Some(lag) = behind.iter().map(|lane| lane.lag.as_secs()).max() {

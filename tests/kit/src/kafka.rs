@@ -58,9 +58,10 @@ impl Broker {
                  listener.security.protocol.map=CLIENTS:PLAINTEXT,WITHIN:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
                  auto.create.topics.enable=false\nmin.insync.replicas={in_sync}\noffsets.topic.num.partitions=1\n\
                  broker.heartbeat.interval.ms=500\nbroker.session.timeout.ms=5000\nreplica.lag.time.max.ms=5000\n\
-                 leader.imbalance.check.interval.seconds=5\nlog.cleaner.dedupe.buffer.size=2097152\n"
+                 leader.imbalance.check.interval.seconds=5\nlog.cleaner.dedupe.buffer.size=2097152\n\
+                 transaction.state.log.min.isr={in_sync}\ntransaction.state.log.num.partitions=1\n"
             );
-            for of in ["default", "offsets.topic"] {
+            for of in ["default", "offsets.topic", "transaction.state.log"] {
                 writeln!(properties, "{of}.replication.factor={count}")?;
             }
             fs::write(dir.join("server.properties"), properties + more)?;

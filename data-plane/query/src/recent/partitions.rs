@@ -81,22 +81,14 @@ impl Frontend {
             ..Snapshot::default()
         };
         all.gather(asked, (awaited, &matters), tellers).await;
-        let unread = all.lanes.iter().filter(|lane| lane.lag == NOT_HERE);
-        needed.extend(
-            unread
-                .filter_map(Progress::log)
-                .filter(|log| matters(log))
-                .cloned(),
-        );
+        needed.extend(all.unread().filter(|log| matters(log)).cloned());
         all.keep_one_of_each(&needed);
         let read = all.lanes.iter().filter(|lane| lane.is_read);
         read.filter_map(|lane| lane.tenure.as_ref())
             .for_each(|it| partitions.heard(it));
         partitions.tend();
-        let missing = needed
-            .iter()
-            .filter(|log| all.lanes.iter().all(|lane| lane.log() != Some(log)));
-        let missing: Vec<&Name> = missing.collect();
+        let answered: BTreeSet<&Name> = all.lanes.iter().filter_map(Progress::log).collect();
+        let missing: Vec<&Name> = needed.iter().filter(|it| !answered.contains(it)).collect();
         if !missing.is_empty() {
             running.lacks(format!(
                 "no process answers for {}, so recent spans are missing",
@@ -108,6 +100,12 @@ impl Frontend {
 }
 
 impl Snapshot {
+    /// The logs that are told of by somebody who does not read them.
+    fn unread(&self) -> impl Iterator<Item = &Name> {
+        let unread = self.lanes.iter().filter(|lane| lane.lag == NOT_HERE);
+        unread.filter_map(Progress::log)
+    }
+
     /// Joins what comes, until somebody has read all of each `awaited` log and of each other that is told of and `matters`,
     /// and so many `tellers` have had their time.
     async fn gather(
@@ -130,13 +128,7 @@ impl Snapshot {
             };
             tellers -= usize::from(is_teller);
             if let Some(snapshot) = snapshot {
-                let unread = snapshot.lanes.iter().filter(|lane| lane.lag == NOT_HERE);
-                awaited.extend(
-                    unread
-                        .filter_map(Progress::log)
-                        .filter(|log| matters(log))
-                        .cloned(),
-                );
+                awaited.extend(snapshot.unread().filter(|log| matters(log)).cloned());
                 self.join(snapshot);
                 let read = self.lanes.iter().filter(|lane| lane.is_read);
                 for log in read.filter_map(Progress::log) {
