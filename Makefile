@@ -24,14 +24,14 @@ QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling demo cluster scale scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached native
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
 console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
 
-test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, the OpenTelemetry SDK and a browser
+test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked
 	$(MAKE) test-console
 
@@ -86,6 +86,9 @@ bench-control: ## the control plane's figures: long histories, large logs, a clu
 bench-sampling: ## what deciding and explaining cost; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
 	cargo build --locked --release --workspace --bin takt --example sampling
 	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(NEZHA)
+
+bench-generator: ## what metrics from spans cost, for a span and for a series
+	cargo run --locked --release --package takt-generator --example generator
 
 bench-blocks: ## finding something among 100,000 blocks of 1,000 tenants, behind a store that takes 20 ms a request
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)
@@ -182,11 +185,11 @@ $(KAFKA): tests/services/pom.xml
 	mvn --quiet --batch-mode --file $< dependency:copy-dependencies -DoutputDirectory=$(@D)
 	touch $@
 
-tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) $(KAFKA) memcached
+tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) $(KAFKA) memcached prometheus
 
-# Debian's, unpacked: installed, it would be started as a service.
-memcached:
-	$(TOOLS)/$@/usr/bin/$@ -V 2>/dev/null || { \
+# Debian's, unpacked: installed, they would be started as services.
+memcached prometheus:
+	$(TOOLS)/$@/usr/bin/$@ --version 2>/dev/null || { \
 		rm -rf $(TOOLS)/$@ && mkdir -p $(TOOLS)/$@ && cd $(TOOLS)/$@ && \
 		apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
 		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"; }

@@ -6,6 +6,7 @@ mod control;
 mod cors;
 mod edge;
 mod first_steps;
+mod generator;
 mod nodes;
 mod ring;
 mod roles;
@@ -23,6 +24,7 @@ use prometheus_client::registry::Registry;
 use takt_cells::Cells;
 use takt_follower::{Replicas, ViewHandle};
 use takt_gateway::Gateway;
+use takt_generator::Generators;
 use takt_ingest::keeper::Keeper;
 use takt_ingest::pipeline::{self, Topics};
 use takt_ingest::set_aside::SetAside;
@@ -118,6 +120,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         true => takt_query::router(state).merge(rules),
         false => takt_query::pages_router(state),
     };
+    let api = api.merge(generator::router(&storage, settings));
     let ring = storage.roles.clone().map(ring::router);
     let (api, admin) = (api.merge(ring.unwrap_or_default()), control.admin.as_ref());
     let api = edge::router(api, &frontend, admin, &gateway, settings)?;
@@ -175,6 +178,7 @@ struct Storage {
     catalogue: Catalogue,
     /// What sampling drops.
     dropped: Catalogue,
+    generators: Generators,
     /// The others of its cluster, and who keeps its logs in the bucket until that runs.
     peers: Option<Peers>,
     keeper: Option<Keeper>,
@@ -183,12 +187,13 @@ struct Storage {
 }
 
 impl Storage {
-    fn new(parts: pipeline::Parts, lanes: Lanes) -> Self {
+    fn new(parts: pipeline::Parts, lanes: Lanes, generators: &Generators) -> Self {
         Self {
             view: parts.view,
             lanes,
             catalogue: parts.kept,
             dropped: parts.dropped,
+            generators: generators.clone(),
             peers: None,
             keeper: None,
             roles: None,
@@ -222,7 +227,14 @@ impl<'a> Server<'a> {
         let parts = self.blocks(control.following.view().clone())?;
         let logs = Local::new(settings.journal.clone(), self.journal.clone());
         let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
-        let topics = Topics::take(&logs, &dropped).await?;
+        let mut topics = Topics::take(&logs, &dropped).await?;
+        let generators = self.generators(&parts.view).await?;
+        // Counters of the journal are of spans.
+        let checkpoints = Local::new(settings.journal.clone(), takt_journal::Metrics::default());
+        let named = (&generators, settings.generator.instance.as_str());
+        topics
+            .generate(named, &checkpoints, &self.stages.pipeline)
+            .await?;
         let (log, usage) = (&topics.spans.log, settings.journal.dir.join("usage.json"));
         let meter = Meter::open(&usage, log.id(), *log.watch().borrow(), &mut self.registry);
         let lane = pipeline::start(
@@ -232,7 +244,7 @@ impl<'a> Server<'a> {
             &parts,
             &self.stages.pipeline,
         );
-        Ok((control, Storage::new(parts, lane.into())))
+        Ok((control, Storage::new(parts, lane.into(), &generators)))
     }
 
     /// With its journal in the bucket, or in Kafka.
@@ -249,17 +261,23 @@ impl<'a> Server<'a> {
                 control
             }
         };
+        let generators = self.generators(control.following.view()).await?;
         if let Some(kafka) = self.settings.ingest.kafka.clone() {
-            let storage = self.over_kafka(kafka, entered.bucket, &control)?;
+            let storage = self.over_kafka(kafka, entered.bucket, (&control, &generators))?;
             return Ok((control, storage));
         }
         let parts = self.blocks(control.following.view().clone())?;
-        let lanes = self.lanes_in(entered.bucket, cluster, &control, parts.clone());
+        let lanes = self.lanes_in(
+            entered.bucket,
+            cluster,
+            &control,
+            (parts.clone(), generators.clone()),
+        );
         let (lanes, peers, keeper) = lanes.await?;
         let storage = Storage {
             peers: Some(peers),
             keeper: Some(keeper),
-            ..Storage::new(parts, lanes)
+            ..Storage::new(parts, lanes, &generators)
         };
         Ok((control, storage))
     }

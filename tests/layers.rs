@@ -59,6 +59,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-store",
             "takt-live",
             "takt-meter",
+            "takt-generator",
             "takt-peers",
             "takt-ingest",
             "takt-cells",

@@ -1,6 +1,7 @@
 //! What is fuzzed: one file a reader.
 
 mod block;
+mod generator;
 mod journal;
 mod otlp;
 mod otlp_json;
@@ -33,6 +34,7 @@ impl fmt::Debug for Target {
 pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<Target>> {
     Ok(vec![
         otlp::target(golden)?,
+        generator::target(golden)?,
         otlp_json::target(),
         traceql::target(golden)?,
         journal::target()?,

@@ -6,7 +6,7 @@ use super::Surroundings;
 use super::expand::expand;
 use super::problem::{Place, Problem};
 use super::tree::{Kind, Node, Pair};
-use super::value::Value;
+use super::value::{Json, Text, Value};
 
 /// What a name that the file gives is called in the reference.
 const EXAMPLE: &str = "NAME";
@@ -175,7 +175,13 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         unit: &'static str,
         doc: &'static str,
     ) -> String {
-        let text = self.read(name).unwrap_or_else(|| default.to_owned());
+        let written = match unit {
+            Json::UNIT => self.read(name).map(|Json(text)| text),
+            "list with commas" => self.read(name).map(|items: Vec<String>| items.join(",")),
+            _ if default.is_empty() => self.read(name).map(|Text(text)| text),
+            _ => self.read(name),
+        };
+        let text = written.unwrap_or_else(|| default.to_owned());
         let field = Field {
             unit,
             default: Default::Value(default.to_owned()),
@@ -232,6 +238,9 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         let text = match &pair.value.kind {
             Kind::Empty => return None,
             Kind::Text(text) => Some(text.clone()),
+            Kind::List(_) | Kind::Map(_) if T::UNIT == Json::UNIT => {
+                Some(pair.value.json().to_string())
+            }
             Kind::List(items) if T::IS_LIST => between_commas(items),
             Kind::List(_) | Kind::Map(_) => None,
         };

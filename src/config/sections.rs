@@ -9,6 +9,7 @@ mod cluster;
 mod compaction;
 mod control;
 mod cors;
+mod generator;
 mod ingest;
 mod journal;
 mod kafka;
@@ -62,6 +63,7 @@ pub(crate) struct Settings {
     pub(crate) query: takt_query::Settings,
     /// `None` when rules are not evaluated here.
     pub(crate) ruler: Option<takt_rules::Settings>,
+    pub(crate) generator: generator::Generator,
     /// `None` when this process runs none.
     pub(crate) canary: Option<Canary>,
     pub(crate) control: Control,
@@ -96,6 +98,8 @@ impl Settings {
         let query = query::read(fields, &server, &multitenancy);
         let ruler =
             ruler::read(fields, &server, &multitenancy).filter(|_| target.has(Role::QueryFrontend));
+        let of_builders = ingest.kafka.as_ref().map(|it| it.consumer_group.as_str());
+        let generator = generator::read(fields, &server, of_builders);
         let canary = canary::read(fields, &server, &receivers, &target);
         if let Some(canary) = &canary {
             canary.check(fields, callers.auth, &multitenancy);
@@ -136,6 +140,7 @@ impl Settings {
             report_every,
             query,
             ruler,
+            generator,
             canary,
             control,
             overrides,

@@ -395,10 +395,6 @@ fn a_role_says_what_it_lacks() {
         ("target: querier".to_owned(), "`ingest.kafka.address`"),
         ("target: ingestor".to_owned(), "is no role"),
         (
-            "target: metrics-generator".to_owned(),
-            "no metrics generator",
-        ),
-        (
             "ingest: { kafka: { address: k } }".to_owned(),
             "`cluster.enabled`",
         ),

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use serde_json::Value as Json;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Span};
 
 use super::problem::{Place, Problem};
@@ -14,6 +15,8 @@ use super::problem::{Place, Problem};
 pub(super) struct Node {
     pub(super) place: Place,
     pub(super) kind: Kind,
+    /// Then it is a text, though it may look like a number.
+    is_quoted: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +33,24 @@ pub(super) struct Pair {
     pub(super) key: String,
     pub(super) key_place: Place,
     pub(super) value: Node,
+}
+
+impl Node {
+    /// For a field whose value has a structure of its own.
+    pub(super) fn json(&self) -> Json {
+        match &self.kind {
+            Kind::Empty => Json::Null,
+            Kind::Text(text) => match text.parse() {
+                Ok(scalar @ (Json::Bool(_) | Json::Number(_))) if !self.is_quoted => scalar,
+                _ => text.as_str().into(),
+            },
+            Kind::List(items) => items.iter().map(Self::json).collect(),
+            Kind::Map(pairs) => pairs
+                .iter()
+                .map(|it| (it.key.clone(), it.value.json()))
+                .collect(),
+        }
+    }
 }
 
 /// Reads the only document of `text`; an empty text is an empty document.
@@ -63,6 +84,7 @@ pub(super) fn parse(text: &str) -> Result<Node, Problem> {
     Ok(root.unwrap_or(Node {
         place: start,
         kind: Kind::Empty,
+        is_quoted: false,
     }))
 }
 
@@ -92,6 +114,8 @@ impl<'a> Builder<'a> {
     }
 
     fn node(&mut self, event: Event<'a>, place: Place) -> Result<Node, Problem> {
+        let is_quoted =
+            matches!(&event, Event::Scalar(_, style, ..) if *style != ScalarStyle::Plain);
         let kind = match event {
             Event::Scalar(text, style, anchor, tag) => {
                 plain(anchor, tag.is_some(), place)?;
@@ -112,7 +136,11 @@ impl<'a> Builder<'a> {
                 ));
             }
         };
-        Ok(Node { place, kind })
+        Ok(Node {
+            place,
+            kind,
+            is_quoted,
+        })
     }
 
     fn list(&mut self) -> Result<Vec<Node>, Problem> {

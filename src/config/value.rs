@@ -60,6 +60,32 @@ impl Value for String {
     }
 }
 
+/// One that may be empty.
+pub(super) struct Text(pub(super) String);
+
+impl Value for Text {
+    const UNIT: &'static str = String::UNIT;
+    fn parse(text: &str) -> Result<Self, String> {
+        Ok(Self(text.to_owned()))
+    }
+    fn print(&self) -> String {
+        self.0.clone()
+    }
+}
+
+/// Written as YAML, or as JSON in a text. Who asks for it checks it.
+pub(super) struct Json(pub(super) String);
+
+impl Value for Json {
+    const UNIT: &'static str = "JSON";
+    fn parse(text: &str) -> Result<Self, String> {
+        Ok(Self(text.to_owned()))
+    }
+    fn print(&self) -> String {
+        self.0.clone()
+    }
+}
+
 /// What stands between commas.
 impl Value for Vec<String> {
     const UNIT: &'static str = "texts";

@@ -123,7 +123,7 @@ impl Server<'_> {
         bucket: Bucket,
         cluster: &Cluster,
         control: &Control,
-        parts: pipeline::Parts,
+        (parts, generators): (pipeline::Parts, takt_generator::Generators),
     ) -> Result<(Lanes, Peers, Keeper)> {
         let settings = self.settings;
         let Nodes::Here(router) = control.replicas.clone() else {
@@ -136,6 +136,7 @@ impl Server<'_> {
             census,
             control: self.control_plane(vec![router], &peers, &parts),
             pipeline: parts,
+            generators: Some(generators),
             meters: takt_meter::Metrics::register(&mut self.registry),
             metrics: keeper::Metrics::register(&mut self.registry),
         };

@@ -71,12 +71,12 @@ async fn ring(State(roles): Shared, headers: HeaderMap) -> Response {
             holders.map(|it| it.node.as_str()).collect::<Vec<_>>()
         };
         let (owners, heirs) = (holders(false), holders(true));
-        let [builder, sampler] = Duty::ALL.map(|duty| view.holder_of(&duty.lease(id)));
-        let [of_builder, of_sampler] = [&builder, &sampler].map(|it| it.clone().unwrap_or_default());
-        let cells = [id.to_string(), state.to_owned(), since.clone(), owners.join(", "), heirs.join(", "), of_builder, of_sampler];
+        let [builder, sampler, generator] = Duty::ALL.map(|duty| view.holder_of(&duty.lease(id)));
+        let [of_builder, of_sampler, of_generator] = [&builder, &sampler, &generator].map(|it| it.clone().unwrap_or_default());
+        let cells = [id.to_string(), state.to_owned(), since.clone(), owners.join(", "), heirs.join(", "), of_builder, of_sampler, of_generator];
         let cells = cells.map(|cell| cell.replace('&', "&amp;").replace('<', "&lt;"));
         let _never_fails = writeln!(rows, "<tr><td>{}</td></tr>", cells.join("</td><td>"));
-        json!({ "id": id, "state": state, "state_timestamp": since, "owner_ids": owners, "heir_ids": heirs, "builder_id": builder, "sampler_id": sampler })
+        json!({ "id": id, "state": state, "state_timestamp": since, "owner_ids": owners, "heir_ids": heirs, "builder_id": builder, "sampler_id": sampler, "generator_id": generator })
     });
     let partitions: Vec<Value> = partitions.collect();
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
@@ -85,7 +85,7 @@ async fn ring(State(roles): Shared, headers: HeaderMap) -> Response {
     }
     let page = format!(
         "<!doctype html>\n<title>Partition ring</title>\n<h1>Partition ring</h1>\n<table border=\"1\" cellpadding=\"4\">\n\
-         <tr><th>Partition<th>State<th>Since<th>Live stores<th>Taking over<th>Block builder<th>Sampler</tr>\n{rows}</table>\n"
+         <tr><th>Partition<th>State<th>Since<th>Live stores<th>Taking over<th>Block builder<th>Sampler<th>Metrics generator</tr>\n{rows}</table>\n"
     );
     Html(page).into_response()
 }

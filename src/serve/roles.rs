@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use axum::Router;
 use takt_follower::{Following, Replicas, Source, View};
+use takt_generator::Generators;
 use takt_ingest::keeper::{self, ControlPlane};
 use takt_ingest::partitions::{self, Keeper};
 use takt_ingest::{Lanes, OverKafka, pipeline};
@@ -28,11 +29,12 @@ use crate::config::{Role, Target};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Those that read or write it.
-const KAFKA: [Role; 4] = [
+const KAFKA: [Role; 5] = [
     Role::Distributor,
     Role::Sampler,
     Role::LiveStore,
     Role::BlockBuilder,
+    Role::MetricsGenerator,
 ];
 
 /// Whether the roles of this process have what they need, and what is to become of it.
@@ -55,7 +57,7 @@ impl Server<'_> {
         &mut self,
         kafka: takt_kafka::Settings,
         notes: Bucket,
-        control: &Control,
+        (control, generators): (&Control, &Generators),
     ) -> Result<Storage> {
         let (settings, following) = (self.settings, &control.following);
         let parts = self.blocks(following.view().clone())?;
@@ -88,6 +90,8 @@ impl Server<'_> {
                 Nodes::Elsewhere(channels) => self.control_plane(channels, &peers, &parts),
             },
             pipeline: parts.clone(),
+            generators: generators.clone(),
+            of_generators: kafka.in_group(&settings.generator.consumer_group),
             meters: meter.metrics(),
             metrics: partitions::Metrics::register(&mut self.registry),
         };
@@ -114,7 +118,7 @@ impl Server<'_> {
         Ok(Storage {
             peers: Some(peers),
             roles: Some(Arc::new(roles)),
-            ..Storage::new(parts, lanes)
+            ..Storage::new(parts, lanes, generators)
         })
     }
 

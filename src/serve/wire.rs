@@ -76,11 +76,12 @@ pub(super) fn roles(settings: &Settings) -> Vec<NodeRole> {
             NodeRole::QueryFrontend,
         ];
     }
-    let roles: [(&[Role], _); 8] = [
+    let roles: [(&[Role], _); 9] = [
         (&[Role::ControlPlane], NodeRole::Control),
         (&[Role::Distributor], NodeRole::Distributor),
         (&[Role::LiveStore], NodeRole::LiveStore),
         (&[Role::BlockBuilder], NodeRole::BlockBuilder),
+        (&[Role::MetricsGenerator], NodeRole::MetricsGenerator),
         (&[Role::Querier], NodeRole::Querier),
         (&[Role::QueryFrontend], NodeRole::QueryFrontend),
         (&[Role::Sampler], NodeRole::Sampler),

@@ -43,7 +43,7 @@ fn searching(token: &str) -> Request<SearchRequest> {
 }
 
 /// That of a new token.
-fn secret(server: &Server, name: &str, policy: &str, more: &[&str]) -> String {
+pub(super) fn secret(server: &Server, name: &str, policy: &str, more: &[&str]) -> String {
     let create = ["token", "create", name, "--policy", policy, "-o", "json"];
     let made = ctl(server, &[&create, more].concat());
     let made: serde_json::Value = serde_json::from_str(&made).expect("JSON");

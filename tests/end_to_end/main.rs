@@ -5,6 +5,7 @@ mod ask;
 mod billing;
 mod cluster;
 mod focus;
+mod generator;
 mod golden;
 mod kafka;
 mod maintenance;

@@ -14,9 +14,10 @@ mod units;
 
 pub use ids::{BlockId, IdError, NodeId, Revision, SpanId, TenantId, Term, TraceId};
 pub use limits::{
-    CostLabel, CostLabels, CostScope, Field, KeepRule, KeepRules, LimitError, Limits,
-    MAX_CELL_BYTES, Override, OverridesPatch, Route, Routes, is_cell_name, is_user_configurable,
-    near, overrides,
+    CostLabel, CostLabels, CostScope, DimensionMapping, Field, FilterPolicy, GeneratorLimits,
+    KeepRule, KeepRules, LimitError, Limits, MAX_CELL_BYTES, MatchAttribute, MatchType, Override,
+    OverridesPatch, PolicyMatch, Route, Routes, is_cell_name, is_user_configurable, near,
+    overrides, sanitised,
 };
 pub use rules::RuleGroups;
 pub use spans::{KINDS, STATUSES};

@@ -17,6 +17,10 @@ use crate::{ByteSize, RuleGroups, UnitError, format_duration, parse_duration};
 
 pub use cost::{CostLabel, CostLabels, CostScope};
 pub use keep::{KeepRule, KeepRules};
+pub use recorded::check::{
+    DimensionMapping, FilterPolicy, MatchAttribute, MatchType, PolicyMatch, sanitised,
+};
+pub use recorded::generator::GeneratorLimits;
 pub use routing::{MAX_CELL_BYTES, Route, Routes, is_cell_name};
 
 /// Why an override cannot stand.
@@ -35,7 +39,7 @@ const NEAR: usize = 3;
 
 fn names() -> impl Iterator<Item = &'static str> {
     let limits = FIELDS.iter().map(|field| field.name);
-    limits.chain(recorded::RECORDED.iter().map(|field| field.name))
+    limits.chain(recorded::all().map(|field| field.name))
 }
 
 /// The known names that look most like this one; what holds it, or is held by it, before anything else.
@@ -58,17 +62,21 @@ macro_rules! limits {
     ($( $(#[doc = $doc:literal])+ $field:ident = $name:literal : $kind:ident as $type:ty, $(per $per:literal,)? default $default:expr, zero $zero:ident; )+) => {
         /// The effective limits of a tenant.
         #[derive(Debug, Clone, PartialEq)]
-        pub struct Limits { $( $(#[doc = $doc])+ pub $field: $type, )+ }
+        pub struct Limits {
+            $( $(#[doc = $doc])+ pub $field: $type, )+
+            /// Which metrics are made from its spans, and how.
+            pub generator: GeneratorLimits,
+        }
 
         impl Default for Limits {
-            fn default() -> Self { Self { $( $field: $default, )+ } }
+            fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default() } }
         }
 
         /// The fields an operator named; `None` inherits.
         #[derive(Debug, Clone, PartialEq, Default)]
         pub struct OverridesPatch {
             $( pub $field: Option<$type>, )+
-            /// Canonical values of fields that nothing acts on yet, by name.
+            /// Canonical values of the fields that are kept as text, by name.
             pub recorded: BTreeMap<&'static str, String>,
         }
 
@@ -134,7 +142,10 @@ macro_rules! limits {
             /// This patch laid over `below`: the fields named here win.
             #[must_use]
             pub fn over(&self, below: &Limits) -> Limits {
-                Limits { $( $field: self.$field.clone().unwrap_or_else(|| below.$field.clone()), )+ }
+                Limits {
+                    $( $field: self.$field.clone().unwrap_or_else(|| below.$field.clone()), )+
+                    generator: below.generator.under(&self.recorded),
+                }
             }
         }
 
@@ -142,7 +153,8 @@ macro_rules! limits {
             /// Every limit as (name, text).
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
-                vec![ $( ($name, $kind::print(&self.$field)), )+ ]
+                let typed = [ $( ($name, $kind::print(&self.$field)), )+ ];
+                typed.into_iter().chain(self.generator.entries()).collect()
             }
         }
     };
@@ -164,7 +176,7 @@ pub fn overrides() -> impl Iterator<Item = Override> {
         acted_on: true,
         user_configurable: is_user_configurable(field.name),
     });
-    let recorded = recorded::RECORDED.iter().map(|recorded| Override {
+    let recorded = recorded::all().map(|recorded| Override {
         field: Field {
             name: recorded.name,
             unit: recorded.unit,
@@ -176,7 +188,7 @@ pub fn overrides() -> impl Iterator<Item = Override> {
             },
             doc: recorded.doc,
         },
-        acted_on: false,
+        acted_on: recorded.default.is_some(),
         user_configurable: recorded.theirs,
     });
     limits.chain(recorded)

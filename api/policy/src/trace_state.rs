@@ -150,6 +150,27 @@ fn field<'a>(state: &'a str, name: &str) -> Option<&'a str> {
     fields(state).find_map(|field| field.strip_prefix(name)?.strip_prefix(':'))
 }
 
+/// How many spans one with this trace state stands for.
+///
+/// `th` is the rejection threshold: a span whose randomness is below it was dropped, so each one that is
+/// left stands for `2^56 / (2^56 - th)` spans. One that was dropped and brought back is among those already. The randomness itself (`rv`) has nothing to add.
+#[must_use]
+pub fn weight(state: &str) -> f64 {
+    if Told::of(state).is_some_and(|told| told.is_weightless()) {
+        return 0.0;
+    }
+    let Some(threshold) = threshold(state) else {
+        return 1.0;
+    };
+    let whole = Threshold::NEVER.get();
+    #[expect(clippy::cast_precision_loss, reason = "a weight needs no 56 bits")]
+    let exact = whole as f64 / (whole - threshold.get()) as f64;
+    // Rounded to what adds up exactly in any order, as long as sums stay below 2^33.
+    (exact * GRAIN).round() / GRAIN
+}
+
+const GRAIN: f64 = (1u32 << 20) as f64;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use takt_policy::trace_state::weight;
 use takt_trace::{Column, Projection, SpanColumns, Value};
 use takt_traceql::{Filter, Order, Pipeline};
 
@@ -9,7 +10,6 @@ use crate::bitmap::Bitmap;
 use crate::find::Search;
 use crate::guard::{Scope, Stopped};
 use crate::hit::{SearchOptions, SetHit, SpanHit, TraceHit, place, place_of_key};
-use crate::metrics::weight::weight;
 use crate::pipeline::{self, Step, relate_split_sides, steps};
 use crate::projection;
 use crate::shown::Shown;

@@ -92,6 +92,13 @@ impl View {
             .map_or(&self.defaults, |known| &known.limits)
     }
 
+    /// Whether metrics are made from the spans of any tenant.
+    #[must_use]
+    pub fn generates(&self) -> bool {
+        let mut tenants = self.tenants.values();
+        self.defaults.generator.is_on() || tenants.any(|it| it.limits.generator.is_on())
+    }
+
     /// The name of the cell that has a tenant's spans; empty for this one.
     #[must_use]
     pub fn cell(&self, tenant: &TenantId) -> &str {

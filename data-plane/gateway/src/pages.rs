@@ -46,7 +46,14 @@ pub async fn pass(gateway: Gateway, request: Request, next: Next) -> Response {
             return refused(&unknown);
         }
     };
+    // Scrapers set no headers; this page has its tenant in its path.
+    let named = path
+        .strip_prefix("/metrics/tenants/")
+        .map(HeaderValue::from_str);
     let (mut head, body) = request.into_parts();
+    if let Some(Ok(tenant)) = named {
+        head.headers.insert("x-scope-orgid", tenant);
+    }
     let peer = head.extensions.get::<Peer>();
     match gateway.admit(&mut head.headers, peer, scope).await {
         Ok(admitted) => {

@@ -54,6 +54,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/mcp", READS),
     ("/prometheus/api/v1/rules", Rule::Needs(Scope::RulesRead)),
     ("/prometheus/api/v1/alerts", Rule::Needs(Scope::RulesRead)),
+    ("/metrics/tenants/*", MEASURES),
     ("/metrics", OPERATES),
     ("/usage_metrics", OPERATES),
     ("/status", OPERATES),

@@ -18,6 +18,7 @@ use futures::StreamExt as _;
 use futures::future::{join_all, select_all};
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use takt_generator::Generators;
 use takt_journal::bucket::{Held, Name};
 use takt_journal::{AppendError, OpenError};
 use takt_kit::Tasks;
@@ -55,6 +56,8 @@ pub struct Parts {
     pub census: Census,
     pub control: Arc<dyn Control>,
     pub pipeline: pipeline::Parts,
+    /// Make metrics from the spans of each log, if somebody may want them.
+    pub generators: Option<Generators>,
     pub meters: takt_meter::Metrics,
     pub metrics: Metrics,
 }
@@ -86,6 +89,7 @@ struct Running {
     held: Held,
     lane: Arc<Lane>,
     meter: Meter,
+    generator: Option<takt_generator::Handle>,
     groups: Groups,
 }
 
@@ -168,13 +172,15 @@ impl Shared {
             .begin(&self.settings.node, now, &groups.logs)
             .await?;
         let topics = Topics::take(&held, &held).await?;
-        let own = self.follow(
-            held,
-            topics,
-            groups,
-            self.settings.pipeline.clone(),
-            &self.parts.pipeline,
-        );
+        let own = self
+            .follow(
+                held,
+                topics,
+                groups,
+                self.settings.pipeline.clone(),
+                &self.parts.pipeline,
+            )
+            .await?;
         self.parts
             .control
             .report(own.meter.clone(), &own.groups.stages.build);
@@ -182,15 +188,23 @@ impl Shared {
         Ok(own)
     }
 
-    fn follow(
+    async fn follow(
         &self,
         held: Held,
-        topics: Topics,
+        mut topics: Topics,
         groups: Groups,
         settings: pipeline::Settings,
         parts: &pipeline::Parts,
-    ) -> Running {
+    ) -> Result<Running, OpenError> {
         let log = held.name().clone();
+        let generator = match &self.parts.generators {
+            Some(all) => Some(
+                topics
+                    .generate((all, &log.to_string()), &held, &groups.stages)
+                    .await?,
+            ),
+            None => None,
+        };
         // The ledger keeps something of each source for good, so the next log in this slot is the same one.
         let source = format!("{}/{}", log.node, log.slot);
         let meter = Meter::within(
@@ -205,12 +219,13 @@ impl Shared {
             log,
             term: held.term(),
         });
-        Running {
+        Ok(Running {
             held,
             lane: Arc::new(lane),
             meter,
+            generator,
             groups,
-        }
+        })
     }
 
     async fn keep_own(
@@ -362,7 +377,7 @@ impl Shared {
             metrics: self.parts.pipeline.metrics.beside(),
             ..self.parts.pipeline.clone()
         };
-        let running = self.follow(held, topics, groups, settings, &parts);
+        let running = self.follow(held, topics, groups, settings, &parts).await?;
         lanes.add(Arc::clone(&running.lane));
         let finished = self.finish(&running, tasks).await;
         lanes.remove(&running.lane);
@@ -380,12 +395,16 @@ impl Shared {
             held,
             lane,
             meter,
+            generator,
             groups,
         } = running;
         let flushed = async {
             held.stop_intake().await;
             while !lane.flush(FLUSH_TURN).await {
                 sleep(RETRY).await;
+            }
+            if let Some(generator) = generator {
+                generator.finish().await;
             }
         };
         tokio::select! {

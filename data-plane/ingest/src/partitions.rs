@@ -1,9 +1,10 @@
-//! Over Kafka: sees to it that this process has a lane for each partition that it is to read, to write blocks of, or to sample (ADR 59).
+//! Over Kafka: sees to it that this process has a lane for each partition that it is to read, to write blocks of, to sample, or to make metrics from (ADR 59).
 //!
 //! ```text
-//! read:   a seat in the ring ► follows the partition, and the notes of its builder ► lets go of what is in blocks
-//! build:  the lease ► fences the notes ► replays from their mark ► writes blocks
-//! sample: the lease ► fences the notes ► decides arrivals ► writes what is kept into the partition of that number
+//! read:     a seat in the ring ► follows the partition, and the notes of its builder ► lets go of what is in blocks
+//! build:    the lease ► fences the notes ► replays from their mark ► writes blocks
+//! sample:   the lease ► fences the notes ► decides arrivals ► writes what is kept into the partition of that number
+//! generate: the lease ► fences the notes ► goes on from its checkpoint ► counts spans and arrivals
 //! ```
 //! What is wanted follows from the view, four times a second. A lane that fails is begun anew, and stops no other. Leases say who should
 //! write; the bucket says who does.
@@ -22,6 +23,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use takt_follower::{Following, Role, View};
+use takt_generator::Generators;
 use takt_journal::Topic;
 use takt_journal::bucket::{Duty, Name};
 use takt_kafka::Kafka;
@@ -49,6 +51,7 @@ enum Work {
     Read,
     Build,
     Sample,
+    Generate,
 }
 
 /// With its partition.
@@ -62,6 +65,9 @@ pub struct Parts {
     pub following: Following,
     pub control: Arc<dyn Control>,
     pub pipeline: pipeline::Parts,
+    pub generators: Generators,
+    /// The same Kafka, in their consumer group.
+    pub of_generators: Kafka,
     pub meters: takt_meter::Metrics,
     pub metrics: Metrics,
 }
@@ -97,6 +103,7 @@ impl Work {
             Self::Read => None,
             Self::Build => Some(Duty::Build),
             Self::Sample => Some(Duty::Sample),
+            Self::Generate => Some(Duty::Generate),
         }
     }
 }
@@ -201,7 +208,8 @@ impl Keeper {
 
     fn wanted(&self, view: &View) -> BTreeSet<Job> {
         let (state, mut wanted) = (self.state.lock(), BTreeSet::new());
-        for (work, duty) in [(Work::Build, Duty::Build), (Work::Sample, Duty::Sample)] {
+        let works = [Work::Build, Work::Sample, Work::Generate];
+        for (work, duty) in works.into_iter().zip(Duty::ALL) {
             for partition in plan::duties(view, duty, &self.node, &state.strays(duty)) {
                 let holder = view.holder_of(&duty.lease(partition));
                 if holder.is_none_or(|holder| holder == self.node) {
@@ -229,9 +237,10 @@ impl Keeper {
             .map(|duty| self.parts.partitions.name(duty, partition));
         let ended = match &name {
             None => Some(self.read(partition, &stop).await),
-            Some(name) if self.acquire(name).await => {
-                Some(self.own(job, name.clone(), &stop).await)
-            }
+            Some(name) if self.acquire(name).await => Some(match work {
+                Work::Generate => self.generate(name.clone(), &stop).await,
+                _ => self.own(job, name.clone(), &stop).await,
+            }),
             Some(_) => None,
         };
         let is_done = matches!(ended, Some(Ok(())));
@@ -315,6 +324,10 @@ impl Keeper {
             (Role::Sampler, Duty::Sample, Topic::ARRIVALS),
         ];
         surveys.retain(|(role, ..)| is_live_store || self.roles.contains(role));
+        if self.roles.contains(&Role::MetricsGenerator) {
+            let both = [Topic::SPANS, Topic::ARRIVALS];
+            surveys.extend(both.map(|topic| (Role::MetricsGenerator, Duty::Generate, topic)));
+        }
         let mut found = BTreeMap::new();
         loop {
             for (_, duty, topic) in surveys.iter().copied() {
@@ -324,12 +337,18 @@ impl Keeper {
                         .iter()
                         .all(|it| it.number != *number)
                 };
-                match self.parts.kafka.unread(topic, is_stray).await {
+                let kafka = match duty {
+                    Duty::Build | Duty::Sample => &self.parts.kafka,
+                    Duty::Generate if view.generates() => &self.parts.of_generators,
+                    Duty::Generate => continue,
+                };
+                match kafka.unread(topic, is_stray).await {
                     Ok(unread) => {
                         let strays = &mut self.state.lock().strays;
                         strays.retain(|(of, _), at| *of != duty || at.elapsed() < STRAY_FOR);
                         strays.extend(unread.iter().map(|it| ((duty, *it), Instant::now())));
-                        found.insert(duty, unread);
+                        // No answer needs what generators have yet to read.
+                        found.extend((duty != Duty::Generate).then_some((duty, unread)));
                     }
                     Err(error) => tracing::debug!(%error, "it is not known what is unread"),
                 }
@@ -350,9 +369,11 @@ impl Keeper {
         for (job, lane) in &state.lanes {
             lane.live.limit(match job.0 {
                 Work::Sample => self.settings.dropped.live.max_bytes / (state.lanes.len() - kept),
-                Work::Read | Work::Build => self.settings.kept.live.max_bytes / kept,
+                Work::Read | Work::Build | Work::Generate => {
+                    self.settings.kept.live.max_bytes / kept
+                }
             });
-            self.parts.metrics.observe(*job, lane);
+            self.parts.metrics.observe_lane(*job, lane);
         }
     }
 

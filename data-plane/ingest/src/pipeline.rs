@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
 use takt_follower::{View, ViewHandle};
+use takt_generator::Generators;
 use takt_journal::{Logs, OpenError, Taken, Topic};
 use takt_kit::{Clock, Tasks};
 use takt_live::Live;
@@ -102,6 +103,25 @@ impl Topics {
             decisions,
             dropped,
         })
+    }
+
+    /// Has metrics made from all spans that come into them, with `instance` as their label and their checkpoints in `logs`.
+    ///
+    /// # Errors
+    /// When that log cannot be taken.
+    pub async fn generate(
+        &mut self,
+        (generators, instance): (&Generators, &str),
+        logs: &dyn Logs,
+        stages: &Stages,
+    ) -> Result<takt_generator::Handle, OpenError> {
+        let (mut generator, handle) = generators.add(instance, logs.take(Topic::SERIES).await?);
+        generator.share(&mut self.spans);
+        generator.share(&mut self.arrivals);
+        stages
+            .live
+            .spawn("metrics_generator", generator.run(stages.live.clone()));
+        Ok(handle)
     }
 }
 

@@ -49,11 +49,12 @@ pub const FENCES_KEPT: Duration = Duration::from_hours(30 * 24);
 pub const LISTING_HOLDS: Duration = Duration::from_secs(3);
 
 /// The logs under one name, in the order in which they are taken and ended: an end in the first says that all are done.
-const TOPICS: [Topic; 4] = [
+const TOPICS: [Topic; 5] = [
     Topic::SPANS,
     Topic::ARRIVALS,
     Topic::DECISIONS,
     Topic::DROPPED,
+    Topic::SERIES,
 ];
 const OPEN: &str = "open";
 const LOGS: &str = "logs";
@@ -108,16 +109,18 @@ pub struct Name {
 pub enum Duty {
     Build,
     Sample,
+    Generate,
 }
 
 impl Duty {
-    pub const ALL: [Self; 2] = [Self::Build, Self::Sample];
+    pub const ALL: [Self; 3] = [Self::Build, Self::Sample, Self::Generate];
 
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Build => "build",
             Self::Sample => "sample",
+            Self::Generate => "generate",
         }
     }
 
@@ -483,9 +486,11 @@ impl Held {
                 None => self.chain(topic).await.map(|(chain, _)| chain),
             };
             match chain {
-                // Decisions are remembered for a while, and are no spans.
+                // Decisions and series are remembered for a while, and are no spans.
                 Ok(chain)
-                    if topic == Topic::DECISIONS || is_ended_elsewhere || chain.is_stored() =>
+                    if [Topic::DECISIONS, Topic::SERIES].contains(&topic)
+                        || is_ended_elsewhere
+                        || chain.is_stored() =>
                 {
                     chain.write_end().await?
                 }

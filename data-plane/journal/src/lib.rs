@@ -63,6 +63,10 @@ impl Topic {
     pub const DROPPED: Self = Self("dropped");
     /// What a sampler said.
     pub const DECISIONS: Self = Self("decisions");
+    /// What a metrics generator has counted, and how far.
+    pub const SERIES: Self = Self("series");
+    /// Samples of those series, on their way to who takes them by remote write.
+    pub const SAMPLES: Self = Self("samples");
     /// Spans that are acknowledged from a disk, on their way into a bucket.
     pub const SPOOL: Self = Self("spool");
 }

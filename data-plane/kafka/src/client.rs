@@ -117,10 +117,10 @@ pub(crate) fn common(settings: &Settings) -> ClientConfig {
     config
 }
 
-pub(crate) fn consumer(settings: &Settings) -> ClientConfig {
+pub(crate) fn consumer(settings: &Settings, group: &str) -> ClientConfig {
     let mut config = common(settings);
     config
-        .set("group.id", &settings.consumer_group)
+        .set("group.id", group)
         .set("enable.auto.commit", "false")
         .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "error")

@@ -100,15 +100,15 @@ pub enum Error {
     Fatal(String),
 }
 
-/// One cluster of brokers. Clones are the same.
+/// One cluster of brokers, and the consumer group under which offsets are committed there. Clones are the same.
 #[derive(Debug, Clone)]
-pub struct Kafka(Arc<Inner>);
+pub struct Kafka(Arc<Inner>, Arc<str>);
 
 struct Inner {
     settings: Settings,
     context: Context,
-    /// Asks for all that is no record. One that consumes would have its answers wait behind a long poll.
-    asker: Mutex<Option<Client<BaseConsumer<Context>>>>,
+    /// Asks for all that is no record, one for each group. One that consumes would have its answers wait behind a long poll.
+    askers: Mutex<BTreeMap<Arc<str>, Client<BaseConsumer<Context>>>>,
     known: Mutex<BTreeMap<Topic, topics::Known>>,
     producer: producer::Producer,
     clock: Arc<dyn Clock>,
@@ -126,8 +126,9 @@ impl Kafka {
     /// Records are written by `tasks`, until they stop.
     #[must_use]
     pub fn new(settings: Settings, clock: Arc<dyn Clock>, metrics: Metrics, tasks: Tasks) -> Self {
-        Self(Arc::new(Inner {
-            asker: Mutex::default(),
+        let group = settings.consumer_group.as_str().into();
+        let inner = Arc::new(Inner {
+            askers: Mutex::default(),
             producer: producer::Producer::new(&settings),
             known: Mutex::default(),
             context: Context::default(),
@@ -135,7 +136,14 @@ impl Kafka {
             clock,
             metrics,
             tasks,
-        }))
+        });
+        Self(inner, group)
+    }
+
+    /// The same for readers who go at their own pace.
+    #[must_use]
+    pub fn in_group(&self, group: &str) -> Self {
+        Self(Arc::clone(&self.0), group.into())
     }
 
     /// Begins to connect, and waits for no broker.
@@ -147,15 +155,20 @@ impl Kafka {
     }
 
     fn connected(&self) -> Result<Client<BaseConsumer<Context>>, Error> {
-        let Inner {
-            settings, context, ..
-        } = &*self.0;
-        match &mut *self.0.asker.lock() {
-            Some(asker) => Ok(asker.clone()),
-            none => Ok(none
-                .insert(Client::new(&client::consumer(settings), context)?)
-                .clone()),
+        let mut askers = self.0.askers.lock();
+        if let Some(asker) = askers.get(&self.1) {
+            return Ok(asker.clone());
         }
+        let config = client::consumer(&self.0.settings, &self.1);
+        let asker = Client::<BaseConsumer<Context>>::new(&config, &self.0.context)?;
+        askers.insert(Arc::clone(&self.1), asker.clone());
+        Ok(asker)
+    }
+
+    /// A partition of spans as Kafka's tools write it: `tempo-3`.
+    #[must_use]
+    pub fn label(&self, partition: u32) -> String {
+        format!("{}-{partition}", self.0.settings.topic)
     }
 
     /// What Kafka calls it.

@@ -191,7 +191,10 @@ impl Kafka {
     }
 
     fn consumer(&self, (topic, number): (Topic, u32), from: Offset) -> KafkaResult<Consumer> {
-        let consumer = Consumer::new(&client::consumer(&self.0.settings), &self.0.context)?;
+        let consumer = Consumer::new(
+            &client::consumer(&self.0.settings, &self.1),
+            &self.0.context,
+        )?;
         let from = Position::Offset(from.0.cast_signed());
         consumer.assign(&self.list(topic, &[number], from)?)?;
         Ok(consumer)

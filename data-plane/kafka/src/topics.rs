@@ -7,6 +7,7 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{Offset as Position, TopicPartitionList};
 use takt_journal::{Offset, Topic};
+use takt_model::UnixNano;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -86,7 +87,8 @@ impl Kafka {
         }
         let (name, looked) = (self.name(topic), self.look(topic).await);
         // What went wrong in the background is heard only when it is asked for.
-        if let Ok(asker) = self.connected() {
+        let askers: Vec<_> = self.0.askers.lock().values().cloned().collect();
+        for asker in askers {
             while asker.poll(Duration::from_millis(1)).is_some() {}
         }
         let trouble = match looked {
@@ -226,6 +228,23 @@ impl Kafka {
             ))
         })
         .await
+    }
+
+    /// The first record of a partition that was written at a time or later, or else its end.
+    ///
+    /// # Errors
+    /// When its broker does not answer.
+    pub async fn first_since(
+        &self,
+        (topic, partition): (Topic, u32),
+        time: UnixNano,
+    ) -> Result<Offset, Error> {
+        // First: what comes meanwhile is behind it.
+        let end = self.offsets(topic, &[partition], Position::End).await?[0];
+        let milliseconds = Position::Offset((time.0 / 1_000_000).cast_signed());
+        let list = self.list(topic, &[partition], milliseconds)?;
+        let found = self.ask(move |asker| offsets(&asker.offsets_for_times(list, ANSWER_WITHIN)?));
+        Ok(found.await?[0].unwrap_or(end))
     }
 
     /// The first record of one for which nothing is.

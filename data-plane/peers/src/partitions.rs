@@ -95,7 +95,7 @@ impl Partitions {
     /// Notices logs that are gone: nobody tells of their last blocks. To be called every second, and with each question.
     pub fn tend(&self) {
         let view = self.0.view.load();
-        let open = Duty::ALL
+        let open = [Duty::Build, Duty::Sample]
             .into_iter()
             .flat_map(|duty| self.open(&view, duty));
         let open: BTreeSet<Name> = open.collect();

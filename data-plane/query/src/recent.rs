@@ -307,6 +307,7 @@ fn named(logs: &[&Name]) -> String {
         None => format!("`{log}`"),
         Some(Duty::Build) => format!("partition {}", log.slot),
         Some(Duty::Sample) => format!("the sampler of partition {}", log.slot),
+        Some(Duty::Generate) => format!("the generator of partition {}", log.slot),
     };
     let names: Vec<String> = logs.iter().take(NAMED).map(name).collect();
     let (what, names) = match logs {

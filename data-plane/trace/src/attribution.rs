@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use takt_model::{CostLabel, CostScope};
 
 use crate::scan::RESOURCE_SPANS;
-use crate::wire::{Field, Fields, Malformed, header};
+use crate::walk::AnyValue;
+use crate::wire::{Fields, Malformed, header};
 
 const SCOPE_SPANS: u32 = 2;
 const SPANS: u32 = 2;
@@ -108,7 +109,7 @@ fn values(
         while let Some((number, part)) = parts.next()? {
             match number {
                 1 => key = part.bytes(number)?,
-                2 => text = written(part.bytes(number)?)?,
+                2 => text = written(part.bytes(number)?),
                 _ => {}
             }
         }
@@ -125,14 +126,14 @@ fn values(
 }
 
 /// A simple value as text; none for lists and the like.
-fn written(value: &[u8]) -> Result<Option<String>, Malformed> {
-    Ok(match Fields::new(value).next()? {
-        Some((1, Field::Bytes(text))) => Some(String::from_utf8_lossy(text).into_owned()),
-        Some((2, Field::Varint(flag))) => Some((flag != 0).to_string()),
-        Some((3, Field::Varint(number))) => Some(number.cast_signed().to_string()),
-        Some((4, Field::Fixed64(bits))) => Some(f64::from_bits(bits).to_string()),
-        _ => None,
-    })
+fn written(value: &[u8]) -> Option<String> {
+    match AnyValue::of(value)? {
+        AnyValue::String(text) => Some(String::from_utf8_lossy(text).into_owned()),
+        AnyValue::Bool(flag) => Some(flag.to_string()),
+        AnyValue::Int(number) => Some(number.to_string()),
+        AnyValue::Float(number) => Some(number.to_string()),
+        AnyValue::Array(_) | AnyValue::Map(_) | AnyValue::Bytes(_) => None,
+    }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::check::{self, RESOURCE, SCOPE};
 use crate::columns::{LinkColumns, NO_ROW, SpanColumns};
 use crate::cost::{Cost, EVENT, LINK};
 use crate::dict::Dict;
+use crate::walk::{Head, padded};
 pub use crate::wire::Malformed;
 use crate::wire::{Fields, header};
 
@@ -433,55 +434,6 @@ impl Decoder {
     }
 }
 
-/// What every span has. It is read before the rest, so that a copy costs next to nothing.
-#[derive(Default)]
-struct Head<'a> {
-    trace_id: &'a [u8],
-    span_id: &'a [u8],
-    parent_id: &'a [u8],
-    trace_state: &'a [u8],
-    name: &'a [u8],
-    message: &'a [u8],
-    kind: u8,
-    status: u8,
-    start: u64,
-    end: u64,
-}
-
-impl<'a> Head<'a> {
-    fn of(span: &'a [u8]) -> Result<Self, Malformed> {
-        let mut head = Self::default();
-        let mut fields = Fields::new(span);
-        while let Some((number, value)) = fields.next()? {
-            match number {
-                1 => head.trace_id = value.bytes(number)?,
-                2 => head.span_id = value.bytes(number)?,
-                3 => head.trace_state = value.bytes(number)?,
-                4 => head.parent_id = value.bytes(number)?,
-                5 => head.name = value.bytes(number)?,
-                6 => head.kind = u8::try_from(value.varint(number)?).unwrap_or(0),
-                7 => head.start = value.fixed64(number)?,
-                8 => head.end = value.fixed64(number)?,
-                15 => head.status(value.bytes(number)?)?,
-                _ => {}
-            }
-        }
-        Ok(head)
-    }
-
-    fn status(&mut self, message: &'a [u8]) -> Result<(), Malformed> {
-        let mut fields = Fields::new(message);
-        while let Some((number, value)) = fields.next()? {
-            match number {
-                2 => self.message = value.bytes(number)?,
-                3 => self.status = u8::try_from(value.varint(number)?).unwrap_or(0),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-}
-
 /// One key of two byte strings that no other pair has.
 fn joined(key: &mut Vec<u8>, head: &[u8], schema_url: &[u8]) {
     key.clear();
@@ -495,17 +447,6 @@ fn put_nonzero(column: &mut crate::Sparse<u32>, row: u32, value: u64) {
     if value != 0 && column.rows.last() != Some(&row) {
         column.push(row, u32::try_from(value).unwrap_or(u32::MAX));
     }
-}
-
-/// An id of the right length; shorter ones are padded on the left, longer ones keep their end.
-fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
-    if let Ok(id) = bytes.try_into() {
-        return id;
-    }
-    let mut id = [0; N];
-    let take = bytes.len().min(N);
-    id[N - take..].copy_from_slice(&bytes[bytes.len() - take..]);
-    id
 }
 
 /// Whether a link of the span names its parent, as bridges from OpenTracing write a second one.

@@ -23,6 +23,7 @@ pub mod reorder;
 pub mod scan;
 pub mod split;
 pub mod stamp;
+pub mod walk;
 mod wire;
 
 #[cfg(test)]

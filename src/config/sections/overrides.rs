@@ -1,6 +1,6 @@
 //! `overrides`: the limits of a tenant for which nothing else was decided. Names are Tempo's.
 
-use takt_model::{LimitError, Limits, OverridesPatch};
+use takt_model::{Field, LimitError, Limits, OverridesPatch};
 
 use crate::config::fields::Fields;
 
@@ -9,46 +9,58 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Limits {
     fields.section("overrides", doc, |fields| {
         fields.section("defaults", "Where every tenant starts.", |fields| {
             let mut patch = OverridesPatch::default();
-            let mut sections: Vec<&'static str> = Limits::fields()
-                .iter()
-                .filter_map(|field| Some(field.name.split_once('.')?.0))
-                .collect();
-            sections.dedup();
-            for section in sections {
-                fields.section(section, "", |fields| {
-                    read_section(section, fields, &mut patch)
-                });
-            }
+            // Headers may be secrets, and the configuration is shown.
+            let known = takt_model::overrides()
+                .filter(|it| it.acted_on && !it.field.name.ends_with("_headers"));
+            let known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
+            read_under(&known, &Limits::default().entries(), fields, &mut patch);
             patch.over(&Limits::default())
         })
     })
 }
 
-fn read_section(
-    section: &'static str,
+/// Some fields, each with what is left of its name in this section. Those of one section follow each other.
+fn read_under(
+    known: &[(&'static str, Field)],
+    defaults: &[(&str, String)],
     fields: &mut Fields<'_, '_, '_>,
     patch: &mut OverridesPatch,
 ) {
-    let defaults = Limits::default().entries();
-    for field in Limits::fields() {
-        let Some((_, name)) = field.name.split_once('.').filter(|(of, _)| *of == section) else {
+    let section = |(name, _): &(&'static str, Field)| name.split_once('.').map(|(first, _)| first);
+    for group in known.chunk_by(|one, next| section(one).is_some() && section(one) == section(next))
+    {
+        if let Some(first) = section(&group[0]) {
+            let rest = group
+                .iter()
+                .map(|(name, field)| (&name[first.len() + 1..], *field));
+            let rest: Vec<_> = rest.collect();
+            fields.section(first, "", |fields| {
+                read_under(&rest, defaults, fields, patch)
+            });
             continue;
-        };
+        }
+        let (name, field) = group[0];
         let default = defaults
             .iter()
             .find(|(of, _)| *of == field.name)
             .map_or("", |(_, text)| text);
         let text = fields.text(name, default, field.unit, field.doc);
+        if text == default {
+            continue;
+        }
         match patch.set(field.name, &text) {
             Ok(()) => {}
             Err(LimitError::Value { reason, .. }) => fields.refuse(name, reason),
             Err(error) => fields.refuse(name, error.to_string()),
         }
-    }
-    if section == "compaction" {
-        for rule in patch.over(&Limits::default()).keeps.iter() {
+        for rule in patch
+            .keeps
+            .iter()
+            .flat_map(|all| all.iter())
+            .filter(|_| name == "keep")
+        {
             if let Err(error) = takt_traceql::parse_search(&rule.query) {
-                fields.refuse("keep", format!("`{}`: {error}", rule.query));
+                fields.refuse(name, format!("`{}`: {error}", rule.query));
             }
         }
     }

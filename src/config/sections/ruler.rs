@@ -59,21 +59,23 @@ fn endpoint(
     doc: &'static str,
 ) -> Option<Endpoint> {
     let url = fields.optional(url, absent, doc);
-    let doc = "The whole `Authorization` header of these requests, such as `Bearer ${TOKEN}`.";
-    let secret: Option<Secret> = fields.optional(authorization, "none", doc);
-    let header = secret.and_then(|secret| {
-        let header = HeaderValue::from_str(secret.reveal()).ok();
-        if header.is_none() {
-            fields.refuse(authorization, "is not a legal value of a header");
-        }
-        header
-    });
-    let authorization = header.map(|mut header| {
-        header.set_sensitive(true);
-        header
-    });
+    let authorization = self::authorization(fields, authorization);
     Some(Endpoint {
         url: url?,
         authorization,
     })
+}
+
+pub(super) fn authorization(
+    fields: &mut Fields<'_, '_, '_>,
+    name: &'static str,
+) -> Option<HeaderValue> {
+    let doc = "The whole `Authorization` header of these requests, such as `Bearer ${TOKEN}`.";
+    let secret: Secret = fields.optional(name, "none", doc)?;
+    let Ok(mut header) = HeaderValue::from_str(secret.reveal()) else {
+        fields.refuse(name, "is not a legal value of a header");
+        return None;
+    };
+    header.set_sensitive(true);
+    Some(header)
 }

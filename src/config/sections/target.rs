@@ -12,6 +12,7 @@ pub(crate) enum Role {
     Sampler,
     LiveStore,
     BlockBuilder,
+    MetricsGenerator,
     QueryFrontend,
     Querier,
     BackendScheduler,
@@ -20,11 +21,12 @@ pub(crate) enum Role {
     Canary,
 }
 
-const ROLES: [(&str, Role); 10] = [
+const ROLES: [(&str, Role); 11] = [
     ("distributor", Role::Distributor),
     ("sampler", Role::Sampler),
     ("live-store", Role::LiveStore),
     ("block-builder", Role::BlockBuilder),
+    ("metrics-generator", Role::MetricsGenerator),
     ("query-frontend", Role::QueryFrontend),
     ("querier", Role::Querier),
     ("backend-scheduler", Role::BackendScheduler),
@@ -69,6 +71,12 @@ impl FromStr for Target {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut roles = BTreeSet::new();
         for name in text.split(',').map(str::trim) {
+            // Tempo's name for one that only reads Kafka, as all do here.
+            let name = if name == "metrics-generator-no-local-blocks" {
+                "metrics-generator"
+            } else {
+                name
+            };
             let is_all = matches!(name, "all" | "scalable-single-binary");
             let named = ROLES.iter().filter(|(known, _)| is_all || *known == name);
             let paired = PAIRS.iter().filter(|(known, _)| *known == name);
@@ -76,9 +84,6 @@ impl FromStr for Target {
                 .map(|(_, role)| *role)
                 .chain(paired.flat_map(|(_, both)| *both))
                 .collect();
-            if name.starts_with("metrics-generator") {
-                return Err("this version has no metrics generator; Tempo's can read the same topic, with `ingest.kafka.tempo_records`".to_owned());
-            }
             if named.is_empty() {
                 let known = ROLES.map(|(name, _)| name).join(", ");
                 return Err(format!(

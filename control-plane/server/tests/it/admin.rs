@@ -221,7 +221,7 @@ async fn effective_overrides_name_the_layer_they_come_from() {
         ("true".into(), OverrideSource::BuiltIn),
         "the base is what the process was configured with"
     );
-    assert_eq!(got.effective.len(), Limits::fields().len());
+    assert_eq!(got.effective.len(), Limits::default().entries().len());
     node.stop().await;
 }
 
@@ -326,12 +326,15 @@ async fn a_tenant_configures_what_it_may_and_every_field_is_told() {
         .await
         .unwrap()
         .into_inner();
-    assert!(
+    let acted_on = |name| {
         known
             .fields
             .iter()
-            .any(|field| field.name == fields[0].0 && !field.acted_on)
-    );
+            .find(|it| it.name == name)
+            .unwrap()
+            .acted_on
+    };
+    assert!(acted_on(fields[0].0) && !acted_on("metrics_generator.ring_size"));
     let request = wire::ListOverrideFieldsRequest {
         prefix: "ingestion.rate_".into(),
     };

@@ -1,7 +1,6 @@
 //! How many spans one span stands for, by what its sampler wrote into the trace state.
 
-use takt_policy::sampling::Threshold;
-use takt_policy::trace_state::{self, Told};
+use takt_policy::trace_state::weight;
 use takt_trace::SpanColumns;
 
 /// The weight of every row: `1 / p`, with `p` from the consistent probability sampling field of the
@@ -42,28 +41,10 @@ pub(super) fn variance(weight: f64, of_its_trace: u32) -> f64 {
     (weight * weight - weight) * f64::from(of_its_trace)
 }
 
-/// The weight a trace state tells of.
-///
-/// `th` is the rejection threshold: a span whose randomness is below it was dropped, so each one that is
-/// left stands for `2^56 / (2^56 - th)` spans. One that was dropped and brought back is among those already. The randomness itself (`rv`) has nothing to add.
-pub(crate) fn weight(trace_state: &str) -> f64 {
-    if Told::of(trace_state).is_some_and(|told| told.is_weightless()) {
-        return 0.0;
-    }
-    let Some(threshold) = trace_state::threshold(trace_state) else {
-        return 1.0;
-    };
-    let whole = Threshold::NEVER.get();
-    #[expect(clippy::cast_precision_loss, reason = "a weight needs no 56 bits")]
-    let exact = whole as f64 / (whole - threshold.get()) as f64;
-    // Rounded to what adds up exactly in any order, as long as sums stay below 2^33.
-    (exact * GRAIN).round() / GRAIN
-}
-
-const GRAIN: f64 = (1u32 << 20) as f64;
-
 #[cfg(test)]
 mod tests {
+    use takt_policy::sampling::Threshold;
+
     use super::super::sampling::mix;
     use super::*;
 

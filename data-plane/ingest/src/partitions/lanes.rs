@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_journal::bucket::{Duty, Follower, Held, Missed, Name};
-use takt_journal::{Logs as _, Note, OpenError, Topic};
+use takt_journal::{Log, Logs as _, Note, OpenError, Topic};
 use takt_kafka::Opened;
 use takt_kit::Tasks;
 use takt_live::Live;
@@ -25,6 +25,8 @@ const SEGMENT_TIMES: usize = 4;
 const LINGER: Duration = Duration::from_secs(2);
 /// So long a stage is given to write what it has. What it does not write, the next one reads again.
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
+/// A generator that is the first on its partition begins so long ago: the topic may hold days.
+const GENERATE_FROM: Duration = Duration::from_secs(60);
 
 /// Why a lane is not there, or no longer.
 #[derive(Debug, thiserror::Error)]
@@ -111,7 +113,7 @@ impl Keeper {
                 .await?;
             let started = match job.0 {
                 Work::Sample => self.sample(&held, &groups).await?,
-                Work::Build | Work::Read => self.build(&held, &groups).await?,
+                _ => self.build(&held, &groups).await?,
             };
             Ok::<_, Ended>((held, started))
         };
@@ -200,6 +202,76 @@ impl Keeper {
             &groups.stages,
         );
         Ok((lane, meter))
+    }
+
+    /// Fences whoever has made metrics from a partition, and goes on with their counts.
+    pub(super) async fn generate(&self, name: Name, stop: &Tasks) -> Result<(), Ended> {
+        let (groups, partition) = (Groups::default(), name.slot);
+        let has_arrivals = || partition < self.parts.kafka.partitions(Topic::ARRIVALS);
+        let topics = [Topic::SPANS, Topic::ARRIVALS];
+        let topics = &topics[..1 + usize::from(has_arrivals())];
+        let open = async {
+            let notes = self.parts.partitions.notes();
+            let held = notes
+                .take_notes(name.clone(), &self.node, &groups.logs)
+                .await?;
+            let started = self.start_generator(&held, topics, &groups).await?;
+            Ok::<_, Ended>((held, started))
+        };
+        let (held, (generator, logs)) = tokio::select! {
+            () = stop.stopped() => return Ok(()),
+            opened = open => opened?,
+        };
+        // When arrivals come to be, it begins anew with both.
+        let observe = async {
+            while topics.contains(&Topic::ARRIVALS) || !has_arrivals() {
+                let lag = logs.iter().map(|log| log.lag()).max().unwrap_or_default();
+                self.parts
+                    .metrics
+                    .observe((Work::Generate, partition), generator.unread(), lag);
+                sleep(FOLLOW_EVERY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = held.lost() => return Err(Ended::Fenced),
+            () = groups.failed() => return Err(Ended::Failed),
+            () = stop.stopped() => {}
+            () = observe => {}
+        }
+        groups.stages.live.stop();
+        groups.stages.live.drain(DRAIN_WITHIN).await;
+        self.state.lock().leases.remove(&name);
+        self.release().await;
+        Ok(())
+    }
+
+    async fn start_generator(
+        &self,
+        held: &Held,
+        topics: &[Topic],
+        groups: &Groups,
+    ) -> Result<(takt_generator::Handle, Vec<Arc<dyn Log>>), Ended> {
+        let (kafka, partition) = (&self.parts.of_generators, held.name().slot);
+        let checkpoints = held.take(Topic::SERIES).await?;
+        let (mut generator, handle) = self
+            .parts
+            .generators
+            .add(&kafka.label(partition), checkpoints);
+        let (since, mut logs) = (
+            self.parts.pipeline.clock.now().minus(GENERATE_FROM),
+            Vec::new(),
+        );
+        for at in topics.iter().map(|topic| (*topic, partition)) {
+            let taken = kafka
+                .open(at, Opened::Own(held.take(at.0).await?), &groups.logs)
+                .await?;
+            generator.own(&taken, kafka.first_since(at, since).await?);
+            logs.push(taken.log);
+        }
+        let tasks = &groups.stages.live;
+        tasks.spawn("metrics_generator", generator.run(tasks.clone()));
+        Ok((handle, logs))
     }
 
     fn add(&self, job: Job, log: Name, mut lane: Lane) {

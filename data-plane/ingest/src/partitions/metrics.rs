@@ -1,6 +1,7 @@
 //! How far behind a process is with its partitions, by the names that alerts of Tempo know.
 
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -46,12 +47,16 @@ impl Metrics {
         metrics
     }
 
-    pub(super) fn observe(&self, job: Job, lane: &Lane) {
+    pub(super) fn observe_lane(&self, job: Job, lane: &Lane) {
         let (log, read, lag) = match &lane.arrivals {
             Some(arrivals) => (&arrivals.log, *arrivals.read.borrow(), arrivals.lag()),
             None => (lane.live.log(), lane.live.consumed(), lane.live.log().lag()),
         };
-        let (records, labels) = (log.watch().borrow().0.saturating_sub(read.0), labels(job));
+        self.observe(job, log.watch().borrow().0.saturating_sub(read.0), lag);
+    }
+
+    pub(super) fn observe(&self, job: Job, records: u64, lag: Duration) {
+        let labels = labels(job);
         self.records
             .get_or_create(&labels)
             .set(records.cast_signed());
@@ -69,6 +74,7 @@ fn labels((work, partition): Job) -> Labels {
         Work::Read => "live-store",
         Work::Build => "block-builder",
         Work::Sample => "sampler",
+        Work::Generate => "metrics-generator",
     };
     Labels { group, partition }
 }

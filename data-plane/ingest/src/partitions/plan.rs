@@ -8,10 +8,12 @@ use takt_policy::shards::{number_of, owner_of};
 
 /// The partitions that have a lane for a duty whether there are records or not.
 pub(super) fn ring(view: &View, duty: Duty) -> &[Partition] {
-    match duty == Duty::Build || view.sampling.is_used() {
-        true => &view.partitions,
-        false => &[],
-    }
+    let is_used = match duty {
+        Duty::Build => true,
+        Duty::Sample => view.sampling.is_used(),
+        Duty::Generate => view.generates(),
+    };
+    if is_used { &view.partitions } else { &[] }
 }
 
 /// Which of some partitions outside the ring `node` reads: those of a zone that have seats share them, since those are always asked.
@@ -32,15 +34,17 @@ pub(super) fn strays_read(view: &View, node: &str, strays: &[u32]) -> Vec<u32> {
 /// Those of the ring go by rendezvous hashing with bounded loads, so that none has more than its share and few move. A live store that
 /// reads a partition anyway comes first.
 pub(super) fn duties(view: &View, duty: Duty, node: &str, unread: &[u32]) -> BTreeSet<u32> {
-    let (role, ring) = match duty {
-        Duty::Build => (Role::BlockBuilder, ring(view, duty)),
-        Duty::Sample => (Role::Sampler, ring(view, duty)),
+    let role = match duty {
+        Duty::Build => Role::BlockBuilder,
+        Duty::Sample => Role::Sampler,
+        Duty::Generate => Role::MetricsGenerator,
     };
     let all = view.nodes.iter();
     let all: Vec<&Member> = all.filter(|it| it.has(role) && !it.is_draining).collect();
     let Some(own) = all.iter().find(|it| it.node == node).map(|it| it.number) else {
         return BTreeSet::new();
     };
+    let ring = ring(view, duty);
     let share = ring.len().div_ceil(all.len());
     let (mut loads, mut mine) = (BTreeMap::<u32, usize>::new(), BTreeSet::new());
     for partition in ring {

@@ -241,15 +241,24 @@ fn runtime_yaml(view: &View, diff: bool) -> String {
 }
 
 fn push_limits(out: &mut String, tenant: &str, limits: &Limits, except: Option<&Limits>) {
-    let except = except.map_or_else(Vec::new, Limits::entries);
+    let except = except.map_or_else(Vec::new, shown);
     let _ = writeln!(out, "  {tenant}:");
-    for entry in limits
-        .entries()
+    for entry in shown(limits)
         .into_iter()
         .filter(|entry| !except.contains(entry))
     {
         let _ = writeln!(out, "    {}: {}", entry.0, entry.1);
     }
+}
+
+/// Headers may be credentials.
+fn shown(limits: &Limits) -> Vec<(&'static str, String)> {
+    let hide =
+        |(name, value): (&'static str, String)| match name.ends_with("_headers") && value != "{}" {
+            true => (name, "<secret>".to_owned()),
+            false => (name, value),
+        };
+    limits.entries().into_iter().map(hide).collect()
 }
 
 async fn overrides(State(state): State<ApiState>, headers: HeaderMap) -> Response {
@@ -288,8 +297,7 @@ async fn overrides_of(
     };
     let view = state.frontend.view();
     let limits =
-        view.limits(&tenant)
-            .entries()
+        shown(view.limits(&tenant))
             .into_iter()
             .fold(String::new(), |mut out, (name, value)| {
                 let _ = writeln!(out, "{name}: {value}");

@@ -51,6 +51,7 @@ impl Frontend {
         let matters = |log: &Name| match log.duty() {
             Some(Duty::Build) => is_of_kept,
             Some(Duty::Sample) | None => samples,
+            Some(Duty::Generate) => false,
         };
         // A distributor may know before this process that they take spans.
         let pending = view

@@ -181,6 +181,7 @@ impl Neighbourhood {
                 clock: world.clone(),
                 metrics: pipeline::Metrics::default(),
             },
+            generators: None,
             meters: takt_meter::Metrics::default(),
             metrics: keeper::Metrics::default(),
         };

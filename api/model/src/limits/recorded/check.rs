@@ -12,6 +12,8 @@ pub(super) type Check = fn(&str) -> Result<String, String>;
 /// The whole value of an override; a larger one is refused.
 const MAX_BYTES: usize = 64 << 10;
 const MAX_ITEMS: usize = 256;
+/// Each is tried on every span.
+const MAX_CONDITIONS: usize = 64;
 const PROCESSORS: [&str; 9] = [
     "span-metrics",
     "span-metrics-count",
@@ -150,7 +152,8 @@ fn collide<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
 }
 
 /// As Prometheus wants its labels: every other character is an underscore.
-pub(in crate::limits) fn sanitised(name: &str) -> String {
+#[must_use]
+pub fn sanitised(name: &str) -> String {
     let legal = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     name.chars()
         .map(|letter| if legal(letter) { letter } else { '_' })
@@ -219,6 +222,15 @@ fn written<T: Serialize>(value: &T) -> Result<String, String> {
 
 pub(super) fn headers(text: &str) -> Result<String, String> {
     let headers: BTreeMap<String, String> = json(text)?;
+    if let Some((name, _)) = headers
+        .iter()
+        .find(|(_, value)| value.contains(char::is_control))
+    {
+        return Err(format!(
+            "the value of `{}` has a control character",
+            cut(name)
+        ));
+    }
     let legal = |letter: char| letter.is_ascii_alphanumeric() || letter == '-' || letter == '_';
     match headers
         .keys()
@@ -258,63 +270,75 @@ pub(super) fn toggles(text: &str) -> Result<String, String> {
     }
 }
 
-#[derive(Serialize, Deserialize)]
+/// One of `dimension_mappings`: a label that is put together from attributes.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Mapping {
-    name: String,
+pub struct DimensionMapping {
+    pub name: String,
     #[serde(default)]
-    source_labels: Vec<String>,
+    pub source_labels: Vec<String>,
     #[serde(default)]
-    join: String,
+    pub join: String,
 }
 
 pub(in crate::limits) fn mappings(text: &str) -> Result<String, String> {
-    let mappings: Vec<Mapping> = json(text)?;
+    let mappings: Vec<DimensionMapping> = json(text)?;
     if let Some(bare) = mappings
         .iter()
         .find(|mapping| mapping.source_labels.is_empty())
     {
         return Err(format!("`{}` has no `source_labels`", cut(&bare.name)));
     }
+    let sources: usize = mappings.iter().map(|it| it.source_labels.len()).sum();
+    if sources > MAX_ITEMS {
+        return Err(format!(
+            "{sources} `source_labels` are too many, at most {MAX_ITEMS} are allowed"
+        ));
+    }
     collide(mappings.iter().map(|mapping| mapping.name.as_str()))?;
     written(&mappings)
 }
 
-#[derive(Serialize, Deserialize)]
+/// One of `filter_policies`.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct FilterPolicy {
+pub struct FilterPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    include: Option<PolicyMatch>,
+    pub include: Option<PolicyMatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    include_any: Option<PolicyMatch>,
+    pub include_any: Option<PolicyMatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    exclude: Option<PolicyMatch>,
+    pub exclude: Option<PolicyMatch>,
 }
 
-#[derive(Serialize, Deserialize)]
+/// Holds for a span of which all its attributes do.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PolicyMatch {
-    match_type: MatchType,
-    attributes: Vec<MatchAttribute>,
+pub struct PolicyMatch {
+    pub match_type: MatchType,
+    pub attributes: Vec<MatchAttribute>,
 }
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+/// Whether a value is the same, of the same type, or an expression is found in it.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum MatchType {
+pub enum MatchType {
     Strict,
     Regex,
 }
 
-#[derive(Serialize, Deserialize)]
+/// The key is `span.…`, `resource.…`, `kind`, `name` or `status`.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct MatchAttribute {
-    key: String,
-    value: serde_json::Value,
+pub struct MatchAttribute {
+    pub key: String,
+    pub value: serde_json::Value,
 }
 
 /// Keys are those of TraceQL: `span.x`, `resource.x`, or `kind`, `name` and `status`. Regular expressions compile.
 pub(super) fn filters(text: &str) -> Result<String, String> {
     let policies: Vec<FilterPolicy> = json(text)?;
+    let mut conditions = 0;
     for policy in &policies {
         let parts = [&policy.include, &policy.include_any, &policy.exclude];
         let parts: Vec<&PolicyMatch> = parts.into_iter().flatten().collect();
@@ -324,6 +348,12 @@ pub(super) fn filters(text: &str) -> Result<String, String> {
         for part in parts {
             if part.attributes.is_empty() {
                 return Err("a policy names no attribute".to_owned());
+            }
+            conditions += part.attributes.len();
+            if conditions > MAX_CONDITIONS {
+                return Err(format!(
+                    "all policies together may name {MAX_CONDITIONS} attributes; a regular expression can stand for many values"
+                ));
             }
             for attribute in &part.attributes {
                 legal_match(part.match_type, attribute)?;

@@ -136,7 +136,7 @@ fn filter_policies_have_a_shape_and_expressions_that_compile() {
 
 #[test]
 fn every_name_is_there_once_and_none_is_a_limit() {
-    let mut names: Vec<&str> = RECORDED.iter().map(|field| field.name).collect();
+    let mut names: Vec<&str> = all().map(|field| field.name).collect();
     names.extend(crate::Limits::fields().iter().map(|field| field.name));
     let count = names.len();
     names.sort_unstable();

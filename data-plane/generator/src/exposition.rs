@@ -1,0 +1,99 @@
+//! Series as text, for who scrapes them.
+
+use std::fmt::Write as _;
+
+use takt_model::format_float;
+
+use crate::collection::Collection;
+use crate::labels::UPPER_BOUND;
+use crate::series::{Metric, Type};
+
+/// Neither has native histograms: those are written as classic ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// Version 0.0.4.
+    Prometheus,
+    /// Version 1.0.0, which has exemplars.
+    OpenMetrics,
+}
+
+impl Format {
+    #[must_use]
+    pub fn content_type(self) -> &'static str {
+        match self {
+            Self::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
+            Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+        }
+    }
+}
+
+/// A piece for each metric and collection: all series of a metric have to stand together.
+pub(crate) fn text(
+    collections: Vec<Collection>,
+    format: Format,
+) -> impl Iterator<Item = String> + Send {
+    let count = collections.len();
+    let pieces = Metric::all().flat_map(move |metric| (0..count).map(move |at| (metric, at)));
+    let mut announced = None;
+    let pieces = pieces.filter_map(move |(metric, at)| {
+        let lines = lines(&collections[at], metric, format);
+        if lines.is_empty() {
+            return None;
+        }
+        match announced.replace(metric) == Some(metric) {
+            true => Some(lines),
+            false => Some(head(collections[at].layout.name(metric), metric, format) + &lines),
+        }
+    });
+    pieces.chain((format == Format::OpenMetrics).then(|| "# EOF\n".to_owned()))
+}
+
+fn head(name: &str, metric: Metric, format: Format) -> String {
+    let (_, kind, help) = metric.about();
+    let (name, kind) = match kind {
+        Type::Counter if format == Format::OpenMetrics => {
+            (name.trim_end_matches("_total"), "counter")
+        }
+        Type::Counter => (name, "counter"),
+        Type::Gauge => (name, "gauge"),
+        Type::Histogram => (name, "histogram"),
+    };
+    format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")
+}
+
+fn lines(collection: &Collection, metric: Metric, format: Format) -> String {
+    let (layout, expander) = (&collection.layout, collection.expander(false));
+    let (name, mut text) = (layout.name(metric), String::new());
+    for entity in &collection.entities {
+        let Some(point) = entity.points.iter().find(|it| it.metric() == metric) else {
+            continue;
+        };
+        let labels: Vec<String> = collection.labels(entity).map(label).collect();
+        let labels = labels.join(",");
+        expander.samples(point, |sample| {
+            let _ = write!(text, "{name}{}{{{labels}", sample.suffix);
+            if !sample.upper_bound.is_empty() {
+                let _ = write!(text, ",{UPPER_BOUND}=\"{}\"", sample.upper_bound);
+            }
+            let _ = write!(text, "}} {}", format_float(sample.value));
+            if let (Format::OpenMetrics, [it]) = (format, sample.exemplars) {
+                let (key, trace, seconds) = (&layout.trace_label, it.trace(), it.seconds);
+                let (whole, milliseconds) = (it.at / 1000, it.at % 1000);
+                let _ = write!(
+                    text,
+                    " # {{{key}=\"{trace}\"}} {seconds} {whole}.{milliseconds:03}"
+                );
+            }
+            text.push('\n');
+        });
+    }
+    text
+}
+
+fn label((name, value): (&str, &str)) -> String {
+    let value = value
+        .replace('\\', r"\\")
+        .replace('"', "\\\"")
+        .replace('\n', r"\n");
+    format!("{name}=\"{value}\"")
+}

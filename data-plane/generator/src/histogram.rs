@@ -1,0 +1,196 @@
+//! Durations in buckets: classic ones with given bounds, and native ones that grow by a factor.
+//!
+//! The latter are Prometheus' "native histograms": of schema `n`, bucket `i` has what is above `b^(i-1)` up to `b^i`, with `b = 2^(2^-n)`.
+
+use std::collections::BTreeMap;
+
+use takt_model::TraceId;
+
+/// The coarsest and the finest that Prometheus takes.
+const SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
+
+/// How durations are counted. Counts of one shape mean nothing in another.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Shape {
+    /// In seconds, rising. Each bucket has an exemplar, of native histograms too.
+    #[prost(double, repeated, tag = "1")]
+    pub(crate) bounds: Vec<f64>,
+    #[prost(bool, tag = "2")]
+    pub(crate) is_classic: bool,
+    /// That which a native histogram begins with, if one is made.
+    #[prost(sint32, optional, tag = "3")]
+    pub(crate) schema: Option<i32>,
+    #[prost(uint64, tag = "4")]
+    pub(crate) max_native_buckets: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Histogram {
+    /// For each bound and for what is above all; not cumulative.
+    #[prost(double, repeated, tag = "1")]
+    pub(crate) counts: Vec<f64>,
+    /// At most one for each of those, in their order.
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) exemplars: Vec<Exemplar>,
+    #[prost(sint32, tag = "3")]
+    pub(crate) schema: i32,
+    #[prost(btree_map = "sint32, double", tag = "4")]
+    pub(crate) native: BTreeMap<i32, f64>,
+    /// Of no duration, which no native bucket has.
+    #[prost(double, tag = "5")]
+    pub(crate) zeros: f64,
+}
+
+/// The last span of a bucket.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Exemplar {
+    #[prost(uint32, tag = "1")]
+    pub(crate) bucket: u32,
+    #[prost(fixed64, tag = "2")]
+    trace_high: u64,
+    #[prost(fixed64, tag = "3")]
+    trace_low: u64,
+    #[prost(double, tag = "4")]
+    pub(crate) seconds: f64,
+    /// Milliseconds since the Unix epoch.
+    #[prost(uint64, tag = "5")]
+    pub(crate) at: u64,
+    /// Whether no collection has had it.
+    #[prost(bool, tag = "6")]
+    pub(crate) is_new: bool,
+}
+
+/// The span or call that is counted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Observed {
+    pub(crate) trace: TraceId,
+    /// How many it stands for.
+    pub(crate) weight: f64,
+    /// Milliseconds since the Unix epoch.
+    pub(crate) at: u64,
+}
+
+impl Shape {
+    /// The coarsest schema whose buckets grow by no more than a factor.
+    pub(crate) fn schema_for(factor: f64) -> i32 {
+        let mut schemas = SCHEMAS;
+        let fits = schemas.find(|schema| 2f64.powi(-schema).exp2() <= factor);
+        fits.unwrap_or(*SCHEMAS.end())
+    }
+
+    /// How many series Prometheus makes of one histogram.
+    pub(crate) fn series(&self) -> u64 {
+        u64::from(self.is_classic) * (self.bounds.len() as u64 + 3)
+            + u64::from(self.schema.is_some())
+    }
+
+    /// What one takes when all its buckets are in use.
+    pub(crate) fn bytes(&self) -> usize {
+        let native = self.schema.map_or(0, |_| 20 * self.max_native_buckets);
+        let classic = (self.bounds.len() + 1) * (size_of::<f64>() + size_of::<Exemplar>());
+        size_of::<Histogram>() + classic + usize::try_from(native).unwrap_or_default()
+    }
+}
+
+impl Histogram {
+    pub(crate) fn new(shape: &Shape) -> Self {
+        Self {
+            counts: vec![0.0; shape.bounds.len() + 1],
+            schema: shape.schema.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "at most 257 buckets, and the halves of an id"
+    )]
+    pub(crate) fn observe(&mut self, shape: &Shape, seconds: f64, of: Observed) {
+        let bucket = shape.bounds.partition_point(|bound| *bound < seconds);
+        self.counts[bucket] += of.weight;
+        let trace = u128::from_be_bytes(of.trace.0);
+        let exemplar = Exemplar {
+            bucket: bucket as u32,
+            trace_high: (trace >> 64) as u64,
+            trace_low: trace as u64,
+            seconds,
+            at: of.at,
+            is_new: true,
+        };
+        match self
+            .exemplars
+            .binary_search_by_key(&exemplar.bucket, |it| it.bucket)
+        {
+            Ok(at) => self.exemplars[at] = exemplar,
+            Err(at) => {
+                self.exemplars.reserve_exact(1);
+                self.exemplars.insert(at, exemplar);
+            }
+        }
+        if shape.schema.is_some() {
+            self.observe_natively(shape, seconds, of.weight);
+        }
+    }
+
+    fn observe_natively(&mut self, shape: &Shape, seconds: f64, weight: f64) {
+        if seconds == 0.0 {
+            self.zeros += weight;
+            return;
+        }
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "a duration is between 2^-30 and 2^35"
+        )]
+        let index = (seconds.log2() * 2f64.powi(self.schema)).ceil() as i32;
+        *self.native.entry(index).or_default() += weight;
+        while self.native.len() as u64 > shape.max_native_buckets && self.schema > *SCHEMAS.start()
+        {
+            self.schema -= 1;
+            for (index, count) in std::mem::take(&mut self.native) {
+                *self.native.entry((index + 1) >> 1).or_default() += count;
+            }
+        }
+    }
+}
+
+impl Exemplar {
+    /// As Tempo writes it: without leading zeros.
+    pub(crate) fn trace(&self) -> String {
+        let id = u128::from(self.trace_high) << 64 | u128::from(self.trace_low);
+        TraceId(id.to_be_bytes()).short_hex()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn native_buckets_include_their_upper_bound_and_widen_without_losing_a_count() {
+        assert_eq!(
+            [1.1, 2.0, 1.0001, 100.0].map(Shape::schema_for),
+            [3, 0, 8, -2]
+        );
+        let shape = Shape {
+            schema: Some(1),
+            max_native_buckets: 3,
+            ..Shape::default()
+        };
+        let mut histogram = Histogram::new(&shape);
+        let of = Observed {
+            trace: TraceId::default(),
+            weight: 2.0,
+            at: 0,
+        };
+        for seconds in [0.0, 0.3, 1.0, 1.1] {
+            histogram.observe(&shape, seconds, of);
+        }
+        assert_eq!(histogram.native, [(-3, 2.0), (0, 2.0), (1, 2.0)].into());
+        histogram.observe(&shape, 2.0, of);
+        assert_eq!(histogram.native, [(-1, 2.0), (0, 2.0), (1, 4.0)].into());
+        assert_eq!(
+            (histogram.schema, histogram.zeros, histogram.counts[0]),
+            (0, 2.0, 10.0)
+        );
+    }
+}

@@ -1,0 +1,185 @@
+//! What can be seen of generators from outside, by Tempo's names where it has one.
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use takt_kit::TenantNames;
+use takt_model::TenantId;
+
+/// Those with no label but the tenant, in the order in which [`Metrics::of`] takes them.
+const OF_TENANTS: [(&str, &str); 8] = [
+    (
+        "tempo_metrics_generator_spans_received",
+        "Spans that were read of tenants who want metrics",
+    ),
+    (
+        "takt_generator_repeated_requests",
+        "Requests that had come before, and were not counted again",
+    ),
+    (
+        "tempo_metrics_generator_registry_series_limited",
+        "Updates that went to `metric_overflow`",
+    ),
+    (
+        "tempo_metrics_generator_registry_label_values_limited",
+        "Updates of which a label had one value too many",
+    ),
+    (
+        "tempo_metrics_generator_registry_spans_sanitized",
+        "Spans whose name has parts that vary",
+    ),
+    (
+        "tempo_metrics_generator_processor_service_graphs_edges",
+        "Calls that were counted",
+    ),
+    (
+        "tempo_metrics_generator_processor_service_graphs_expired_edges",
+        "Calls of which one half never came",
+    ),
+    (
+        "tempo_metrics_generator_processor_service_graphs_dropped_spans",
+        "Halves of calls that had no memory to wait in",
+    ),
+];
+
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    of_tenants: [Family<Tenant, Counter>; OF_TENANTS.len()],
+    discarded: Family<Discarded, Counter>,
+    series: Family<Tenant, Gauge>,
+    names: TenantNames<String>,
+    /// The memory is shared by this, too.
+    pub(crate) bytes: Gauge,
+    pub(crate) failed_checkpoints: Counter,
+    pub(crate) unqueued: Counter,
+    pub(crate) queued_bytes: Gauge,
+    pub(crate) waiting: Family<Endpoint, Gauge>,
+    pub(crate) requests: Family<Outcome, Counter>,
+}
+
+/// Those of one tenant.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Counters {
+    pub(crate) spans: Counter,
+    pub(crate) repeated_requests: Counter,
+    pub(crate) series_limited: Counter,
+    pub(crate) values_limited: Counter,
+    pub(crate) sanitized: Counter,
+    pub(crate) edges: Counter,
+    pub(crate) expired_halves: Counter,
+    pub(crate) dropped_halves: Counter,
+    pub(crate) untimely_spans: Counter,
+    pub(crate) filtered_spans: Counter,
+    pub(crate) filtered_halves: Counter,
+    pub(crate) series: Gauge,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Tenant {
+    tenant: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Discarded {
+    tenant: String,
+    reason: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct Endpoint {
+    pub(crate) endpoint: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct Outcome {
+    pub(crate) endpoint: String,
+    pub(crate) outcome: &'static str,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        for ((name, help), family) in OF_TENANTS.into_iter().zip(&metrics.of_tenants) {
+            registry.register(name, help, family.clone());
+        }
+        registry.register(
+            "tempo_metrics_generator_spans_discarded",
+            "Spans that were not counted",
+            metrics.discarded.clone(),
+        );
+        registry.register(
+            "tempo_metrics_generator_registry_active_series",
+            "Series that are made from spans",
+            metrics.series.clone(),
+        );
+        registry.register(
+            "takt_generator_memory_bytes",
+            "What series and halves of calls may come to take, of `metrics_generator.max_memory`",
+            metrics.bytes.clone(),
+        );
+        registry.register(
+            "takt_generator_failed_checkpoints",
+            "Times that counts could not be written down",
+            metrics.failed_checkpoints.clone(),
+        );
+        registry.register(
+            "takt_generator_unqueued_requests",
+            "Requests of remote write that the disk did not take",
+            metrics.unqueued.clone(),
+        );
+        registry.register(
+            "takt_generator_queue_bytes",
+            "What the queue of remote write holds",
+            metrics.queued_bytes.clone(),
+        );
+        registry.register(
+            "takt_generator_waiting_requests",
+            "Requests of remote write that wait for an endpoint",
+            metrics.waiting.clone(),
+        );
+        registry.register("takt_generator_requests", "Requests of remote write: `delivered`, `retried`, `refused` for good, or `dropped` from a full queue", metrics.requests.clone());
+        metrics
+    }
+
+    pub(crate) fn of(&self, tenant: &TenantId) -> Counters {
+        let label = Tenant {
+            tenant: self.names.get(tenant, str::to_owned),
+        };
+        let [
+            spans,
+            repeated_requests,
+            series_limited,
+            values_limited,
+            sanitized,
+            edges,
+            expired_halves,
+            dropped_halves,
+        ] = self
+            .of_tenants
+            .each_ref()
+            .map(|it| it.get_or_create_owned(&label));
+        let discarded = |reason| {
+            self.discarded.get_or_create_owned(&Discarded {
+                tenant: label.tenant.clone(),
+                reason,
+            })
+        };
+        Counters {
+            spans,
+            repeated_requests,
+            series_limited,
+            values_limited,
+            sanitized,
+            edges,
+            expired_halves,
+            dropped_halves,
+            untimely_spans: discarded("outside_metrics_ingestion_slack"),
+            filtered_spans: discarded("span_metrics_filtered"),
+            filtered_halves: discarded("service_graphs_filtered"),
+            series: self.series.get_or_create_owned(&label),
+        }
+    }
+}

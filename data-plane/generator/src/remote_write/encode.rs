@@ -1,0 +1,251 @@
+//! A collection as the protobuf of remote write, by the numbers of Prometheus' specifications 1.0 and 2.0.
+//!
+//! Labels are most of a request, and are written straight from where they lie.
+
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint, message, uint32};
+use takt_trace::Dict;
+
+use super::Version;
+use crate::collection::{Collection, Sample};
+use crate::histogram::{Exemplar, Histogram};
+use crate::labels::{NAME, UPPER_BOUND};
+use crate::series::{Point, Type};
+
+/// What Prometheus' clients take for none.
+const ZERO_THRESHOLD: f64 = 2.938_735_877_055_719e-39;
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Value {
+    #[prost(double, tag = "1")]
+    value: f64,
+    #[prost(uint64, tag = "2")]
+    timestamp: u64,
+}
+
+/// An exemplar but for its labels.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Example {
+    #[prost(double, tag = "2")]
+    value: f64,
+    #[prost(uint64, tag = "3")]
+    timestamp: u64,
+}
+
+/// With counts that need not be whole.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Native {
+    #[prost(double, optional, tag = "2")]
+    count: Option<f64>,
+    #[prost(double, tag = "3")]
+    sum: f64,
+    #[prost(sint32, tag = "4")]
+    schema: i32,
+    #[prost(double, tag = "5")]
+    zero_threshold: f64,
+    #[prost(double, optional, tag = "7")]
+    zero_count: Option<f64>,
+    #[prost(message, repeated, tag = "11")]
+    spans: Vec<BucketSpan>,
+    #[prost(double, repeated, tag = "13")]
+    counts: Vec<f64>,
+    #[prost(uint64, tag = "15")]
+    timestamp: u64,
+}
+
+/// Buckets in a row, and how many are left out before them.
+#[derive(Clone, PartialEq, prost::Message)]
+struct BucketSpan {
+    #[prost(sint32, tag = "1")]
+    offset: i32,
+    #[prost(uint32, tag = "2")]
+    length: u32,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Metadata {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint32, tag = "3")]
+    help: u32,
+}
+
+struct Writer<'a> {
+    collection: &'a Collection,
+    version: Version,
+    /// Of 2.0: each text once, the empty one first.
+    symbols: Dict,
+    request: Vec<u8>,
+    series: Vec<u8>,
+}
+
+/// Not packed yet.
+pub(super) fn request(collection: &Collection, version: Version) -> Vec<u8> {
+    let mut writer = Writer {
+        collection,
+        version,
+        symbols: Dict::default(),
+        request: Vec::new(),
+        series: Vec::new(),
+    };
+    writer.symbols.intern(b"");
+    let (expander, mut name) = (collection.expander(true), String::new());
+    for entity in &collection.entities {
+        let mut labels: Vec<_> = collection
+            .labels(entity)
+            .chain([(NAME, ""), (UPPER_BOUND, "")])
+            .collect();
+        labels.sort_unstable();
+        for point in &entity.points {
+            expander.samples(point, |sample| {
+                name.clear();
+                name.extend([collection.layout.name(point.metric()), sample.suffix]);
+                let labels = labels.iter().map(|(key, value)| match *key {
+                    NAME => (NAME, &*name),
+                    UPPER_BOUND => (UPPER_BOUND, sample.upper_bound),
+                    key => (key, *value),
+                });
+                writer.series(labels.filter(|(_, value)| !value.is_empty()), point, sample);
+            });
+        }
+    }
+    if version == Version::Two {
+        writer
+            .symbols
+            .iter()
+            .for_each(|symbol| bytes(&mut writer.request, 4, symbol));
+    }
+    writer.request
+}
+
+impl Writer<'_> {
+    fn series<'l>(
+        &mut self,
+        labels: impl Iterator<Item = (&'l str, &'l str)>,
+        point: &Point,
+        sample: Sample<'_>,
+    ) {
+        let (of_series, of_histograms, of_exemplars) = match self.version {
+            Version::One => (1, 4, 3),
+            Version::Two => (5, 3, 4),
+        };
+        let mut series = std::mem::take(&mut self.series);
+        series.clear();
+        self.labels(&mut series, labels);
+        let (_, kind, help) = point.metric().about();
+        let Collection {
+            at,
+            zero_at,
+            layout,
+            ..
+        } = self.collection;
+        let begins = point.is_new && kind != Type::Gauge;
+        if let Some(histogram) = sample.native {
+            if begins {
+                let empty = Histogram {
+                    schema: histogram.schema,
+                    ..Histogram::default()
+                };
+                message::encode(of_histograms, &native(&empty, 0.0, *zero_at), &mut series);
+            }
+            message::encode(
+                of_histograms,
+                &native(histogram, sample.value, *at),
+                &mut series,
+            );
+        } else {
+            for (value, timestamp) in begins
+                .then_some((0.0, *zero_at))
+                .into_iter()
+                .chain([(sample.value, *at)])
+            {
+                message::encode(2, &Value { value, timestamp }, &mut series);
+            }
+        }
+        let mut exemplars: Vec<&Exemplar> =
+            sample.exemplars.iter().filter(|it| it.is_new).collect();
+        exemplars.sort_by(|one, other| {
+            one.at
+                .cmp(&other.at)
+                .then(one.seconds.total_cmp(&other.seconds))
+        });
+        for exemplar in exemplars {
+            let mut example = Example {
+                value: exemplar.seconds,
+                timestamp: exemplar.at,
+            }
+            .encode_to_vec();
+            self.labels(
+                &mut example,
+                [(&*layout.trace_label, &*exemplar.trace())].into_iter(),
+            );
+            bytes(&mut series, of_exemplars, &example);
+        }
+        if self.version == Version::Two {
+            let help = self.symbols.intern(help.as_bytes());
+            message::encode(
+                5,
+                &Metadata {
+                    kind: kind as i32,
+                    help,
+                },
+                &mut series,
+            );
+        }
+        bytes(&mut self.request, of_series, &series);
+        self.series = series;
+    }
+
+    /// As field 1, of a series or an exemplar.
+    fn labels<'l>(&mut self, out: &mut Vec<u8>, labels: impl Iterator<Item = (&'l str, &'l str)>) {
+        if self.version == Version::Two {
+            let texts = labels.flat_map(<[&str; 2]>::from);
+            let references: Vec<u32> = texts
+                .map(|text| self.symbols.intern(text.as_bytes()))
+                .collect();
+            return uint32::encode_packed(1, &references, out);
+        }
+        let field = |text: &str| 1 + prost::length_delimiter_len(text.len()) + text.len();
+        for (name, value) in labels {
+            encode_key(1, WireType::LengthDelimited, out);
+            encode_varint((field(name) + field(value)) as u64, out);
+            bytes(out, 1, name.as_bytes());
+            bytes(out, 2, value.as_bytes());
+        }
+    }
+}
+
+fn native(histogram: &Histogram, sum: f64, timestamp: u64) -> Native {
+    let (mut spans, mut next) = (Vec::<BucketSpan>::new(), 0);
+    for index in histogram.native.keys() {
+        match spans.last_mut().filter(|_| *index == next) {
+            Some(span) => span.length += 1,
+            None => spans.push(BucketSpan {
+                offset: index - next,
+                length: 1,
+            }),
+        }
+        next = index + 1;
+    }
+    Native {
+        count: Some(
+            histogram
+                .native
+                .values()
+                .fold(histogram.zeros, |sum, it| sum + it),
+        ),
+        sum,
+        schema: histogram.schema,
+        zero_threshold: ZERO_THRESHOLD,
+        zero_count: Some(histogram.zeros),
+        spans,
+        counts: histogram.native.values().copied().collect(),
+        timestamp,
+    }
+}
+
+fn bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}

@@ -1,0 +1,174 @@
+//! One attempt to bring one record of the queue to one endpoint.
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use prost::Message as _;
+use reqwest::{Client, Response};
+use takt_follower::ViewHandle;
+use takt_journal::{Log, Offset};
+use takt_model::TenantId;
+use tokio::sync::Semaphore;
+
+use super::{Endpoint, Version, encode};
+use crate::collection::Collection;
+
+/// To one endpoint, each of another tenant.
+const AT_ONCE: usize = 16;
+const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
+const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
+/// A receiver of 1.0 may take a request of 2.0 for an empty one. It does not answer with this.
+const WRITTEN: &str = "x-prometheus-remote-write-samples-written";
+
+#[derive(Debug)]
+pub(super) struct Sender {
+    pub(super) endpoint: Endpoint,
+    client: Client,
+    log: Arc<dyn Log>,
+    view: ViewHandle,
+    turns: Semaphore,
+}
+
+/// Why a request was not delivered.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    /// With how long the receiver wants to be left alone.
+    #[error("{0}")]
+    ForNow(String, Duration),
+    #[error("{0}")]
+    ForGood(String),
+}
+
+impl Sender {
+    pub(super) fn new(
+        endpoint: Endpoint,
+        log: Arc<dyn Log>,
+        view: ViewHandle,
+    ) -> reqwest::Result<Self> {
+        let client = Client::builder()
+            .timeout(endpoint.timeout)
+            .user_agent(concat!("takt/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::none())
+            .tls_certs_merge(endpoint.authorities.clone())
+            .build()?;
+        Ok(Self {
+            endpoint,
+            client,
+            log,
+            view,
+            turns: Semaphore::new(AT_ONCE),
+        })
+    }
+
+    pub(super) async fn send(&self, tenant: &TenantId, offset: Offset) -> Result<(), Failure> {
+        let _turn = self.turns.acquire().await;
+        let body = self.body(offset).await;
+        let body = body.map_err(|error| {
+            Failure::ForGood(format!("it cannot be read from the queue: {error}"))
+        })?;
+        let request = self
+            .client
+            .post(self.endpoint.url.clone())
+            .headers(self.headers(tenant));
+        let answer = request.body(body).send().await.map_err(|error| {
+            let causes = std::iter::successors(error.source(), |it| (*it).source());
+            let cause = causes
+                .last()
+                .map_or_else(|| error.to_string(), ToString::to_string);
+            Failure::ForNow(cause, Duration::ZERO)
+        })?;
+        self.judge(answer).await
+    }
+
+    async fn body(&self, offset: Offset) -> std::io::Result<Vec<u8>> {
+        let batch = self
+            .log
+            .read(offset, 1)
+            .await
+            .map_err(std::io::Error::other)?;
+        let record = batch.records.into_iter().find(|it| it.offset == offset);
+        let (record, version) = (
+            record.ok_or(std::io::ErrorKind::NotFound)?,
+            self.endpoint.version,
+        );
+        takt_kit::blocking(move || {
+            let collection = Collection::decode(&*zstd::decode_all(&*record.body)?)?;
+            Ok(snap::raw::Encoder::new().compress_vec(&encode::request(&collection, version))?)
+        })
+        .await
+    }
+
+    /// Those of the tenant's override come before the endpoint's, but for what the protocol needs.
+    fn headers(&self, tenant: &TenantId) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        if tenant.as_str() != TenantId::SINGLE {
+            headers.extend(HeaderValue::from_str(tenant.as_str()).map(|it| (TENANT, it)));
+        }
+        headers.extend(
+            self.endpoint
+                .authorization
+                .clone()
+                .map(|it| (AUTHORIZATION, it)),
+        );
+        let view = self.view.load();
+        let own = serde_json::from_str::<BTreeMap<String, String>>(
+            view.limits(tenant).generator.get("remote_write_headers"),
+        );
+        for (name, value) in own.unwrap_or_default() {
+            if let (Ok(name), Ok(value)) =
+                (HeaderName::try_from(name), HeaderValue::try_from(value))
+            {
+                headers.insert(name, value);
+            }
+        }
+        let (content, version) = match self.endpoint.version {
+            Version::One => ("application/x-protobuf", "0.1.0"),
+            Version::Two => (
+                "application/x-protobuf;proto=io.prometheus.write.v2.Request",
+                "2.0.0",
+            ),
+        };
+        for (name, value) in [
+            (CONTENT_TYPE, content),
+            (CONTENT_ENCODING, "snappy"),
+            (VERSION, version),
+        ] {
+            headers.insert(name, HeaderValue::from_static(value));
+        }
+        headers
+    }
+
+    async fn judge(&self, mut answer: Response) -> Result<(), Failure> {
+        let status = answer.status();
+        if status.is_success() {
+            return match self.endpoint.version == Version::Two && !answer.headers().contains_key(WRITTEN) {
+                true => Err(Failure::ForNow("the receiver does not know remote write 2.0; set `protobuf_message: prometheus.WriteRequest`".to_owned(), Duration::ZERO)),
+                false => Ok(()),
+            };
+        }
+        let seconds = answer
+            .headers()
+            .get(RETRY_AFTER)
+            .and_then(|it| it.to_str().ok()?.parse().ok());
+        let begin = answer.chunk().await.ok().flatten().unwrap_or_default();
+        let why = format!(
+            "{status}: {}",
+            String::from_utf8_lossy(&begin[..begin.len().min(300)]).trim()
+        );
+        // These say that the request is wrong. All others are of the receiver or of how it is called, and can be mended.
+        let of_request = [
+            StatusCode::BAD_REQUEST,
+            StatusCode::CONFLICT,
+            StatusCode::PAYLOAD_TOO_LARGE,
+            StatusCode::UNPROCESSABLE_ENTITY,
+        ];
+        Err(match of_request.contains(&status) {
+            true => Failure::ForGood(why),
+            false => Failure::ForNow(why, Duration::from_secs(seconds.unwrap_or_default())),
+        })
+    }
+}

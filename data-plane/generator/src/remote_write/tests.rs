@@ -1,0 +1,247 @@
+//! A queue on a disk, and a receiver on loopback that refuses whom it is told to.
+
+use std::future::IntoFuture as _;
+
+use anyhow::ensure;
+use axum::body::Bytes;
+use axum::extract::State;
+use http::{HeaderMap, StatusCode};
+use parking_lot::Mutex;
+use prost::Message as _;
+use takt_journal::{Append, Local, Logs as _, Topic};
+use takt_model::UnixNano;
+use takt_testkit::eventually;
+
+use super::*;
+use crate::collection::Collection;
+use crate::series::{Entity, Point};
+
+/// Of `io.prometheus.write.v2`, as its specification has them.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Request {
+    #[prost(string, repeated, tag = "4")]
+    symbols: Vec<String>,
+    #[prost(message, repeated, tag = "5")]
+    timeseries: Vec<TimeSeries>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct TimeSeries {
+    #[prost(uint32, repeated, tag = "1")]
+    labels_refs: Vec<u32>,
+    #[prost(message, repeated, tag = "2")]
+    samples: Vec<Sample>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Sample {
+    #[prost(double, tag = "1")]
+    value: f64,
+    #[prost(int64, tag = "2")]
+    timestamp: i64,
+}
+
+#[derive(Default)]
+struct Receiver {
+    /// By tenant; all others are taken.
+    answers: BTreeMap<&'static str, StatusCode>,
+    taken: Vec<(String, Request)>,
+}
+
+struct World {
+    dir: tempfile::TempDir,
+    receiver: Arc<Mutex<Receiver>>,
+    url: Url,
+    metrics: Metrics,
+}
+
+async fn receive(
+    State(receiver): State<Arc<Mutex<Receiver>>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> (StatusCode, HeaderMap) {
+    let (tenant, mut receiver) = (headers["x-scope-orgid"].to_str().unwrap(), receiver.lock());
+    if let Some(status) = receiver.answers.get(tenant) {
+        return (*status, HeaderMap::new());
+    }
+    let request = Request::decode(&*snap::raw::Decoder::new().decompress_vec(&body).unwrap());
+    receiver.taken.push((tenant.to_owned(), request.unwrap()));
+    let written = http::HeaderName::from_static("x-prometheus-remote-write-samples-written");
+    (
+        StatusCode::NO_CONTENT,
+        HeaderMap::from_iter([(written, 2.into())]),
+    )
+}
+
+impl World {
+    async fn new(answers: &[(&'static str, u16)]) -> Self {
+        let _installed = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let answers = answers
+            .iter()
+            .map(|(tenant, it)| (*tenant, StatusCode::from_u16(*it).unwrap()));
+        let receiver = Arc::new(Mutex::new(Receiver {
+            answers: answers.collect(),
+            taken: Vec::new(),
+        }));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap())
+            .parse()
+            .unwrap();
+        let router = axum::Router::new()
+            .fallback(receive)
+            .with_state(Arc::clone(&receiver));
+        Tasks::default().spawn("receiver", axum::serve(listener, router).into_future());
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            receiver,
+            url,
+            metrics: Metrics::default(),
+        }
+    }
+
+    /// One run of a process, which queues a sample for each tenant and time, until so many requests have had an outcome.
+    async fn run(&self, samples: &[(&str, u64)], max_bytes: usize, until: &[(&'static str, u64)]) {
+        let logs = Local::new(
+            takt_journal::Settings::in_dir(self.dir.path()),
+            takt_journal::Metrics::default(),
+        );
+        let taken = logs.take(Topic::SAMPLES).await.unwrap();
+        for (tenant, at) in samples {
+            let points = vec![Point {
+                value: 7.0,
+                is_new: true,
+                ..Point::default()
+            }];
+            let entities = vec![Entity {
+                labels: "z\x001\0".to_owned(),
+                points,
+            }];
+            let piece = Collection {
+                at: *at,
+                zero_at: 1,
+                common: "A\x001\0".to_owned(),
+                entities,
+                ..Collection::default()
+            };
+            let body = zstd::encode_all(&*piece.encode_to_vec(), 1).unwrap().into();
+            taken
+                .intake
+                .append_all(vec![Append::of(
+                    &TenantId::new(tenant).unwrap(),
+                    UnixNano(0),
+                    body,
+                )])
+                .await
+                .unwrap();
+        }
+        let endpoint = Endpoint {
+            name: "e".to_owned(),
+            url: self.url.clone(),
+            version: Version::Two,
+            authorization: None,
+            authorities: Vec::new(),
+            timeout: Duration::from_secs(20),
+        };
+        let queue = Queue::new(
+            taken,
+            vec![endpoint],
+            max_bytes,
+            &ViewHandle::default(),
+            self.metrics.clone(),
+        )
+        .unwrap();
+        let tasks = Tasks::default();
+        tasks.spawn("queue", queue.run(tasks.clone()));
+        let reached = eventually(Duration::from_secs(30), || async {
+            for (outcome, least) in until {
+                let labels = metrics::Outcome {
+                    endpoint: "e".to_owned(),
+                    outcome,
+                };
+                ensure!(
+                    self.metrics.requests.get_or_create(&labels).get() >= *least,
+                    "{outcome}"
+                );
+            }
+            Ok(())
+        });
+        reached.await.unwrap();
+        tasks.stop();
+        assert_eq!(tasks.drain(Duration::from_secs(20)).await, [""; 0]);
+    }
+
+    /// Of what has been taken since this was asked last.
+    fn times(&self) -> Vec<String> {
+        let mut taken = std::mem::take(&mut self.receiver.lock().taken);
+        taken.sort_by_key(|(tenant, _)| tenant.clone());
+        let time = |(tenant, it): (String, Request)| {
+            format!("{tenant}{}", it.timeseries[0].samples[1].timestamp)
+        };
+        taken.into_iter().map(time).collect()
+    }
+}
+
+#[tokio::test]
+async fn a_tenant_that_is_refused_holds_up_no_other_and_goes_on_after_a_restart() {
+    // With 204 and no header, it is one of 1.0 that has taken nothing.
+    let world = World::new(&[("a", 429), ("c", 400), ("d", 204), ("e", 404)]).await;
+    let samples = [
+        ("a", 2),
+        ("b", 2),
+        ("c", 2),
+        ("d", 2),
+        ("e", 2),
+        ("a", 3),
+        ("b", 3),
+    ];
+    world
+        .run(
+            &samples,
+            1 << 20,
+            &[("delivered", 2), ("refused", 1), ("retried", 3)],
+        )
+        .await;
+    let Request {
+        symbols,
+        timeseries,
+    } = world.receiver.lock().taken[0].1.clone();
+    let labels: Vec<_> = timeseries[0]
+        .labels_refs
+        .iter()
+        .map(|it| &*symbols[*it as usize])
+        .collect();
+    assert_eq!(
+        labels,
+        [
+            "A",
+            "1",
+            "__name__",
+            "traces_spanmetrics_calls_total",
+            "z",
+            "1"
+        ]
+    );
+    let samples: Vec<_> = timeseries[0]
+        .samples
+        .iter()
+        .map(|it| (it.value, it.timestamp))
+        .collect();
+    assert_eq!((&*symbols[0], samples), ("", vec![(0.0, 1), (7.0, 2)]));
+    assert_eq!(world.times(), ["b2", "b3"]);
+    world.receiver.lock().answers.clear();
+    world
+        .run(&[("a", 4), ("b", 4)], 1 << 20, &[("delivered", 8)])
+        .await;
+    assert_eq!(world.times(), ["a2", "a3", "a4", "b4", "d2", "e2"]);
+}
+
+#[tokio::test]
+async fn a_full_queue_drops_the_oldest() {
+    let world = World::new(&[("a", 503)]).await;
+    world
+        .run(&[("a", 2), ("a", 3), ("a", 4)], 100, &[("dropped", 2)])
+        .await;
+    world.receiver.lock().answers.clear();
+    world.run(&[], 1 << 20, &[("delivered", 1)]).await;
+    assert_eq!(world.times(), ["a4"]);
+}

@@ -1,0 +1,351 @@
+//! What is made of one tenant's spans. Pure: records and times in, series out.
+
+mod attributes;
+mod filter;
+mod graph;
+mod names;
+mod plan;
+mod spans;
+
+use std::collections::VecDeque;
+use std::hash::BuildHasher as _;
+use std::time::Duration;
+
+use foldhash::quality::FixedState;
+use hashbrown::HashSet;
+use takt_model::{GeneratorLimits, UnixNano};
+use takt_trace::walk::{self, Head};
+
+use self::attributes::{Span, Values};
+use self::graph::{Half, Waiting};
+use self::plan::Plan;
+use crate::collection::Collection;
+use crate::metrics::Counters;
+use crate::series::{Entity, Layout, Point, Table};
+use crate::{Settings, labels};
+
+/// So many records are remembered at most, to know them when their client sends them again.
+const MAX_REMEMBERED: usize = 1 << 16;
+const REMEMBERED_BYTES: usize = 32;
+/// Milliseconds between two looks for halves whose wait is over.
+const EXPIRE_EVERY: u64 = 1000;
+/// A collection is cut after so many samples, or bytes of labels that are written out: that is one request of remote write.
+const PIECE_SAMPLES: u64 = 2000;
+const PIECE_BYTES: u64 = 1 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Tenant {
+    plan: Plan,
+    /// The labels that all its series have.
+    common: String,
+    table: Table,
+    waiting: Waiting,
+    remembered: Remembered,
+    /// How far its log has come, when halves were looked at, and the last collection: milliseconds since the Unix epoch.
+    now: u64,
+    expired: u64,
+    collected: u64,
+}
+
+/// All of it that outlasts a process.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Saved {
+    #[prost(string, tag = "1")]
+    pub(crate) tenant: String,
+    #[prost(message, required, tag = "2")]
+    layout: Layout,
+    #[prost(message, repeated, tag = "3")]
+    entities: Vec<Entity>,
+    #[prost(message, repeated, tag = "4")]
+    halves: Vec<Half>,
+    /// Hashes of records, and when each came.
+    #[prost(fixed64, repeated, tag = "5")]
+    records: Vec<u64>,
+    #[prost(uint64, repeated, tag = "6")]
+    records_came: Vec<u64>,
+    #[prost(uint64, tag = "7")]
+    now: u64,
+    #[prost(uint64, tag = "8")]
+    collected: u64,
+}
+
+/// A client that has heard no answer sends the same bytes again, and the journal may have both.
+#[derive(Debug, Default)]
+struct Remembered {
+    hashes: HashSet<u64>,
+    /// With when they came, the oldest first.
+    in_order: VecDeque<(u64, u64)>,
+}
+
+impl Tenant {
+    /// # Errors
+    /// When an override cannot be read, though it was checked.
+    pub(crate) fn new(
+        saved: Saved,
+        limits: &GeneratorLimits,
+        settings: &Settings,
+        common: String,
+        counters: Counters,
+    ) -> Result<Self, String> {
+        let mut tenant = Self {
+            plan: Plan::new(limits, settings, &common)?,
+            common,
+            table: Table::new(saved.layout, saved.entities, counters),
+            waiting: Waiting::default(),
+            remembered: Remembered::default(),
+            now: saved.now,
+            expired: saved.now,
+            collected: saved.collected,
+        };
+        for half in saved.halves {
+            tenant.waiting.put(half);
+        }
+        for (hash, came) in saved.records.into_iter().zip(saved.records_came) {
+            tenant.remembered.insert(hash, came);
+        }
+        tenant.follow_plan();
+        Ok(tenant)
+    }
+
+    pub(crate) fn save(&self, tenant: &str) -> Saved {
+        let (records, records_came) = self.remembered.in_order.iter().copied().unzip();
+        Saved {
+            tenant: tenant.to_owned(),
+            layout: self.table.layout.clone(),
+            entities: self.table.entities().to_vec(),
+            halves: self.waiting.halves().cloned().collect(),
+            records,
+            records_came,
+            now: self.now,
+            collected: self.collected,
+        }
+    }
+
+    /// Series go on wherever they mean the same as before. Whether anything has changed.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub(crate) fn configure(
+        &mut self,
+        limits: &GeneratorLimits,
+        settings: &Settings,
+    ) -> Result<bool, String> {
+        let is_other = *limits != self.plan.limits;
+        if is_other {
+            self.plan = Plan::new(limits, settings, &self.common)?;
+            self.follow_plan();
+        }
+        Ok(is_other)
+    }
+
+    fn follow_plan(&mut self) {
+        let (plan, table) = (&self.plan, &mut self.table);
+        let before = std::mem::replace(&mut table.layout, plan.layout.clone());
+        table.bounds = plan.bounds;
+        table.retain(|point| {
+            let metric = point.metric();
+            plan.metrics.contains(&metric) && before.shape(metric) == plan.layout.shape(metric)
+        });
+        if plan.graph.is_none() {
+            self.waiting = Waiting::default();
+        }
+    }
+
+    /// Counts the spans of an encoded `ExportTraceServiceRequest`. It grows while it takes less than what is `left` of the memory.
+    pub(crate) fn count(&mut self, request: &[u8], received: UnixNano, left: usize) {
+        let at = milliseconds(received);
+        self.pass(at);
+        if !self
+            .remembered
+            .insert(FixedState::default().hash_one(request), at)
+        {
+            self.table.counters.repeated_requests.inc();
+            return;
+        }
+        // Both move as it grows, and meet half way.
+        self.table.room = self
+            .bytes()
+            .midpoint(left)
+            .saturating_sub(self.remembered.bytes());
+        let Self {
+            plan,
+            table,
+            waiting,
+            ..
+        } = self;
+        let timely = received.minus(plan.slack).0..=received.plus(plan.slack).0;
+        let (mut resource, mut own, mut scratch) =
+            (Values::default(), Values::default(), String::new());
+        let (mut spans, mut untimely) = (0, 0);
+        for batch in walk::batches(request) {
+            resource.pick(&plan.keys, walk::resource_attributes(batch));
+            let (mut has_spans, mut is_described) = (false, false);
+            for encoded in walk::spans(batch) {
+                spans += 1;
+                let Some(head) = Head::of(encoded).ok().filter(|it| timely.contains(&it.end))
+                else {
+                    untimely += 1;
+                    continue;
+                };
+                has_spans = true;
+                own.pick(&plan.keys, walk::span_attributes(encoded));
+                let name = labels::value(head.name);
+                let span = Span {
+                    head: &head,
+                    name: &name,
+                    own: &own,
+                    resource: &resource,
+                    bytes: encoded.len(),
+                    at,
+                };
+                if let Some(metrics) = &plan.spans
+                    && metrics.count(&span, table, &mut scratch)
+                    && !std::mem::replace(&mut is_described, true)
+                {
+                    metrics.describe(batch, &span, table, &mut scratch);
+                }
+                if let Some(graph) = &plan.graph {
+                    graph.count(&span, waiting, table, &mut scratch);
+                }
+            }
+            if let Some(hosts) = plan.hosts.as_ref().filter(|_| has_spans) {
+                hosts.describe(&resource, at, table, &mut scratch);
+            }
+        }
+        table.counters.spans.inc_by(spans);
+        table.counters.untimely_spans.inc_by(untimely);
+    }
+
+    /// All that came before `now` has been counted. Whether that has changed anything.
+    pub(crate) fn pass(&mut self, now: u64) -> bool {
+        // Not the later of the two: a clock that was wrong for a moment would stop all waits from ending.
+        self.now = now;
+        if now.abs_diff(self.expired) < EXPIRE_EVERY {
+            return false;
+        }
+        self.expired = now;
+        // Later than that, its spans are not counted anyway.
+        self.remembered
+            .forget(now.saturating_sub(2 * whole_milliseconds(self.plan.slack)));
+        self.expire(now)
+    }
+
+    /// No more spans will come.
+    pub(crate) fn finish(&mut self) {
+        self.expire(u64::MAX);
+    }
+
+    fn expire(&mut self, now: u64) -> bool {
+        let graph = self.plan.graph.as_ref();
+        graph.is_some_and(|graph| graph.expire(now, &mut self.waiting, &mut self.table))
+    }
+
+    /// Whether a collection is due at `now`. Those of one `phase` come at the same moments, and share a checkpoint.
+    pub(crate) fn is_due(&self, now: u64, phase: u64) -> bool {
+        let interval = whole_milliseconds(self.plan.interval).max(1);
+        (now + phase) / interval != (self.collected + phase) / interval
+    }
+
+    /// Ends series that are stale, and hands the others out if they are to be sent. Whether that has changed anything.
+    pub(crate) fn collect(
+        &mut self,
+        now: u64,
+        stale: Duration,
+        out: Option<impl FnMut(Collection)>,
+    ) -> bool {
+        let oldest = self.now.saturating_sub(whole_milliseconds(stale));
+        let lives = |point: &Point| point.updated >= oldest || point.is_new;
+        let mut points = self.table.entities().iter().flat_map(|it| &it.points);
+        let has_changed = !points.all(lives) && self.table.retain(|point| lives(point));
+        let earliest = now.saturating_sub(whole_milliseconds(self.plan.interval));
+        let zero_at = (self.collected.max(earliest) + 1).min(now.saturating_sub(1));
+        if let Some(out) = out.filter(|_| self.plan.is_sent) {
+            let pieces = self.pieces().map(|piece| Collection {
+                at: now,
+                zero_at,
+                ..piece
+            });
+            pieces.for_each(out);
+        }
+        self.collected = now;
+        self.table.collected() || has_changed
+    }
+
+    /// Copies of its series, of no time yet.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = Collection> {
+        let (layout, mut rest) = (&self.table.layout, self.table.entities());
+        std::iter::from_fn(move || {
+            let (mut samples, mut bytes) = (0, 0);
+            let fit = rest.iter().take_while(|entity| {
+                let has_room = samples < PIECE_SAMPLES && bytes < PIECE_BYTES;
+                let own: u64 = entity
+                    .points
+                    .iter()
+                    .map(|it| layout.cost(it.metric()).0)
+                    .sum();
+                samples += own;
+                bytes += own * entity.labels.len() as u64;
+                has_room
+            });
+            let entities = rest.split_off(..fit.count()).filter(|it| !it.is_empty())?;
+            Some(Collection {
+                layout: layout.clone(),
+                common: self.common.clone(),
+                entities: entities.to_vec(),
+                ..Collection::default()
+            })
+        })
+    }
+
+    /// Whether forgetting it would change nothing.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bytes() == 0
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.table.bytes() + self.waiting.bytes() + self.remembered.bytes()
+    }
+
+    /// As Prometheus counts them, and the gauge that they are told by.
+    pub(crate) fn series(&self) -> (u64, &Counters) {
+        (self.table.series(), &self.table.counters)
+    }
+}
+
+impl Remembered {
+    /// Whether it is new.
+    fn insert(&mut self, hash: u64, came: u64) -> bool {
+        let is_new = self.hashes.insert(hash);
+        if is_new {
+            self.in_order.push_back((hash, came));
+            self.forget(0);
+        }
+        is_new
+    }
+
+    /// Those that came `before`, and the oldest of too many.
+    fn forget(&mut self, before: u64) {
+        while let Some((hash, came)) = self.in_order.front()
+            && (*came < before || self.in_order.len() > MAX_REMEMBERED)
+        {
+            self.hashes.remove(hash);
+            self.in_order.pop_front();
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.in_order.len() * REMEMBERED_BYTES
+    }
+}
+
+/// Since the Unix epoch.
+pub(crate) fn milliseconds(time: UnixNano) -> u64 {
+    time.0 / 1_000_000
+}
+
+pub(crate) fn whole_milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

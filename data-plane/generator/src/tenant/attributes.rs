@@ -1,0 +1,198 @@
+//! The few attributes that metrics ask for, picked from a span and its resource in one walk over each.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use takt_model::format_float;
+use takt_trace::Dict;
+use takt_trace::walk::{self, AnyValue, Head};
+
+use crate::labels::{self, MAX_VALUE_BYTES};
+
+/// What lies deeper in an array or a map is written as `null`.
+const MAX_DEPTH: usize = 8;
+
+/// The names that are asked for.
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    names: Dict,
+    /// A bit for each of their lengths, modulo 64: most attributes are passed over without a hash.
+    lengths: u64,
+}
+
+/// One of them.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Key(usize);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Type {
+    String,
+    Bool,
+    Int,
+    Float,
+    Other,
+}
+
+/// The value of an attribute, as a label has it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Value<'a> {
+    pub(super) text: Cow<'a, str>,
+    pub(super) kind: Type,
+}
+
+/// What a span or a resource has of the keys.
+#[derive(Debug, Default)]
+pub(super) struct Values<'a>(Vec<Option<Value<'a>>>);
+
+/// All that is known of one span.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Span<'s, 'a> {
+    pub(super) head: &'s Head<'a>,
+    pub(super) name: &'s str,
+    pub(super) own: &'s Values<'a>,
+    pub(super) resource: &'s Values<'a>,
+    /// Of its message.
+    pub(super) bytes: usize,
+    /// When it came, in milliseconds since the Unix epoch.
+    pub(super) at: u64,
+}
+
+impl Keys {
+    pub(super) fn key(&mut self, name: &str) -> Key {
+        self.lengths |= 1 << (name.len() % 64);
+        Key(self.names.intern(name.as_bytes()) as usize)
+    }
+
+    pub(super) fn all<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) -> Vec<Key> {
+        names.into_iter().map(|name| self.key(name)).collect()
+    }
+}
+
+impl<'a> Values<'a> {
+    /// Forgets what it had. Of two attributes with one key the first stands.
+    pub(super) fn pick(
+        &mut self,
+        keys: &Keys,
+        attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    ) {
+        self.0.clear();
+        self.0.resize_with(keys.names.len(), || None);
+        for (name, encoded) in attributes {
+            if keys.lengths >> (name.len() % 64) & 1 == 1
+                && let Some(code) = keys.names.find(name)
+                && let none @ None = &mut self.0[code as usize]
+            {
+                *none = Value::of(encoded);
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) fn get(&self, key: Key) -> Option<&Value<'a>> {
+        self.0[key.0].as_ref()
+    }
+
+    /// Empty where it has none.
+    #[inline]
+    pub(super) fn text(&self, key: Key) -> &str {
+        self.get(key).map_or("", |value| &value.text)
+    }
+}
+
+impl<'a> Value<'a> {
+    #[inline]
+    pub(super) fn of(encoded: &'a [u8]) -> Option<Self> {
+        let (kind, text) = match AnyValue::of(encoded)? {
+            AnyValue::String(text) => (Type::String, labels::value(text)),
+            AnyValue::Bool(flag) => (Type::Bool, if flag { "true" } else { "false" }.into()),
+            AnyValue::Int(number) => (Type::Int, number.to_string().into()),
+            AnyValue::Float(number) => (Type::Float, format_float(number).into()),
+            AnyValue::Bytes(bytes) => (Type::Other, base64(bytes).into()),
+            AnyValue::Array(_) | AnyValue::Map(_) => {
+                let mut text = String::new();
+                json(&mut text, encoded, MAX_DEPTH);
+                text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
+                (Type::Other, text.into())
+            }
+        };
+        Some(Self { text, kind })
+    }
+}
+
+impl<'s> Span<'s, '_> {
+    /// That of the resource, or else its own; empty where neither has one.
+    #[inline]
+    pub(super) fn text(&self, key: Key) -> &'s str {
+        let value = self.resource.get(key).or_else(|| self.own.get(key));
+        value.map_or("", |value| &value.text)
+    }
+
+    /// The first that is not empty.
+    pub(super) fn first(&self, keys: &[Key]) -> &'s str {
+        let mut texts = keys.iter().map(|key| self.text(*key));
+        texts.find(|text| !text.is_empty()).unwrap_or_default()
+    }
+
+    /// As OTLP calls it.
+    pub(super) fn kind(&self) -> &'static str {
+        match self.head.kind {
+            1 => "SPAN_KIND_INTERNAL",
+            2 => "SPAN_KIND_SERVER",
+            3 => "SPAN_KIND_CLIENT",
+            4 => "SPAN_KIND_PRODUCER",
+            5 => "SPAN_KIND_CONSUMER",
+            _ => "SPAN_KIND_UNSPECIFIED",
+        }
+    }
+
+    /// As OTLP calls it.
+    pub(super) fn status(&self) -> &'static str {
+        match self.head.status {
+            1 => "STATUS_CODE_OK",
+            2 => "STATUS_CODE_ERROR",
+            _ => "STATUS_CODE_UNSET",
+        }
+    }
+}
+
+/// Between two times in nanoseconds; none if the second is the earlier.
+pub(super) fn seconds(from: u64, to: u64) -> f64 {
+    to.saturating_sub(from) as f64 / 1e9
+}
+
+fn base64(bytes: &[u8]) -> String {
+    STANDARD.encode(&bytes[..bytes.len().min(MAX_VALUE_BYTES / 4 * 3)])
+}
+
+/// Stops soon after it is too long for a label.
+fn json(out: &mut String, encoded: &[u8], depth: usize) {
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let mut nested = |brackets: [char; 2],
+                      all: &mut dyn Iterator<Item = (Option<&[u8]>, &[u8])>| {
+        out.push(brackets[0]);
+        for (at, (key, value)) in all.enumerate() {
+            if out.len() > MAX_VALUE_BYTES {
+                break;
+            }
+            out.extend((at > 0).then_some(','));
+            out.extend(key.map(|key| quoted(&labels::value(key)) + ":"));
+            json(out, value, depth - 1);
+        }
+        out.push(brackets[1]);
+    };
+    match AnyValue::of(encoded).filter(|_| depth > 0) {
+        None => out.push_str("null"),
+        Some(AnyValue::Array(array)) => {
+            nested(['[', ']'], &mut walk::items(array).map(|it| (None, it)))
+        }
+        Some(AnyValue::Map(map)) => nested(
+            ['{', '}'],
+            &mut walk::members(map).map(|(key, it)| (Some(key), it)),
+        ),
+        Some(_) => out.extend(Value::of(encoded).map(|value| match value.kind {
+            Type::String | Type::Other => quoted(&value.text),
+            Type::Bool | Type::Int | Type::Float => value.text.into_owned(),
+        })),
+    }
+}

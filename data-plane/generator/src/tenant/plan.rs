@@ -1,0 +1,240 @@
+//! A tenant's overrides, as what is to be done with each span.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use takt_model::{FilterPolicy, GeneratorLimits, parse_duration};
+use takt_policy::trace_state;
+
+use super::attributes::{Key, Keys, Span, Type};
+use super::filter::Filter;
+use super::graph::GraphPlan;
+use super::spans::{HostInfo, SpanMetrics};
+use crate::Settings;
+use crate::histogram::Shape;
+use crate::labels;
+use crate::series::{Bounds, Layout, Metric};
+
+/// Also where a tenant sets no bound.
+const MAX_NATIVE_BUCKETS: u64 = 1024;
+/// Of the smallest probability that a trace state can tell.
+const MAX_WEIGHT: f64 = (1u64 << 56) as f64;
+
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub(super) limits: GeneratorLimits,
+    pub(super) keys: Keys,
+    pub(super) spans: Option<SpanMetrics>,
+    pub(super) graph: Option<GraphPlan>,
+    pub(super) hosts: Option<HostInfo>,
+    /// All that are made.
+    pub(super) metrics: Vec<Metric>,
+    pub(super) layout: Layout,
+    pub(super) bounds: Bounds,
+    pub(super) slack: Duration,
+    pub(super) interval: Duration,
+    pub(super) is_sent: bool,
+}
+
+/// The overrides under one prefix.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Section<'a> {
+    limits: &'a GeneratorLimits,
+    prefix: &'static str,
+    /// The labels that every series has.
+    common: &'a str,
+}
+
+/// How many spans one stands for, where its sender has sampled.
+#[derive(Debug)]
+pub(super) struct Multiplier {
+    by_trace_state: bool,
+    /// The attribute with the probability.
+    key: Option<Key>,
+}
+
+impl Plan {
+    /// # Errors
+    /// When an override cannot be read, though it was checked.
+    pub(super) fn new(
+        limits: &GeneratorLimits,
+        settings: &Settings,
+        common: &str,
+    ) -> Result<Self, String> {
+        let section = |prefix| Section {
+            limits,
+            prefix,
+            common,
+        };
+        let (all, mut keys) = (section(""), Keys::default());
+        let (spans, graph) = (
+            section("processor.span_metrics."),
+            section("processor.service_graphs."),
+        );
+        let hosts = section("processor.host_info.");
+        let [of_spans, of_graph, of_hosts] = metrics(all, spans, graph);
+        let trace_label = Some(all.text("trace_id_label_name")).filter(|it| !it.is_empty());
+        let or_default = |name, default| {
+            all.duration(name)
+                .filter(|it| !it.is_zero())
+                .unwrap_or(default)
+        };
+        Ok(Self {
+            limits: limits.clone(),
+            metrics: [&of_spans[..], &of_graph, &of_hosts].concat(),
+            spans: (!of_spans.is_empty())
+                .then(|| SpanMetrics::new(of_spans, spans, all, &mut keys))
+                .transpose()?,
+            graph: (!of_graph.is_empty())
+                .then(|| GraphPlan::new(of_graph, graph, settings.edge_wait, &mut keys))
+                .transpose()?,
+            hosts: (!of_hosts.is_empty()).then(|| HostInfo::new(hosts, &mut keys)),
+            keys,
+            layout: Layout {
+                of_spans: shape(all, spans)?,
+                of_edges: shape(all, graph)?,
+                host_metric: hosts.text("metric_name").to_owned(),
+                trace_label: trace_label.unwrap_or("traceID").to_owned(),
+            },
+            bounds: Bounds {
+                series: all.number("max_active_series")?,
+                entities: all.number("max_active_entities")?,
+                values_of_label: all.number("max_cardinality_per_label")?,
+            },
+            slack: or_default("ingestion_time_range_slack", Duration::from_secs(30)),
+            interval: or_default("collection_interval", settings.collection_interval),
+            is_sent: !all.flag("disable_collection"),
+        })
+    }
+}
+
+/// Those of each processor.
+fn metrics(all: Section<'_>, spans: Section<'_>, graph: Section<'_>) -> [Vec<Metric>; 3] {
+    use Metric::{
+        Calls, ClientSeconds, ConnectionInfo, FailedRequests, HostInfo, Latency, MessagingSeconds,
+        Requests, ServerSeconds, Size, TargetInfo,
+    };
+    let mut made: [Vec<Metric>; 3] = Default::default();
+    for processor in all.list("processors") {
+        let (of, metrics): (usize, &[Metric]) = match processor {
+            "span-metrics" => (0, &[Calls, Latency, Size]),
+            "span-metrics-count" => (0, &[Calls]),
+            "span-metrics-latency" => (0, &[Latency]),
+            "span-metrics-size" => (0, &[Size]),
+            "service-graphs" => (1, &[Requests, FailedRequests, ServerSeconds, ClientSeconds]),
+            "service-graphs-request" => (1, &[Requests, FailedRequests]),
+            "service-graphs-latency" => (1, &[ServerSeconds, ClientSeconds]),
+            "service-graphs-connection-info" => (1, &[ConnectionInfo]),
+            _ => (2, &[HostInfo]),
+        };
+        made[of].extend(metrics);
+    }
+    if !made[0].is_empty() && spans.flag("enable_target_info") {
+        made[0].push(TargetInfo);
+    }
+    if made[1].contains(&ServerSeconds) && graph.flag("enable_messaging_system_latency_histogram") {
+        made[1].push(MessagingSeconds);
+    }
+    made.map(|mut metrics| {
+        metrics.sort_unstable();
+        metrics.dedup();
+        metrics
+    })
+}
+
+fn shape(all: Section<'_>, processor: Section<'_>) -> Result<Shape, String> {
+    let (mode, bounds) = (
+        all.text("generate_native_histograms"),
+        processor.list("histogram_buckets"),
+    );
+    let bounds: Result<_, _> = bounds.map(f64::from_str).collect();
+    let mut shape = Shape {
+        bounds: bounds.map_err(|error| format!("`histogram_buckets`: {error}"))?,
+        is_classic: mode != "native",
+        ..Shape::default()
+    };
+    if mode != "classic" {
+        shape.schema = Some(Shape::schema_for(
+            all.number("native_histogram_bucket_factor")?,
+        ));
+        shape.max_native_buckets = match all.number("native_histogram_max_bucket_number")? {
+            0 => MAX_NATIVE_BUCKETS,
+            most => MAX_NATIVE_BUCKETS.min(most),
+        };
+    }
+    Ok(shape)
+}
+
+impl<'a> Section<'a> {
+    pub(super) fn text(self, name: &str) -> &'a str {
+        self.limits.get(&format!("{}{name}", self.prefix))
+    }
+
+    pub(super) fn flag(self, name: &str) -> bool {
+        self.text(name) == "true"
+    }
+
+    pub(super) fn list(self, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.text(name).split(',').filter(|item| !item.is_empty())
+    }
+
+    pub(super) fn json<T: DeserializeOwned>(self, name: &str) -> Result<T, String> {
+        serde_json::from_str(self.text(name)).map_err(|error| format!("`{name}`: {error}"))
+    }
+
+    fn number<T: FromStr>(self, name: &str) -> Result<T, String> {
+        self.text(name)
+            .parse()
+            .map_err(|_| format!("`{name}` is no number"))
+    }
+
+    fn duration(self, name: &str) -> Option<Duration> {
+        parse_duration(self.text(name)).ok()
+    }
+
+    /// The labels that no attribute may become: the common ones, and some of a processor's `own`.
+    pub(super) fn taken(self, own: &[&str]) -> Vec<String> {
+        let common = labels::pairs(self.common).map(|(name, _)| name);
+        common
+            .chain(own.iter().copied())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    pub(super) fn filter(self, keys: &mut Keys) -> Result<Filter, String> {
+        Filter::new(&self.json::<Vec<FilterPolicy>>("filter_policies")?, keys)
+    }
+
+    pub(super) fn multiplier(self, keys: &mut Keys) -> Multiplier {
+        Multiplier {
+            by_trace_state: self.flag("enable_tracestate_span_multiplier"),
+            key: self
+                .list("span_multiplier_key")
+                .next()
+                .map(|name| keys.key(name)),
+        }
+    }
+}
+
+impl Multiplier {
+    #[inline]
+    pub(super) fn of(&self, span: &Span<'_, '_>) -> f64 {
+        if self.by_trace_state
+            && let Ok(state) = str::from_utf8(span.head.trace_state)
+            && trace_state::threshold(state).is_some()
+        {
+            return trace_state::weight(state);
+        }
+        let value = self
+            .key
+            .and_then(|key| span.own.get(key).or_else(|| span.resource.get(key)));
+        let probability = value
+            .filter(|it| it.kind == Type::Float)
+            .and_then(|it| it.text.parse().ok());
+        let weight = probability
+            .map(f64::recip)
+            .filter(|it| *it > 0.0 && *it <= MAX_WEIGHT);
+        weight.unwrap_or(1.0)
+    }
+}

@@ -1,0 +1,302 @@
+//! The processors that look at one span or resource at a time: `span-metrics` and `host-info`.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use takt_model::{DimensionMapping, TraceId};
+use takt_trace::walk::{self, padded};
+
+use super::attributes::{Key, Keys, Span, Type, Value, Values, seconds};
+use super::filter::Filter;
+use super::names::clustered;
+use super::plan::{Multiplier, Section};
+use crate::histogram::Observed;
+use crate::labels;
+use crate::series::{Metric, Table};
+
+const INTRINSICS: [&str; 5] = [
+    "service",
+    "span_name",
+    "span_kind",
+    "status_code",
+    "status_message",
+];
+/// The attributes that `job` and `instance` are made of.
+const IDENTITY: [&str; 3] = ["service.namespace", "service.name", "service.instance.id"];
+
+#[derive(Debug)]
+pub(super) struct SpanMetrics {
+    /// Of each span.
+    metrics: Vec<Metric>,
+    /// In the order of their names.
+    labels: Vec<(String, Source)>,
+    filter: Filter,
+    multiplier: Multiplier,
+    target: Option<TargetInfo>,
+}
+
+/// Where the value of a label comes from.
+#[derive(Debug, Clone)]
+enum Source {
+    Name,
+    /// It is only counted how many would change, in a dry run.
+    ClusteredName {
+        is_dry_run: bool,
+    },
+    Kind,
+    Status,
+    Message,
+    Resource(Key),
+    Attribute(Key),
+    /// The namespace, if there is one, and the service.
+    Job(Key, Key),
+    /// Those that are not empty.
+    Joined(Vec<Key>, String),
+}
+
+#[derive(Debug)]
+struct TargetInfo {
+    identity: Vec<(&'static str, Source)>,
+    excluded: Vec<String>,
+    taken: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct HostInfo(Vec<(Key, String)>);
+
+impl SpanMetrics {
+    pub(super) fn new(
+        mut metrics: Vec<Metric>,
+        own: Section<'_>,
+        all: Section<'_>,
+        keys: &mut Keys,
+    ) -> Result<Self, String> {
+        let [namespace, service, instance] = IDENTITY.map(|name| keys.key(name));
+        let name = match all.text("span_name_sanitization") {
+            "" => Source::Name,
+            mode => Source::ClusteredName {
+                is_dry_run: mode == "dry_run",
+            },
+        };
+        let toggles: BTreeMap<String, bool> = own.json("intrinsic_dimensions")?;
+        let sources = [
+            Source::Resource(service),
+            name,
+            Source::Kind,
+            Source::Status,
+            Source::Message,
+        ];
+        let intrinsics = INTRINSICS.map(str::to_owned).into_iter().zip(sources);
+        let mut labels: BTreeMap<String, Source> = intrinsics
+            .filter(|(name, _)| {
+                toggles
+                    .get(name)
+                    .copied()
+                    .unwrap_or(name != "status_message")
+            })
+            .collect();
+        let mut taken = own.taken(&INTRINSICS);
+        let target = metrics.pop_if(|last| *last == Metric::TargetInfo).map(|_| {
+            let mut identity = vec![("job", Source::Job(namespace, service))];
+            identity.extend(
+                own.flag("enable_instance_label")
+                    .then_some(("instance", Source::Resource(instance))),
+            );
+            labels.extend(
+                identity
+                    .iter()
+                    .map(|(name, source)| ((*name).to_owned(), source.clone())),
+            );
+            taken.extend(["job", "instance"].map(str::to_owned));
+            let excluded = own.list("target_info_excluded_dimensions").chain(IDENTITY);
+            TargetInfo {
+                identity,
+                excluded: excluded.map(str::to_owned).collect(),
+                taken: taken.clone(),
+            }
+        });
+        let label = |name: &str| labels::name(name, |it| taken.iter().any(|taken| taken == it));
+        for name in own.list("dimensions") {
+            labels.insert(label(name), Source::Attribute(keys.key(name)));
+        }
+        for mapping in own.json::<Vec<DimensionMapping>>("dimension_mappings")? {
+            let sources = keys.all(mapping.source_labels.iter().map(String::as_str));
+            let join = labels::value(mapping.join.as_bytes()).into_owned();
+            labels.insert(label(&mapping.name), Source::Joined(sources, join));
+        }
+        Ok(Self {
+            metrics,
+            labels: labels.into_iter().collect(),
+            filter: own.filter(keys)?,
+            multiplier: own.multiplier(keys),
+            target,
+        })
+    }
+
+    /// Whether it was counted. `scratch` is anybody's afterwards.
+    pub(super) fn count(
+        &self,
+        span: &Span<'_, '_>,
+        table: &mut Table,
+        scratch: &mut String,
+    ) -> bool {
+        if !self.filter.keeps(span) {
+            table.counters.filtered_spans.inc();
+            return false;
+        }
+        scratch.clear();
+        for (name, source) in &self.labels {
+            if scratch.len() <= labels::MAX_BYTES {
+                labels::push(scratch, name, &source.value(span, table));
+            }
+        }
+        let weight = self.multiplier.of(span);
+        let mut updates = [(Metric::Calls, weight); 3];
+        for (update, metric) in updates.iter_mut().zip(&self.metrics) {
+            *update = match metric {
+                Metric::Latency => (*metric, seconds(span.head.start, span.head.end)),
+                Metric::Size => (*metric, span.bytes as f64),
+                _ => (*metric, weight),
+            };
+        }
+        let of = Observed {
+            trace: TraceId(padded(span.head.trace_id)),
+            weight,
+            at: span.at,
+        };
+        table.record(scratch, &updates[..self.metrics.len()], of);
+        true
+    }
+
+    /// Tells of the resource of a `batch`, of which `span` has been counted.
+    pub(super) fn describe(
+        &self,
+        batch: &[u8],
+        span: &Span<'_, '_>,
+        table: &mut Table,
+        scratch: &mut String,
+    ) {
+        let Some(TargetInfo {
+            identity,
+            excluded,
+            taken,
+        }) = &self.target
+        else {
+            return;
+        };
+        let identity = identity
+            .iter()
+            .map(|(name, source)| ((*name).to_owned(), source.value(span, table)));
+        let mut all: BTreeMap<String, Cow<'_, str>> =
+            identity.filter(|(_, value)| !value.is_empty()).collect();
+        let (identities, mut bytes) = (all.len(), 0);
+        for (key, encoded) in walk::resource_attributes(batch) {
+            let key = labels::value(key);
+            if key.starts_with(|first: char| !first.is_ascii_digit())
+                && !excluded.iter().any(|it| *it == key)
+                && let Some(value) = Value::of(encoded).filter(|it| !it.text.is_empty())
+                && bytes <= labels::MAX_BYTES
+            {
+                let name = labels::name(&key, |it| taken.iter().any(|taken| taken == it));
+                bytes += name.len() + value.text.len();
+                all.entry(name).or_insert(value.text);
+            }
+        }
+        if identities > 0 && all.len() > identities {
+            scratch.clear();
+            all.iter()
+                .for_each(|(name, value)| labels::push(scratch, name, value));
+            table.record(scratch, &[(Metric::TargetInfo, 1.0)], info(span.at));
+        }
+    }
+}
+
+impl Source {
+    #[inline]
+    fn value<'s>(&self, span: &Span<'s, '_>, table: &Table) -> Cow<'s, str> {
+        match self {
+            Self::Name => span.name.into(),
+            Self::Kind => span.kind().into(),
+            Self::Status => span.status().into(),
+            Self::Message => labels::value(span.head.message),
+            Self::Resource(key) => span.resource.text(*key).into(),
+            Self::Attribute(key) => span.text(*key).into(),
+            Self::ClusteredName { is_dry_run } => {
+                let name = clustered(span.name);
+                table
+                    .counters
+                    .sanitized
+                    .inc_by(matches!(name, Cow::Owned(_)).into());
+                if *is_dry_run {
+                    span.name.into()
+                } else {
+                    cut(name)
+                }
+            }
+            Self::Job(namespace, service) => {
+                match [namespace, service].map(|it| span.resource.text(*it)) {
+                    ["", service] | [_, service @ ""] => service.into(),
+                    both => cut(both.join("/").into()),
+                }
+            }
+            Self::Joined(keys, join) => {
+                let mut joined = String::new();
+                for text in keys.iter().map(|key| span.text(*key)) {
+                    if !text.is_empty() && joined.len() < labels::MAX_VALUE_BYTES {
+                        joined.extend([if joined.is_empty() { "" } else { join }, text]);
+                    }
+                }
+                cut(joined.into())
+            }
+        }
+    }
+}
+
+impl HostInfo {
+    pub(super) fn new(own: Section<'_>, keys: &mut Keys) -> Self {
+        let names = own.list("host_identifiers");
+        Self(
+            names
+                .map(|name| (keys.key(name), name.to_owned()))
+                .collect(),
+        )
+    }
+
+    pub(super) fn describe(
+        &self,
+        resource: &Values<'_>,
+        at: u64,
+        table: &mut Table,
+        scratch: &mut String,
+    ) {
+        let found = self.0.iter().find_map(|(key, source)| {
+            let id = resource
+                .get(*key)
+                .filter(|it| it.kind == Type::String && !it.text.is_empty());
+            Some((&id?.text, source))
+        });
+        if let Some((id, source)) = found {
+            scratch.clear();
+            labels::push(scratch, "grafana_host_id", id);
+            labels::push(scratch, "host_source", source);
+            table.record(scratch, &[(Metric::HostInfo, 1.0)], info(at));
+        }
+    }
+}
+
+fn cut(mut text: Cow<'_, str>) -> Cow<'_, str> {
+    if text.len() > labels::MAX_VALUE_BYTES {
+        let end = text.floor_char_boundary(labels::MAX_VALUE_BYTES);
+        text.to_mut().truncate(end);
+    }
+    text
+}
+
+/// A gauge has neither a weight nor exemplars.
+fn info(at: u64) -> Observed {
+    Observed {
+        trace: TraceId::default(),
+        weight: 1.0,
+        at,
+    }
+}

@@ -1,0 +1,597 @@
+use std::time::Duration;
+
+use expect_test::{Expect, expect};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind::{
+    self, Client, Consumer, Producer, Server,
+};
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
+use prost::Message as _;
+use serde_json::{Value as Json, json};
+use takt_follower::View;
+use takt_journal::{Offset, Record};
+use takt_model::{Limits, OverridesPatch, TenantId, UnixNano};
+
+use crate::collection::Collection;
+use crate::state::Checkpoint;
+use crate::{Format, Metrics, Settings, State};
+
+const NOW: UnixNano = UnixNano::from_secs(1_000_000);
+const MILLISECOND: u64 = 1_000_000;
+
+struct World {
+    state: State,
+    view: View,
+    tenant: TenantId,
+    now: UnixNano,
+}
+
+impl World {
+    /// Overrides are `name=value` below `metrics_generator`; `spans.` and `graph.` stand for the processors.
+    fn new(overrides: &[&str]) -> Self {
+        Self::with(Settings::default(), overrides)
+    }
+
+    fn with(settings: Settings, overrides: &[&str]) -> Self {
+        let state = State::new("i", settings, Metrics::default());
+        let mut world = Self {
+            state,
+            view: View::default(),
+            tenant: TenantId::single(),
+            now: NOW,
+        };
+        world.configure(overrides);
+        world
+    }
+
+    fn configure(&mut self, overrides: &[&str]) {
+        let mut patch = OverridesPatch::default();
+        for (name, value) in overrides.iter().map(|it| it.split_once('=').unwrap()) {
+            let name = name
+                .replace("spans.", "processor.span_metrics.")
+                .replace("graph.", "processor.service_graphs.");
+            patch
+                .set(&format!("metrics_generator.{name}"), value)
+                .unwrap();
+        }
+        self.view.defaults = patch.over(&Limits::default()).into();
+        self.state.configure(&self.view);
+    }
+
+    /// A resource is its service, or all its attributes.
+    fn send(&mut self, resource: Json, spans: impl IntoIterator<Item = Span>) {
+        let resource = if resource.is_string() {
+            json!({ "service.name": resource })
+        } else {
+            resource
+        };
+        let resource_spans = vec![ResourceSpans {
+            resource: Some(Resource {
+                attributes: attributes(resource),
+                ..Resource::default()
+            }),
+            scope_spans: vec![ScopeSpans {
+                spans: spans.into_iter().collect(),
+                ..ScopeSpans::default()
+            }],
+            ..ResourceSpans::default()
+        }];
+        let body = ExportTraceServiceRequest { resource_spans }
+            .encode_to_vec()
+            .into();
+        let record = Record {
+            offset: Offset(0),
+            tenant: self.tenant.clone(),
+            received: self.now,
+            origin: None,
+            body,
+        };
+        self.state.count(&record, &self.view);
+    }
+
+    fn wait(&mut self, seconds: u64) {
+        self.now = self.now.plus(Duration::from_secs(seconds));
+        self.state.pass(self.now);
+    }
+
+    fn restart(&mut self) {
+        let packed = self.state.pack(&Checkpoint::default()).unwrap();
+        self.state = State::new("i", Settings::default(), Metrics::default());
+        self.state
+            .restore(Checkpoint::unpack(&packed).unwrap().tenants, &self.view);
+    }
+
+    /// The lines that have `part`, without what all have.
+    fn lines(&self, part: &str) -> Vec<String> {
+        let text = self.state.text(&self.tenant, Format::OpenMetrics);
+        let lines = text
+            .lines()
+            .filter(|line| !line.starts_with('#') && line.contains(part));
+        let mut lines: Vec<_> = lines
+            .map(|line| line.replace(",__metrics_gen_instance=\"i\"", ""))
+            .collect();
+        lines.sort();
+        lines
+    }
+
+    fn check(&self, part: &str, expected: &Expect) {
+        expected.assert_eq(&(self.lines(part).join("\n") + "\n"));
+    }
+
+    fn sum(&self, part: &str) -> f64 {
+        let value = |line: &String| {
+            line.split(" # ")
+                .next()?
+                .rsplit(' ')
+                .next()?
+                .parse::<f64>()
+                .ok()
+        };
+        self.lines(part).iter().filter_map(value).sum()
+    }
+}
+
+fn value(json: Json) -> AnyValue {
+    let value = match json {
+        Json::String(text) => Value::StringValue(text),
+        Json::Bool(flag) => Value::BoolValue(flag),
+        Json::Array(all) => Value::ArrayValue(ArrayValue {
+            values: all.into_iter().map(value).collect(),
+        }),
+        number => number.as_i64().map_or_else(
+            || Value::DoubleValue(number.as_f64().unwrap()),
+            Value::IntValue,
+        ),
+    };
+    AnyValue { value: Some(value) }
+}
+
+fn attributes(json: Json) -> Vec<KeyValue> {
+    let all = json.as_object().cloned().unwrap_or_default().into_iter();
+    all.map(|(key, it)| KeyValue {
+        key,
+        value: Some(value(it)),
+        ..KeyValue::default()
+    })
+    .collect()
+}
+
+/// Of 100 ms, which end now.
+fn span(name: &str, own: Json) -> Span {
+    Span {
+        trace_id: 0xabc_u128.to_be_bytes().into(),
+        name: name.to_owned(),
+        start_time_unix_nano: NOW.0 - 100 * MILLISECOND,
+        end_time_unix_nano: NOW.0,
+        attributes: attributes(own),
+        ..Span::default()
+    }
+}
+
+/// One side of a `call`; 0 is none.
+fn half(kind: SpanKind, call: u8, own: Json) -> Span {
+    let id = if call == 0 { Vec::new() } else { vec![call; 8] };
+    let (span_id, parent_span_id) = if matches!(kind, Server | Consumer) {
+        (vec![99; 8], id)
+    } else {
+        (id, vec![98; 8])
+    };
+    Span {
+        kind: kind.into(),
+        span_id,
+        parent_span_id,
+        ..span("", own)
+    }
+}
+
+fn failed(span: Span) -> Span {
+    Span {
+        status: Some(Status {
+            code: 2,
+            message: "a \"b\"\n\\\0".to_owned(),
+        }),
+        ..span
+    }
+}
+
+const NAME_ONLY: &str =
+    r#"spans.intrinsic_dimensions={"service":false,"span_kind":false,"status_code":false}"#;
+
+#[test]
+fn a_span_is_a_call_a_latency_and_a_size() {
+    let mut world = World::new(&[
+        "processors=span-metrics",
+        "spans.histogram_buckets=0.05,0.1,1",
+    ]);
+    let reversed = Span {
+        start_time_unix_nano: NOW.0 + 5,
+        ..span("get", Json::Null)
+    };
+    let late = Span {
+        end_time_unix_nano: NOW.0 - 30_001 * MILLISECOND,
+        ..span("late", Json::Null)
+    };
+    world.send(json!("cart"), [span("get", Json::Null), reversed, late]);
+    world.check("", &expect![[r#"
+        traces_spanmetrics_calls_total{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 2
+        traces_spanmetrics_latency_bucket{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET",le="+Inf"} 2
+        traces_spanmetrics_latency_bucket{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET",le="0.05"} 1 # {traceID="abc"} 0 1000000.000
+        traces_spanmetrics_latency_bucket{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET",le="0.1"} 2 # {traceID="abc"} 0.1 1000000.000
+        traces_spanmetrics_latency_bucket{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET",le="1"} 2
+        traces_spanmetrics_latency_count{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 2
+        traces_spanmetrics_latency_sum{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 0.1
+        traces_spanmetrics_size_total{service="cart",span_kind="SPAN_KIND_UNSPECIFIED",span_name="get",status_code="STATUS_CODE_UNSET"} 82
+    "#]]);
+}
+
+#[test]
+fn labels_come_from_the_resource_first_and_never_take_a_name_that_is_taken() {
+    let settings = Settings {
+        tenant_label: Some("tenant".to_owned()),
+        ..Settings::default()
+    };
+    let mut world = World::with(
+        settings,
+        &[
+            "processors=span-metrics-count,host-info",
+            "spans.dimensions=http.status,both,le,service,tenant,list,missing",
+            r#"spans.dimension_mappings=[{"name":"joined","source_labels":["both","missing","http.status"],"join":"/"}]"#,
+            r#"spans.intrinsic_dimensions={"status_message":true,"span_kind":false}"#,
+            "spans.enable_target_info=true",
+            "spans.target_info_excluded_dimensions=both",
+        ],
+    );
+    let resource = json!({ "service.name": "cart", "service.namespace": "shop", "service.instance.id": "7", "both": "resource", "host.id": "h", "job": "own", "1st": "x" });
+    let own = json!({ "http.status": 200, "both": "span", "le": 0.5, "service": true, "tenant": "bank", "list": ["a", 1, [false]] });
+    world.send(resource, [failed(span("get", own))]);
+    world.send(json!("bare"), [span("get", Json::Null)]);
+    world.check("", &expect![[r#"
+        traces_host_info{grafana_host_id="h",host_source="host.id",tenant="single-tenant"} 1
+        traces_spanmetrics_calls_total{__le="0.5",__service="true",__tenant="bank",both="resource",http_status="200",instance="7",job="shop/cart",joined="resource/200",list="[\"a\",1,[false]]",service="cart",span_name="get",status_code="STATUS_CODE_ERROR",status_message="a \"b\"\n\\�",tenant="single-tenant"} 1
+        traces_spanmetrics_calls_total{job="bare",service="bare",span_name="get",status_code="STATUS_CODE_UNSET",tenant="single-tenant"} 1
+        traces_target_info{__job="own",host_id="h",instance="7",job="shop/cart",tenant="single-tenant"} 1
+    "#]]);
+}
+
+#[test]
+fn policies_exclude_first_then_include_any_or_all() {
+    let policy = |how: &str, by: &str, key: &str, value: Json| json!({ how: { "match_type": by, "attributes": [{ "key": key, "value": value }] } });
+    let named = |how, pattern| policy(how, "regex", "name", json!(pattern));
+    for (policies, expected) in [
+        (json!([]), "ab bc cd"),
+        (json!([named("include", "b")]), "ab bc"),
+        (json!([named("include", "b"), named("include", "c")]), "bc"),
+        (
+            json!([named("include_any", "a"), named("include_any", "d")]),
+            "ab cd",
+        ),
+        (
+            json!([
+                named("include_any", "a"),
+                named("include", "c"),
+                named("exclude", "d")
+            ]),
+            "ab bc",
+        ),
+        (
+            json!([policy("include", "strict", "span.n", json!(1))]),
+            "ab",
+        ),
+        (
+            json!([policy("include", "strict", "span.n", json!(1.0))]),
+            "bc",
+        ),
+        (
+            json!([policy("include", "regex", "span.n", json!("1"))]),
+            "cd",
+        ),
+        (
+            json!([policy(
+                "exclude",
+                "strict",
+                "status",
+                json!("STATUS_CODE_ERROR")
+            )]),
+            "ab bc",
+        ),
+        (
+            json!([policy(
+                "exclude",
+                "strict",
+                "resource.service.name",
+                json!("cart")
+            )]),
+            "",
+        ),
+    ] {
+        let mut world = World::new(&[
+            "processors=span-metrics-count",
+            NAME_ONLY,
+            &format!("spans.filter_policies={policies}"),
+        ]);
+        world.send(
+            json!("cart"),
+            [
+                span("ab", json!({ "n": 1 })),
+                span("bc", json!({ "n": 1.0 })),
+                failed(span("cd", json!({ "n": "1" }))),
+            ],
+        );
+        let lines = world.lines("");
+        let names: Vec<_> = lines
+            .iter()
+            .filter_map(|line| line.split('"').nth(1))
+            .collect();
+        assert_eq!(names.join(" "), expected, "{policies}");
+    }
+}
+
+#[test]
+fn a_sampled_span_stands_for_others_but_for_their_size() {
+    let mut world = World::new(&[
+        "processors=span-metrics",
+        NAME_ONLY,
+        "spans.enable_tracestate_span_multiplier=true",
+        "spans.span_multiplier_key=p",
+    ]);
+    let by_state = Span {
+        trace_state: "ot=th:c".to_owned(),
+        ..span("state", json!({ "p": 0.5 }))
+    };
+    let bytes = by_state.encoded_len() as f64;
+    world.send(
+        json!("a"),
+        [
+            by_state,
+            span("key", json!({ "p": 0.1 })),
+            span("tiny", json!({ "p": 1e-320 })),
+            span("negative", json!({ "p": -1.0 })),
+        ],
+    );
+    for (name, weight) in [
+        ("state", 4.0),
+        ("key", 10.0),
+        ("tiny", 1.0),
+        ("negative", 1.0),
+    ] {
+        for metric in ["calls_total", "latency_count"] {
+            assert_eq!(
+                world.sum(&format!("{metric}{{span_name=\"{name}\"")),
+                weight,
+                "{name}"
+            );
+        }
+    }
+    assert_eq!(world.sum("size_total{span_name=\"state\""), bytes);
+}
+
+#[test]
+fn halves_meet_in_any_order_and_across_a_restart() {
+    let exclude = r#"graph.filter_policies=[{"exclude":{"match_type":"strict","attributes":[{"key":"span.skip","value":true}]}}]"#;
+    let mut world = World::new(&[
+        "processors=service-graphs",
+        "graph.dimensions=zone",
+        "graph.enable_client_server_prefix=true",
+        "graph.enable_virtual_node_label=true",
+        "graph.enable_messaging_system_latency_histogram=true",
+        exclude,
+    ]);
+    let consumer = Span {
+        start_time_unix_nano: NOW.0 + 250 * MILLISECOND,
+        ..half(Consumer, 3, Json::Null)
+    };
+    world.send(
+        json!("back"),
+        [
+            failed(half(Server, 1, json!({ "zone": "b" }))),
+            consumer,
+            half(Server, 7, Json::Null),
+        ],
+    );
+    world.send(
+        json!("front"),
+        [
+            half(Server, 0, Json::Null),
+            half(Client, 2, Json::Null),
+            half(Client, 8, json!({ "skip": true })),
+        ],
+    );
+    world.wait(9);
+    world.restart();
+    world.send(
+        json!("back"),
+        [half(Server, 2, Json::Null), half(Server, 8, Json::Null)],
+    );
+    world.send(
+        json!("front"),
+        [
+            half(Client, 1, json!({ "zone": "a" })),
+            half(Producer, 3, Json::Null),
+            half(
+                Client,
+                4,
+                json!({ "db.system": "pg", "network.peer.address": "db", "network.peer.port": 5 }),
+            ),
+            half(Client, 5, json!({ "peer.service": "bank" })),
+            half(Client, 6, Json::Null),
+        ],
+    );
+    world.wait(9);
+    assert_eq!(world.lines("bank").len(), 0, "its server may still come");
+    world.wait(1);
+    world.check("_total", &expect![[r#"
+        traces_service_graph_request_failed_total{client="front",client_zone="a",server="back",server_zone="b"} 1
+        traces_service_graph_request_total{client="front",client_zone="a",server="back",server_zone="b"} 1
+        traces_service_graph_request_total{client="front",connection_type="database",server="db:5"} 1
+        traces_service_graph_request_total{client="front",connection_type="messaging_system",server="back"} 1
+        traces_service_graph_request_total{client="front",connection_type="virtual_node",server="bank",virtual_node="server"} 1
+        traces_service_graph_request_total{client="front",server="back"} 1
+        traces_service_graph_request_total{client="user",connection_type="virtual_node",server="front",virtual_node="client"} 1
+    "#]]);
+    assert_eq!(world.sum("messaging_system_seconds_sum"), 0.25);
+    assert_eq!(
+        world.sum("server_seconds_sum{client=\"front\",connection_type=\"database\""),
+        0.1
+    );
+}
+
+#[test]
+fn each_consumer_of_a_message_is_a_call() {
+    let mut world = World::new(&["processors=service-graphs-request"]);
+    for service in ["a", "b", "producer", "c", "d"] {
+        let kind = if service == "producer" {
+            Producer
+        } else {
+            Consumer
+        };
+        world.send(
+            json!(service),
+            [half(kind, 1, json!({ "peer.service": "queue" }))],
+        );
+    }
+    world.wait(10);
+    assert_eq!(
+        (
+            world.lines("").len(),
+            world.sum("client=\"producer\",connection_type=\"messaging")
+        ),
+        (4, 4.0)
+    );
+}
+
+#[test]
+fn what_passes_a_limit_is_counted_all_the_same_and_says_so() {
+    let check = |limit: &str, expected: Expect| {
+        let mut world = World::new(&[
+            "processors=span-metrics-count",
+            NAME_ONLY,
+            "spans.dimensions=n",
+            limit,
+        ]);
+        for restart in 0..2 {
+            world.send(
+                json!(restart.to_string()),
+                ["a", "b", "c", "d"].map(|name| span(name, json!({ "n": name == "d" }))),
+            );
+            world.restart();
+        }
+        world.check("", &expected);
+    };
+    check(
+        "max_active_series=2",
+        expect![[r#"
+        traces_spanmetrics_calls_total{metric_overflow="true"} 4
+        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
+        traces_spanmetrics_calls_total{n="false",span_name="b"} 2
+    "#]],
+    );
+    check(
+        "max_active_entities=1",
+        expect![[r#"
+        traces_spanmetrics_calls_total{metric_overflow="true"} 6
+        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
+    "#]],
+    );
+    check(
+        "max_cardinality_per_label=2",
+        expect![[r#"
+        traces_spanmetrics_calls_total{n="false",span_name="__cardinality_overflow__"} 2
+        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
+        traces_spanmetrics_calls_total{n="false",span_name="b"} 2
+        traces_spanmetrics_calls_total{n="true",span_name="__cardinality_overflow__"} 2
+    "#]],
+    );
+}
+
+#[test]
+fn one_tenant_leaves_memory_for_the_next_and_no_set_of_labels_is_long() {
+    let settings = Settings {
+        max_bytes: 100_000,
+        ..Settings::default()
+    };
+    let mut world = World::with(
+        settings,
+        &[
+            "processors=span-metrics-count",
+            "spans.dimensions=a,b,c,d,e",
+        ],
+    );
+    for request in 0..10 {
+        world.send(
+            json!("a"),
+            (0..1000).map(|it| span(&format!("{request} {it}"), Json::Null)),
+        );
+    }
+    assert_eq!(world.sum("calls_total"), 10_000.0);
+    assert!(world.sum("metric_overflow") > 9000.0);
+    world.tenant = TenantId::new("next").unwrap();
+    let long = "é".repeat(2000);
+    let all_long = json!({ "a": long, "b": long, "c": long, "d": long, "e": long });
+    world.send(
+        json!("a"),
+        (0..50)
+            .map(|it| span(&it.to_string(), Json::Null))
+            .chain([span("cut", json!({ "a": long })), span("", all_long)]),
+    );
+    assert_eq!(
+        (world.lines("").len(), world.sum("metric_overflow")),
+        (52, 1.0)
+    );
+    assert_eq!(world.lines("cut")[0].matches('é').count(), 1024);
+}
+
+#[test]
+fn counters_outlast_other_overrides_and_a_request_that_comes_again() {
+    let mut world = World::new(&["processors=span-metrics"]);
+    world.send(json!("a"), [span("one", Json::Null)]);
+    world.restart();
+    world.send(json!("a"), [span("one", Json::Null)]);
+    world.configure(&[
+        "processors=span-metrics-count,span-metrics-latency",
+        "spans.histogram_buckets=1",
+        "spans.dimensions=absent",
+    ]);
+    world.send(
+        json!("a"),
+        [Span {
+            span_id: vec![1; 8],
+            ..span("one", Json::Null)
+        }],
+    );
+    assert_eq!(
+        ["calls_total", "latency_count", "size_total"].map(|it| world.sum(it)),
+        [2.0, 1.0, 0.0]
+    );
+    assert_eq!(world.lines("calls_total").len(), 1);
+    world.configure(&[]);
+    assert_eq!(world.lines("").len(), 0);
+}
+
+#[test]
+fn a_series_is_new_once_and_ends_when_it_is_stale() {
+    let mut world = World::new(&["processors=span-metrics-count"]);
+    world.send(json!("a"), [span("one", Json::Null)]);
+    let collect = |world: &mut World, seconds| {
+        world.wait(seconds);
+        let records = world.state.collect(world.now, Some(0), true);
+        world.restart();
+        let piece =
+            Collection::decode(&*zstd::decode_all(&*records.first()?.body).unwrap()).unwrap();
+        Some((piece.entities[0].points[0].is_new, piece.at - piece.zero_at))
+    };
+    let collected = [0, 1, 14, 880, 15].map(|seconds| collect(&mut world, seconds));
+    assert_eq!(
+        collected,
+        [
+            Some((true, 14_999)),
+            None,
+            Some((false, 14_999)),
+            Some((false, 14_999)),
+            None
+        ]
+    );
+    assert_eq!(world.lines("").len(), 0);
+}

@@ -1,0 +1,160 @@
+//! Spans where they lie in an encoded `ExportTraceServiceRequest`, for who wants a little of each and keeps none.
+//!
+//! Nothing is allocated. A walk ends where the bytes are malformed; what was [scanned](crate::scan) is not.
+
+use crate::wire::{Field, Fields, Malformed, header};
+
+/// The encoded `ResourceSpans` of a request.
+pub fn batches(request: &[u8]) -> impl Iterator<Item = &[u8]> {
+    repeated(request, 1)
+}
+
+/// The encoded spans of a `ResourceSpans`.
+pub fn spans(batch: &[u8]) -> impl Iterator<Item = &[u8]> {
+    repeated(batch, 2).flat_map(|scope| repeated(scope, 2))
+}
+
+/// Keys and encoded `AnyValue`s of the resource of a `ResourceSpans`.
+pub fn resource_attributes(batch: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    members(header(batch).unwrap_or_default().0)
+}
+
+/// The same of a span.
+#[inline]
+pub fn span_attributes(span: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    repeated(span, 9).map(pair)
+}
+
+/// The same of a [`AnyValue::Map`].
+pub fn members(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    repeated(map, 1).map(pair)
+}
+
+/// The encoded `AnyValue`s of an [`AnyValue::Array`].
+pub fn items(array: &[u8]) -> impl Iterator<Item = &[u8]> {
+    repeated(array, 1)
+}
+
+/// OTLP's, one level deep.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum AnyValue<'a> {
+    /// It may not be UTF-8.
+    String(&'a [u8]),
+    Bool(bool),
+    Int(i64),
+    Float(f64),
+    Array(&'a [u8]),
+    Map(&'a [u8]),
+    Bytes(&'a [u8]),
+}
+
+impl<'a> AnyValue<'a> {
+    /// None where it is empty.
+    #[must_use]
+    #[inline]
+    pub fn of(encoded: &'a [u8]) -> Option<Self> {
+        Some(match Fields::new(encoded).next().ok()?? {
+            (1, Field::Bytes(text)) => Self::String(text),
+            (2, Field::Varint(flag)) => Self::Bool(flag != 0),
+            (3, Field::Varint(number)) => Self::Int(number.cast_signed()),
+            (4, Field::Fixed64(bits)) => Self::Float(f64::from_bits(bits)),
+            (5, Field::Bytes(array)) => Self::Array(array),
+            (6, Field::Bytes(map)) => Self::Map(map),
+            (7, Field::Bytes(bytes)) => Self::Bytes(bytes),
+            _ => return None,
+        })
+    }
+}
+
+/// What every span has. Ids are of any length, and texts may not be UTF-8.
+#[derive(Debug, Default)]
+pub struct Head<'a> {
+    pub trace_id: &'a [u8],
+    pub span_id: &'a [u8],
+    pub parent_id: &'a [u8],
+    pub trace_state: &'a [u8],
+    pub name: &'a [u8],
+    pub message: &'a [u8],
+    pub kind: u8,
+    pub status: u8,
+    /// Nanoseconds since the Unix epoch.
+    pub start: u64,
+    pub end: u64,
+}
+
+impl<'a> Head<'a> {
+    /// # Errors
+    /// When the bytes are no `Span`.
+    #[inline]
+    pub fn of(span: &'a [u8]) -> Result<Self, Malformed> {
+        let mut head = Self::default();
+        let mut fields = Fields::new(span);
+        while let Some((number, value)) = fields.next()? {
+            match number {
+                1 => head.trace_id = value.bytes(number)?,
+                2 => head.span_id = value.bytes(number)?,
+                3 => head.trace_state = value.bytes(number)?,
+                4 => head.parent_id = value.bytes(number)?,
+                5 => head.name = value.bytes(number)?,
+                6 => head.kind = u8::try_from(value.varint(number)?).unwrap_or(0),
+                7 => head.start = value.fixed64(number)?,
+                8 => head.end = value.fixed64(number)?,
+                15 => head.status(value.bytes(number)?)?,
+                _ => {}
+            }
+        }
+        Ok(head)
+    }
+
+    fn status(&mut self, message: &'a [u8]) -> Result<(), Malformed> {
+        let mut fields = Fields::new(message);
+        while let Some((number, value)) = fields.next()? {
+            match number {
+                2 => self.message = value.bytes(number)?,
+                3 => self.status = u8::try_from(value.varint(number)?).unwrap_or(0),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An id of the right length; shorter ones are padded on the left, longer ones keep their end.
+#[must_use]
+pub fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    if let Ok(id) = bytes.try_into() {
+        return id;
+    }
+    let mut id = [0; N];
+    let take = bytes.len().min(N);
+    id[N - take..].copy_from_slice(&bytes[bytes.len() - take..]);
+    id
+}
+
+#[inline]
+fn repeated(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
+    let mut fields = Fields::new(message);
+    std::iter::from_fn(move || {
+        loop {
+            if let (number, Field::Bytes(bytes)) = fields.next().ok()??
+                && number == field
+            {
+                return Some(bytes);
+            }
+        }
+    })
+}
+
+/// Of a `KeyValue`.
+#[inline]
+fn pair(message: &[u8]) -> (&[u8], &[u8]) {
+    let (mut pair, mut fields) = (<(&[u8], &[u8])>::default(), Fields::new(message));
+    while let Ok(Some(field)) = fields.next() {
+        match field {
+            (1, Field::Bytes(key)) => pair.0 = key,
+            (2, Field::Bytes(value)) => pair.1 = value,
+            _ => {}
+        }
+    }
+    pair
+}

@@ -1,0 +1,82 @@
+//! Metrics from spans: over Kafka a record is anybody's bytes, and labels are made of them.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use takt_follower::View;
+use takt_generator::{Format, Metrics, Settings, State};
+use takt_journal::{Offset, Record};
+use takt_model::{Limits, OverridesPatch, TenantId, UnixNano};
+use takt_trace::walk::{self, Head};
+
+use super::{Effect, Target, effect, otlp};
+
+static VIEW: LazyLock<View> = LazyLock::new(|| {
+    let mut patch = OverridesPatch::default();
+    for (name, value) in [
+        ("processors", "span-metrics,service-graphs,host-info"),
+        ("generate_native_histograms", "both"),
+        ("span_name_sanitization", "enabled"),
+        ("max_cardinality_per_label", "3"),
+        ("ingestion_time_range_slack", "12h"),
+        ("processor.span_metrics.enable_target_info", "true"),
+        (
+            "processor.span_metrics.dimensions",
+            "http.route,http.response.status_code",
+        ),
+        (
+            "processor.span_metrics.enable_tracestate_span_multiplier",
+            "true",
+        ),
+        ("processor.service_graphs.dimensions", "http.route"),
+    ] {
+        let set = patch.set(&format!("metrics_generator.{name}"), value);
+        set.expect("it is an override");
+    }
+    View {
+        defaults: patch.over(&Limits::default()).into(),
+        ..View::default()
+    }
+});
+
+pub(super) fn target(golden: &Path) -> anyhow::Result<Target> {
+    Ok(Target {
+        name: "generator",
+        run,
+        ..otlp::target(golden)?
+    })
+}
+
+fn run(input: &[u8]) -> Effect {
+    let first = walk::batches(input)
+        .flat_map(walk::spans)
+        .find_map(|it| Head::of(it).ok());
+    let record = Record {
+        offset: Offset(0),
+        tenant: TenantId::single(),
+        received: UnixNano(first.unwrap_or_default().end),
+        origin: None,
+        body: input.to_vec().into(),
+    };
+    let mut state = State::new("fuzz", Settings::default(), Metrics::default());
+    state.count(&record, &VIEW);
+    let text = state.text(&record.tenant, Format::Prometheus);
+    let mut series: Vec<_> = text
+        .split_terminator('\n')
+        .filter(|line| !line.starts_with('#'))
+        .map(|line| {
+            let (series, value) = line.rsplit_once("} ").expect("a line is a sample");
+            assert!(
+                series.starts_with("traces_") && value.parse().is_ok_and(f64::is_finite),
+                "{line}"
+            );
+            series
+        })
+        .collect();
+    series.sort_unstable();
+    assert!(
+        series.windows(2).all(|pair| pair[0] != pair[1]),
+        "no series is there twice"
+    );
+    effect(&series.len().to_string())
+}

@@ -1,0 +1,171 @@
+//! Metrics from spans: the queue for remote write, and the page that is scraped.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, ensure};
+use axum::body::Body;
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use http::HeaderMap;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::Certificate;
+use takt_follower::ViewHandle;
+use takt_generator::remote_write::{Endpoint, Queue};
+use takt_generator::{Format, Generators, Metrics, Parts};
+use takt_journal::{Intake, Local, Logs as _, Topic};
+use takt_kit::{Code, Reject};
+use takt_model::TenantId;
+use takt_policy::sight::Sight;
+use tower_http::compression::{CompressionLayer, CompressionLevel};
+
+use super::{Server, Storage};
+use crate::config::{Role, Settings};
+
+/// The queue is deleted in so many parts, or more.
+const QUEUE_SEGMENTS: u64 = 8;
+
+#[derive(Debug, Clone)]
+struct Page {
+    generators: Generators,
+    view: ViewHandle,
+    multitenancy: bool,
+}
+
+impl Server<'_> {
+    pub(super) async fn generators(&mut self, view: &ViewHandle) -> Result<Generators> {
+        let (own, metrics) = (
+            &self.settings.generator,
+            Metrics::register(&mut self.registry),
+        );
+        let samples =
+            match own.endpoints.is_empty() || !self.settings.target.has(Role::MetricsGenerator) {
+                true => None,
+                false => Some(self.queue(view, metrics.clone()).await?),
+            };
+        let (view, clock) = (view.clone(), Arc::clone(&self.clock));
+        Ok(Generators::new(
+            own.settings.clone(),
+            Parts {
+                view,
+                clock,
+                samples,
+                metrics,
+            },
+        ))
+    }
+
+    /// Starts to send what is in it. Returns the way in.
+    async fn queue(&self, view: &ViewHandle, metrics: Metrics) -> Result<Arc<dyn Intake>> {
+        let (own, journal) = (&self.settings.generator, &self.settings.journal);
+        let mut endpoints = Vec::new();
+        for (endpoint, ca_file) in own.endpoints.iter().cloned() {
+            let authorities = ca_file.as_deref().map(authorities).transpose();
+            let field = format!(
+                "`metrics_generator.storage.remote_write.{}.ca_file`",
+                endpoint.name
+            );
+            let authorities = authorities.context(field)?.unwrap_or_default();
+            endpoints.push(Endpoint {
+                authorities,
+                ..endpoint
+            });
+        }
+        // It never takes the last of the disk from spans.
+        let settings = takt_journal::Settings {
+            reserve_bytes: 2 * journal.reserve_bytes,
+            segment_bytes: journal
+                .segment_bytes
+                .min(own.queue_bytes.0 / QUEUE_SEGMENTS),
+            max_bytes: None,
+            ..journal.clone()
+        };
+        let taken = Local::new(settings, takt_journal::Metrics::default())
+            .take(Topic::SAMPLES)
+            .await?;
+        let (intake, tasks) = (Arc::clone(&taken.intake), &self.stages.api);
+        let queue = Queue::new(taken, endpoints, own.queue_bytes.as_usize(), view, metrics)?;
+        tasks.spawn("remote_write", queue.run(tasks.clone()));
+        Ok(intake)
+    }
+}
+
+fn authorities(file: &std::path::Path) -> Result<Vec<Certificate>> {
+    let pem = std::fs::read(file).with_context(|| format!("cannot read `{}`", file.display()))?;
+    let authorities = Certificate::from_pem_bundle(&pem)?;
+    ensure!(
+        !authorities.is_empty(),
+        "`{}` has no certificate in PEM",
+        file.display()
+    );
+    Ok(authorities)
+}
+
+/// No page where the process has not the role.
+pub(super) fn router(storage: &Storage, settings: &Settings) -> Router {
+    if !settings.target.has(Role::MetricsGenerator) {
+        return Router::new();
+    }
+    let page = Page {
+        generators: storage.generators.clone(),
+        view: storage.view.clone(),
+        multitenancy: settings.multitenancy.enabled,
+    };
+    let packed = CompressionLayer::new().quality(CompressionLevel::Fastest);
+    Router::new()
+        .route("/metrics/tenants/{tenant}", get(scrape))
+        .layer(packed)
+        .with_state(page)
+}
+
+async fn scrape(
+    State(page): State<Page>,
+    Path(tenant): Path<String>,
+    sight: Option<Extension<Arc<Sight>>>,
+    headers: HeaderMap,
+) -> Response {
+    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    let format = match accepted.is_some_and(|it| it.contains("application/openmetrics-text")) {
+        true => Format::OpenMetrics,
+        false => Format::Prometheus,
+    };
+    let text = takt_kit::blocking(move || {
+        page.generators
+            .scrape(&page.admit(&tenant, sight.is_some())?, format)
+    });
+    match text.await {
+        Ok(text) => {
+            let body = Body::from_stream(futures::stream::iter(text.map(Ok::<_, Infallible>)));
+            ([(CONTENT_TYPE, format.content_type())], body).into_response()
+        }
+        Err(reject) => (reject.code.http(), format!("{reject}\n")).into_response(),
+    }
+}
+
+impl Page {
+    fn admit(&self, tenant: &str, sees_a_part: bool) -> Result<TenantId, Reject> {
+        let unknown = |text: String| Reject::new(Code::NotFound, "TENANT_UNKNOWN", text);
+        let tenant = TenantId::new(tenant).map_err(|error| unknown(error.to_string()))?;
+        if !self.multitenancy && tenant != TenantId::single() {
+            return Err(unknown(format!(
+                "there is one tenant, `{}`",
+                TenantId::SINGLE
+            )));
+        }
+        if sees_a_part {
+            let text = "these series tell of all spans, and the caller may see only some: use a token without label policies or redaction";
+            return Err(Reject::new(Code::Denied, "NOT_ALLOWED", text));
+        }
+        let view = self.view.load();
+        view.admit(&tenant)?;
+        if !view.limits(&tenant).generator.is_on() {
+            let text = format!(
+                "no metrics are made for `{tenant}`: set its override `metrics_generator.processors`, as to `span-metrics,service-graphs`"
+            );
+            return Err(Reject::new(Code::NotFound, "GENERATOR_OFF", text));
+        }
+        Ok(tenant)
+    }
+}

@@ -1,0 +1,423 @@
+//! Metrics from spans in a real Prometheus: each span counts once, in one process, in a cluster, and over Kafka.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use prost::Message as _;
+use takt_kit::{Clock as _, SystemClock};
+use takt_testkit::{
+    Broker, Bucket, Cluster, Corpus, Deployment, Prometheus, Replay, Server, eventually,
+};
+use tempfile::TempDir;
+use tokio::time::{sleep, timeout};
+
+use super::access::{CLOSED, token};
+use super::cluster::finds;
+use super::{UNBOUNDED, ctl, directory, shop, start};
+
+const SOON: Duration = Duration::from_secs(60);
+const KILLS: usize = 25;
+const CALLS: &str = "sum(last_over_time(traces_spanmetrics_calls_total[1h]))";
+const RESETS: &str = "sum(resets(traces_spanmetrics_calls_total[1h]))";
+
+/// The corpus as if it had just happened.
+struct Traffic {
+    corpus: Corpus,
+    shift: i64,
+}
+
+impl Traffic {
+    fn new() -> Self {
+        let corpus = shop();
+        let shift = SystemClock.now().0.cast_signed() - corpus.newest().cast_signed();
+        Self { corpus, shift }
+    }
+
+    /// After its last request it comes again, as other traces.
+    fn request(&self, index: usize) -> bytes::Bytes {
+        let (salt, shift) = ((index / self.corpus.len()) as u64, self.shift);
+        self.corpus
+            .request(index % self.corpus.len(), Replay { salt, shift })
+    }
+
+    /// How many spans that were.
+    async fn send(&self, server: &Server, requests: impl IntoIterator<Item = usize>) -> u64 {
+        let mut spans = 0;
+        for index in requests {
+            let sent = eventually(SOON, || async {
+                Ok(server.sender().await?.send(self.request(index)).await?)
+            });
+            assert_eq!(sent.await.expect("a request is taken").rejected_spans, 0);
+            spans += self.corpus.spans_of(index % self.corpus.len()) as u64;
+        }
+        spans
+    }
+}
+
+fn prometheus(dir: &TempDir) -> Option<Prometheus> {
+    Prometheus::prepare(dir.path()).expect("a port is free")
+}
+
+/// Every tenant has span metrics and service graphs, with `more` overrides.
+fn config(prometheus: &Prometheus, wait: &str, more: &str) -> String {
+    let own = format!(
+        "defaults: {{ metrics_generator: {{ processors: [span-metrics, service-graphs], ingestion_time_range_slack: 12h{more} }},"
+    );
+    format!(
+        "{}metrics_generator:
+  registry: {{ collection_interval: 400ms, external_labels: {{ cluster: test }} }}
+  processor: {{ service_graphs: {{ wait: {wait} }} }}
+  storage: {{ remote_write: {{ prometheus: {{ url: \"{}/api/v1/write\" }} }} }}\n",
+        UNBOUNDED.replace("defaults: {", &own),
+        prometheus.client().base(),
+    )
+}
+
+fn keep_half(server: &Server, tenant: &str) {
+    let rule = "--rule={probabilistic: {share: 500000000}}";
+    ctl(server, &["policy", "create", tenant, "--name=half", rule]);
+}
+
+async fn says(prometheus: &Prometheus, query: &str, wanted: u64, server: &Server) {
+    let said = eventually(SOON, || async {
+        let found = prometheus.query(query).await?;
+        ensure!(
+            found.len() == 1 && found[0].1 == wanted as f64,
+            "{query} is {found:?}, not {wanted}"
+        );
+        Ok(())
+    });
+    let said = said.await;
+    assert!(said.is_ok(), "{said:?}\n{}", server.log());
+}
+
+/// Calls by client, server and kind of connection, from whole traces.
+fn graph(traffic: &Traffic, requests: usize) -> BTreeMap<[String; 3], f64> {
+    fn text<'a>(attributes: &'a [KeyValue], keys: &[&str]) -> Option<&'a str> {
+        keys.iter().find_map(|key| {
+            match attributes
+                .iter()
+                .find(|it| it.key == *key)?
+                .value
+                .as_ref()?
+                .value
+                .as_ref()?
+            {
+                Value::StringValue(text) => Some(text.as_str()),
+                _ => None,
+            }
+        })
+    }
+    let mut spans: Vec<(String, Span)> = Vec::new();
+    for index in 0..requests {
+        let request = ExportTraceServiceRequest::decode(traffic.request(index));
+        for batch in request.expect("the corpus is OTLP").resource_spans {
+            let resource = batch.resource.unwrap_or_default().attributes;
+            let service = text(&resource, &["service.name"]).expect("all have one");
+            let own = batch.scope_spans.into_iter().flat_map(|it| it.spans);
+            spans.extend(own.map(|span| (service.to_owned(), span)));
+        }
+    }
+    let serves = |span: &Span| [SpanKind::Server, SpanKind::Consumer].contains(&span.kind());
+    let mut servers = BTreeMap::<_, Vec<&str>>::new();
+    for (service, it) in spans.iter().filter(|(_, span)| serves(span)) {
+        servers
+            .entry((&it.trace_id, &it.parent_span_id))
+            .or_default()
+            .push(service);
+    }
+    let mut graph = BTreeMap::new();
+    for (service, span) in &spans {
+        let mut count = |edge: [&str; 3]| *graph.entry(edge.map(str::to_owned)).or_default() += 1.0;
+        let attribute = |keys: &[&str]| text(&span.attributes, keys);
+        let peer = attribute(&["peer.service", "db.name", "db.system", "db.system.name"]);
+        let database = attribute(&["db.namespace", "db.name", "db.system", "db.system.name"]);
+        let host = attribute(&["peer.service", "server.address"]);
+        let kind = match span.kind() {
+            SpanKind::Client => "",
+            SpanKind::Producer => "messaging_system",
+            _ if serves(span) && span.parent_span_id.is_empty() => {
+                count([peer.unwrap_or("user"), service, "virtual_node"]);
+                continue;
+            }
+            _ => continue,
+        };
+        match (
+            database,
+            servers.get(&(&span.trace_id, &span.span_id)),
+            peer,
+        ) {
+            (Some(name), ..) => count([service, host.unwrap_or(name), "database"]),
+            (None, Some(all), _) => all.iter().for_each(|server| count([service, server, kind])),
+            (None, None, Some(peer)) => count([service, peer, "virtual_node"]),
+            (None, None, None) => {}
+        }
+    }
+    graph
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prometheus_counts_what_traceql_counts_however_often_the_process_dies() {
+    let (dir, traffic) = (directory(), Traffic::new());
+    let Some(mut prometheus) = prometheus(&dir) else {
+        return;
+    };
+    // Blocks come at once, so the journal would forget what no checkpoint has.
+    let config =
+        |wait| config(&prometheus, wait, ", generate_native_histograms: both") + super::AT_ONCE;
+    let (patient, hasty) = (config("1h"), config("1s"));
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let mut server = Server::start(binary, dir.path(), &patient)
+        .await
+        .expect("it starts");
+    let (requests, mut spans) = (KILLS.next_multiple_of(traffic.corpus.len()), 0);
+    for kill in 0..KILLS {
+        // Until then, samples wait on the disk.
+        if kill == KILLS / 2 {
+            prometheus.run("").await.expect("it starts");
+        }
+        let own: Vec<usize> = (requests * kill / KILLS..requests * (kill + 1) / KILLS).collect();
+        let _cut_short = timeout(
+            Duration::from_millis(kill as u64 * 4),
+            traffic.send(&server, own.clone()),
+        )
+        .await;
+        sleep(Duration::from_millis(kill as u64 % 4 * 200)).await;
+        server.kill().expect("it runs");
+        server.run().await.expect("it starts again");
+        // As a client does that has heard nothing.
+        spans += traffic.send(&server, own).await;
+    }
+    finds(&server, "", spans).await;
+    server.stop().await.expect("it stops");
+    server.configure(&hasty).expect("it is written");
+    server.run().await.expect("it starts again");
+    for query in [
+        CALLS,
+        "sum(traces_spanmetrics_latency_count{cluster=\"test\"})",
+        "sum(histogram_count(traces_spanmetrics_latency))",
+    ] {
+        says(&prometheus, query, spans, &server).await;
+    }
+    says(&prometheus, RESETS, 0, &server).await;
+    has_graph(&prometheus, &graph(&traffic, requests)).await;
+    leads_to_traces_and_is_well_formed(&prometheus, &server).await;
+}
+
+async fn has_graph(prometheus: &Prometheus, expected: &BTreeMap<[String; 3], f64>) {
+    let kinds: std::collections::BTreeSet<_> = expected.keys().map(|[.., kind]| kind).collect();
+    assert_eq!(kinds.len(), 4, "{kinds:?}");
+    let same = eventually(SOON, || async {
+        let found = prometheus
+            .query("traces_service_graph_request_total")
+            .await?
+            .into_iter();
+        let found = found.map(|(labels, calls)| {
+            (
+                ["client", "server", "connection_type"]
+                    .map(|it| labels[it].as_str().unwrap_or_default().to_owned()),
+                calls,
+            )
+        });
+        let found: BTreeMap<_, _> = found.collect();
+        ensure!(found == *expected, "{found:?}\nis not\n{expected:?}");
+        Ok(())
+    });
+    same.await.expect("the graph is that of whole traces");
+}
+
+async fn leads_to_traces_and_is_well_formed(prometheus: &Prometheus, server: &Server) {
+    let of_buckets = [("query", "traces_spanmetrics_latency_bucket")];
+    let exemplars = prometheus
+        .client()
+        .get_with("/api/v1/query_exemplars", &of_buckets)
+        .await
+        .expect("an answer");
+    let exemplars = exemplars.json().expect("JSON");
+    let trace = exemplars["data"][0]["exemplars"][0]["labels"]["traceID"]
+        .as_str()
+        .expect("an exemplar");
+    assert_eq!(
+        server
+            .client()
+            .get(&format!("/api/traces/{trace}"))
+            .await
+            .expect("an answer")
+            .status,
+        200
+    );
+    let page = server
+        .client()
+        .get("/metrics/tenants/single-tenant")
+        .await
+        .expect("an answer")
+        .text();
+    assert!(
+        page.contains("traces_service_graph_request_client_seconds_bucket{"),
+        "{page}"
+    );
+    prometheus
+        .check(page.as_bytes())
+        .expect("promtool has nothing against it");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_is_scraped_by_who_may_see_all_of_it_and_counts_what_is_sampled_out() {
+    let (dir, traffic) = (directory(), Traffic::new());
+    let Some(mut prometheus) = prometheus(&dir) else {
+        return;
+    };
+    let server = start(&dir, &format!("{CLOSED}ingest: {{ decision_wait: 1s }}")).await;
+    ctl(&server, &["tenant", "create", "shop"]);
+    let own = token(&server, "own", &["traces:write", "metrics:read"], "shop");
+    let other = token(&server, "other", &["metrics:read"], "bank");
+    let partly = r#"--realms={tenant: shop, allow: ["{ resource.team = 7 }"]}"#;
+    let create = ["access-policy", "create", "part", "--scopes=metrics:read"];
+    ctl(&server, &[&create[..], &[partly]].concat());
+    let part = super::access::secret(&server, "part", "part", &[]);
+    let status = async |token: &str| {
+        let client = server.client().token(token).tenant("bank");
+        client
+            .get("/metrics/tenants/shop")
+            .await
+            .expect("an answer")
+            .status
+    };
+    assert_eq!(status(&own).await, 404, "nothing is made yet");
+    for set in ["processors=span-metrics", "ingestion_time_range_slack=12h"] {
+        let set = format!("--set=metrics_generator.{set}");
+        ctl(&server, &["overrides", "change", "--tenant=shop", &set]);
+    }
+    keep_half(&server, "shop");
+    assert_eq!(
+        [
+            status(&own).await,
+            status(&other).await,
+            status(&part).await
+        ],
+        [200, 403, 403]
+    );
+
+    let mut sender = server.sender().await.expect("OTLP is served").token(&own);
+    for index in 0..3 {
+        sender
+            .send(traffic.request(index))
+            .await
+            .expect("it is taken");
+    }
+    let admin = std::fs::read_to_string(server.data("control/admin.token")).expect("it is there");
+    let sampled = eventually(SOON, || async {
+        let page = server
+            .client()
+            .token(admin.trim())
+            .get("/metrics")
+            .await?
+            .text();
+        let has = |name| {
+            page.lines()
+                .any(|it| it.starts_with(name) && !it.ends_with(" 0"))
+        };
+        ensure!(has("takt_sampler_spans_dropped_total") && has("takt_live_spans"));
+        Ok(())
+    });
+    sampled.await.expect("some are kept and some are not");
+    let target = server
+        .client()
+        .base()
+        .trim_start_matches("http://")
+        .to_owned();
+    let config = format!(
+        "scrape_configs: [{{ job_name: shop, scrape_interval: 1s, metrics_path: /metrics/tenants/shop, authorization: {{ credentials: \"{own}\" }}, static_configs: [{{ targets: [\"{target}\"] }}] }}]"
+    );
+    prometheus.run(&config).await.expect("it starts");
+    let spans: usize = (0..3).map(|it| traffic.corpus.spans_of(it)).sum();
+    says(&prometheus, CALLS, spans as u64, &server).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_takes_a_journal_over_finishes_its_counts() {
+    let (dir, traffic) = (directory(), Traffic::new());
+    let Some(mut prometheus) = prometheus(&dir) else {
+        return;
+    };
+    prometheus.run("").await.expect("it starts");
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &Bucket::start(0).await.expect("a port is free"),
+        fields: ", interval: 20ms",
+        more: &config(&prometheus, "1s", ""),
+    };
+    let [mut server] = cluster.start(["a"]).await.expect("it starts");
+    let mut spans = traffic.send(&server, 0..3).await;
+    says(&prometheus, CALLS, spans, &server).await;
+    spans += traffic.send(&server, 3..6).await;
+    server.kill().expect("it runs");
+    server.run().await.expect("it starts again");
+    spans += traffic.send(&server, 6..9).await;
+    server.stop().await.expect("it ends both journals");
+    says(&prometheus, CALLS, spans, &server).await;
+    says(&prometheus, RESETS, 0, &server).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn over_kafka_counters_move_with_their_partition() {
+    let (dir, traffic) = (directory(), Traffic::new());
+    let broker = Broker::for_test(dir.path(), "")
+        .await
+        .expect("Kafka starts");
+    let Some((broker, mut prometheus)) = broker.zip(prometheus(&dir)) else {
+        return;
+    };
+    prometheus.run("").await.expect("it starts");
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let deployment = Deployment::new(
+        binary,
+        dir.path(),
+        std::slice::from_ref(&broker),
+        &config(&prometheus, "1s", ""),
+    );
+    let nodes = [
+        ("rest", "control-plane, distributor, live-store"),
+        ("one", "metrics-generator"),
+        ("two", "metrics-generator"),
+    ];
+    let started = deployment
+        .expect("a port is free")
+        .start(Some(2), nodes)
+        .await;
+    let [rest, mut one, two] = started.expect("they start");
+    Deployment::settled(&rest, 2, 1)
+        .await
+        .expect("both take spans");
+    let mut spans = traffic.send(&rest, 0..3).await;
+    says(&prometheus, CALLS, spans, &one).await;
+    assert!(
+        one.metric("tempo_metrics_generator_spans_received")
+            .await
+            .expect("an answer")
+            > 0
+    );
+    spans += traffic.send(&rest, 3..6).await;
+    one.kill().expect("it runs");
+    // From now on spans come by another topic, and no sampler passes them on.
+    ctl(&rest, &["tenant", "create", "single-tenant"]);
+    keep_half(&rest, "single-tenant");
+    spans += traffic.send(&rest, 6..9).await;
+    says(&prometheus, CALLS, spans, &two).await;
+    says(&prometheus, RESETS, 0, &two).await;
+    says(
+        &prometheus,
+        "count(count by (__metrics_gen_instance) (traces_spanmetrics_calls_total))",
+        2,
+        &two,
+    )
+    .await;
+}
