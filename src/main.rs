@@ -58,7 +58,7 @@ struct FileArgs {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Which roles this process plays, with commas between: all, gateway, distributor, sampler, live-store, block-builder,
-    /// query-frontend, querier, backend-scheduler, backend-worker, control-plane, canary. Without it, `target` of the file.
+    /// metrics-generator, query-frontend, querier, backend-scheduler, backend-worker, control-plane, canary. Without it, `target` of the file.
     #[arg(long, value_name = "ROLES")]
     target: Option<config::Target>,
 }

@@ -8,6 +8,7 @@ mod edge;
 mod first_steps;
 mod generator;
 mod nodes;
+mod receivers;
 mod ring;
 mod roles;
 mod rules;
@@ -81,7 +82,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         &mut server.registry,
     )?;
     let distributor = server.distributor(&storage);
-    let receiver = server.receiver(&distributor, gateway.clone(), cells.clone())?;
+    let receiver = server.receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     match control.replicas.clone() {
         Nodes::Here(router) => server.afterwards(&storage, Replicas::new(vec![router])),
         Nodes::Elsewhere(channels) => server.afterwards(&storage, Replicas::new(channels)),
@@ -124,7 +125,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let ring = storage.roles.clone().map(ring::router);
     let (api, admin) = (api.merge(ring.unwrap_or_default()), control.admin.as_ref());
     let api = edge::router(api, &frontend, admin, &gateway, settings)?;
-    open(&stages, ports, receiver, api, tls);
+    open(&stages, (ports, settings), &receiver, api, tls)?;
     say_serving(settings);
 
     let outcome = stages.until_asked_to_stop(&mut signals).await;
@@ -412,26 +413,6 @@ impl<'a> Server<'a> {
         Arc::new(distributor.among(storage.peers.clone()))
     }
 
-    fn receiver(
-        &mut self,
-        distributor: &Arc<Distributor>,
-        gateway: Gateway,
-        cells: Cells,
-    ) -> Result<Receiver> {
-        let mut settings = wire::receive(self.settings);
-        let tls = self.settings.receivers.tls.as_ref();
-        let tls = tls.map(|tls| tls::pem(tls, "receivers.otlp.tls"));
-        settings.tls = tls.transpose()?;
-        let receiver = Receiver::new(
-            settings,
-            gateway,
-            Arc::clone(distributor),
-            cells,
-            &mut self.registry,
-        )?;
-        Ok(receiver)
-    }
-
     fn frontend(&mut self, storage: &Storage, distributor: &Distributor) -> Result<Frontend> {
         let frontend = Frontend::new(takt_query::Parts {
             settings: self.settings.query.clone(),
@@ -476,25 +457,20 @@ impl<'a> Server<'a> {
 /// Lets the world in.
 fn open(
     stages: &Stages,
-    ports: edge::Ports,
-    receiver: Receiver,
+    (ports, settings): (edge::Ports, &Settings),
+    receiver: &Receiver,
     api: Router,
     tls: Option<takt_http::Acceptor>,
-) {
+) -> Result<()> {
     let port = takt_http::Settings {
         tls,
         asks_who: receiver.asks_who(),
         ..takt_http::Settings::default()
     };
-    if let Some((grpc, http)) = ports.otlp {
-        let tasks = &stages.receive;
-        let grpc = takt_receive::serve_grpc(grpc, receiver.clone(), tasks.clone());
-        tasks.spawn("otlp_grpc", grpc);
-        let http = takt_receive::serve_http(http, receiver, tasks.clone());
-        tasks.spawn("otlp_http", http);
-    }
+    ports.receivers.open(receiver, settings, &stages.receive)?;
     edge::open(ports.http, api.clone(), port.clone(), &stages.api);
     edge::open(ports.grpc, api, port, &stages.api);
+    Ok(())
 }
 
 fn say_serving(settings: &Settings) {

@@ -44,6 +44,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-traceql",
             "takt-engine",
             "takt-trace-view",
+            "takt-formats",
             "takt-block",
             "takt-sampling",
         ],

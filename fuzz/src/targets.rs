@@ -1,6 +1,7 @@
 //! What is fuzzed: one file a reader.
 
 mod block;
+mod formats;
 mod generator;
 mod journal;
 mod otlp;
@@ -35,6 +36,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<Target>> {
     Ok(vec![
         otlp::target(golden)?,
         generator::target(golden)?,
+        formats::target(),
         otlp_json::target(),
         traceql::target(golden)?,
         journal::target()?,

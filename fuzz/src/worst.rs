@@ -5,8 +5,10 @@
 //! counts is how long its processors worked until the spans could be found, and how far its memory rose until they
 //! were in a block.
 
+mod others;
 mod shape;
 
+use std::fmt::Display;
 use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
@@ -14,11 +16,11 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use takt_testkit::{Server, eventually};
+use takt_testkit::{Server, eventually, free_ports};
 use tokio::time::Instant;
 
 use crate::mutate::Random;
-use shape::{Form, Shape};
+use shape::Shape;
 
 /// Defaults of `receivers.otlp`, which these requests fill.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -33,6 +35,11 @@ const CONFIG: &str = "\
 ingest: { max_block_age: 1s, trace_idle: 1s }
 overrides: { defaults: { ingestion: { rate_limit_bytes: 100GB, burst_size_bytes: 100GB } } }
 ";
+
+const OTLP: &str = "/v1/traces";
+
+/// A path and a content type.
+type Page = (&'static str, &'static str);
 
 const MARK: &str = "00000000000000000000000000c0ffee";
 
@@ -65,7 +72,14 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
     let mut worst: Option<(f64, Shape)> = None;
     let mut random = Random::new(seed);
     let mut known = shape::known().into_iter();
-    let mut searching = None;
+    let (mut searching, mut all_are_within) = (None, true);
+    for other in others::all() {
+        let cost = tell(takt, &other.name, other.page, &|length| {
+            other.request(length)
+        })
+        .await?;
+        all_are_within &= cost.score() < 1.0;
+    }
     loop {
         let shape = match (known.next(), &worst) {
             (Some(shape), _) => shape,
@@ -73,15 +87,8 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
             (None, Some((_, worst))) if random.below(2) == 0 => worst.varied(&mut random),
             (None, _) => Shape::by_chance(&mut random),
         };
-        let packed = pack(&shape)?;
-        let cost = cost(takt, shape.form(), &packed).await?;
-        let Cost {
-            memory,
-            seconds,
-            answer,
-        } = &cost;
-        let packed = packed.len() >> 10;
-        println!("| {shape} | {packed} KiB | {memory:.2} | {seconds:.2} | {answer} |");
+        let page = (OTLP, shape.form().content_type());
+        let cost = tell(takt, &shape, page, &|length| shape.request(length)).await?;
         if worst
             .as_ref()
             .is_none_or(|(score, _)| cost.score() > *score)
@@ -91,19 +98,43 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
     }
     let (score, shape) = worst.context("no request was tried")?;
     println!(
-        "\nworst: {shape}, at {:.0} % of what a request may take",
+        "\nworst of OTLP: {shape}, at {:.0} % of what a request may take",
         score * 100.0
     );
-    ensure!(score < 1.0, "a request takes more than any may");
+    ensure!(
+        score < 1.0 && all_are_within,
+        "a request takes more than any may"
+    );
     Ok(())
 }
 
+/// Prints the line of one request, which is made of a length.
+async fn tell(
+    takt: &Path,
+    name: &dyn Display,
+    page: Page,
+    request: &dyn Fn(usize) -> Vec<u8>,
+) -> anyhow::Result<Cost> {
+    let packed = pack(request)?;
+    let cost = cost(takt, page, &packed).await?;
+    let (
+        Cost {
+            memory,
+            seconds,
+            answer,
+        },
+        packed,
+    ) = (&cost, packed.len() >> 10);
+    println!("| {name} | {packed} KiB | {memory:.2} | {seconds:.2} | {answer} |");
+    Ok(cost)
+}
+
 /// As long as it may be, packed and unpacked.
-fn pack(shape: &Shape) -> anyhow::Result<Vec<u8>> {
+fn pack(request: &dyn Fn(usize) -> Vec<u8>) -> anyhow::Result<Vec<u8>> {
     let mut length = MAX_DECOMPRESSED_BYTES;
     loop {
         let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
-        packer.write_all(&shape.request(length))?;
+        packer.write_all(&request(length))?;
         let packed = packer.finish()?;
         if packed.len() <= MAX_REQUEST_BYTES {
             return Ok(packed);
@@ -112,15 +143,25 @@ fn pack(shape: &Shape) -> anyhow::Result<Vec<u8>> {
     }
 }
 
-async fn cost(takt: &Path, form: Form, packed: &[u8]) -> anyhow::Result<Cost> {
+async fn cost(takt: &Path, (path, content_type): Page, packed: &[u8]) -> anyhow::Result<Cost> {
     let dir = tempfile::tempdir()?;
-    let server = Server::start(takt, dir.path(), CONFIG).await?;
+    let (mut server, [jaeger, zipkin]) = (Server::prepare(takt, dir.path(), "")?, free_ports()?);
+    server.receivers = format!(
+        ", jaeger: {{ thrift_http: {{ endpoint: 127.0.0.1:{jaeger} }} }}, zipkin: {{ endpoint: 127.0.0.1:{zipkin} }}"
+    );
+    server.configure(CONFIG)?;
+    server.run().await?;
+    let base = match path {
+        OTLP => server.otlp_http(),
+        others::JAEGER => format!("http://127.0.0.1:{jaeger}"),
+        _ => format!("http://127.0.0.1:{zipkin}"),
+    };
     let url = format!("{}/v1/traces", server.otlp_http());
     let http = reqwest::Client::new();
     let before = server.usage()?;
     let answer = http
-        .post(&url)
-        .header("content-type", form.content_type())
+        .post(base + path)
+        .header("content-type", content_type)
         .header("content-encoding", "gzip")
         .body(packed.to_vec())
         .send()

@@ -66,6 +66,7 @@ pub(super) struct Fields<'t, 'n, 'a> {
     place: Place,
     pairs: &'t [Pair],
     known: Vec<&'t str>,
+    is_written: bool,
 }
 
 impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
@@ -201,6 +202,11 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         self.complain(place, self.path_of(name).join("."), message);
     }
 
+    /// Whether the file has this section, and nothing in it.
+    pub(super) fn is_bare(&self) -> bool {
+        self.is_written && self.pairs.is_empty()
+    }
+
     pub(super) fn surroundings(&self) -> &'a Surroundings<'a> {
         self.notes.surroundings
     }
@@ -218,6 +224,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
             place,
             pairs: &[],
             known: Vec::new(),
+            is_written: node.is_some(),
         };
         match node.map(|node| (&node.kind, node.place)) {
             None | Some((Kind::Empty, _)) => {}

@@ -11,6 +11,7 @@ mod control;
 mod cors;
 mod generator;
 mod ingest;
+mod inlets;
 mod journal;
 mod kafka;
 mod metering;
@@ -51,6 +52,7 @@ pub(crate) struct Settings {
     pub(crate) multitenancy: Multitenancy,
     pub(crate) routing: takt_cells::Settings,
     pub(crate) receivers: Receivers,
+    pub(crate) forwarders: inlets::Forwarders,
     pub(crate) journal: takt_journal::Settings,
     /// `None` for a process that is alone.
     pub(crate) cluster: Option<Cluster>,
@@ -83,7 +85,12 @@ impl Settings {
         let server = Server::read(fields);
         let multitenancy = Multitenancy::read(fields);
         let routing = routing::read(fields);
-        let receivers = Receivers::read(fields);
+        let asked = inlets::Asked {
+            tenant: multitenancy.enabled,
+            credentials: callers.auth == takt_gateway::Auth::Required,
+        };
+        let receivers = Receivers::read(fields, asked);
+        let forwarders = inlets::forwarders(fields);
         let journal = journal::read(fields, &data, receivers.max_decompressed_bytes);
         let cluster = Cluster::read(fields);
         let ingest = Ingest::read(fields, &server, cluster.is_some());
@@ -117,6 +124,7 @@ impl Settings {
         callers.check(fields, &server, &receivers, &control);
         let overrides = overrides::read(fields);
         routing::check(fields, &routing, &overrides);
+        inlets::check(fields, &forwarders, &overrides);
         Self {
             gateway: takt_gateway::Settings {
                 auth: callers.auth,
@@ -131,6 +139,7 @@ impl Settings {
             multitenancy,
             routing,
             receivers,
+            forwarders,
             journal,
             cluster,
             ingest,

@@ -437,3 +437,31 @@ fn the_file_of_the_guide_to_kafka_serves_every_role() {
         assert!(settings.ingest.kafka.is_some());
     }
 }
+
+#[test]
+fn receivers_and_forwarders_say_what_they_lack() {
+    let udp = |address| {
+        format!("receivers: {{ jaeger: {{ thrift_compact: {{ endpoint: '{address}:6831' }} }} }}\n")
+    };
+    for (text, lacks) in [
+        ("receivers: { zipkin: {} }".to_owned(), "has no default"),
+        (
+            udp("127.0.0.1") + "multitenancy: { enabled: true }",
+            "whose these spans are",
+        ),
+        (udp("127.0.0.1") + "auth: required", "`traces:write`"),
+        (udp("0.0.0.0") + "auth: required", "UDP has no credentials"),
+        (udp("0.0.0.0"), "whoever reaches 0.0.0.0:6831"),
+        (
+            "forwarders: { a: { endpoint: 'http://a/v1/traces' } }".to_owned(),
+            "`protocol: http`",
+        ),
+        (
+            "overrides: { defaults: { forwarders: [a] } }".to_owned(),
+            "not in `forwarders`",
+        ),
+    ] {
+        let said = problems(&text);
+        assert!(said.contains(lacks), "{text}: {said}");
+    }
+}

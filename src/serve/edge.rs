@@ -27,6 +27,7 @@ use tower::ServiceExt as _;
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::Admin;
+use super::receivers::Sockets;
 use super::shutdown::Stages;
 use super::{cors, first_steps};
 use crate::config::{Config, Role, Settings};
@@ -39,8 +40,7 @@ const IN_FORCE_WITHIN: Duration = Duration::from_secs(1);
 pub(super) struct Ports {
     pub(super) http: TcpListener,
     pub(super) grpc: TcpListener,
-    /// By gRPC and by HTTP, of a distributor.
-    pub(super) otlp: Option<(TcpListener, TcpListener)>,
+    pub(super) receivers: Sockets,
     /// For the other nodes of the control plane.
     pub(super) nodes: Option<TcpListener>,
 }
@@ -51,16 +51,9 @@ impl Ports {
             Some(listen) => Some(bind("control.listen_address", listen).await?),
             None => None,
         };
-        let otlp = match settings.target.has(Role::Distributor) {
-            true => Some((
-                bind("receivers.otlp.grpc.endpoint", settings.receivers.grpc).await?,
-                bind("receivers.otlp.http.endpoint", settings.receivers.http).await?,
-            )),
-            false => None,
-        };
         Ok(Self {
             nodes,
-            otlp,
+            receivers: Sockets::bind(settings).await?,
             http: bind(
                 "server.http_listen_address",
                 settings.server.http_listen_address,
@@ -75,7 +68,7 @@ impl Ports {
     }
 }
 
-async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
+pub(super) async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener> {
     TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address} (`{field}`)"))

@@ -1,9 +1,8 @@
 //! Metrics from spans: the queue for remote write, and the page that is scraped.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
@@ -11,7 +10,6 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::Certificate;
 use takt_follower::ViewHandle;
 use takt_generator::remote_write::{Endpoint, Queue};
 use takt_generator::{Format, Generators, Metrics, Parts};
@@ -62,12 +60,8 @@ impl Server<'_> {
         let (own, journal) = (&self.settings.generator, &self.settings.journal);
         let mut endpoints = Vec::new();
         for (endpoint, ca_file) in own.endpoints.iter().cloned() {
-            let authorities = ca_file.as_deref().map(authorities).transpose();
-            let field = format!(
-                "`metrics_generator.storage.remote_write.{}.ca_file`",
-                endpoint.name
-            );
-            let authorities = authorities.context(field)?.unwrap_or_default();
+            let section = format!("metrics_generator.storage.remote_write.{}", endpoint.name);
+            let authorities = super::tls::authorities(ca_file.as_deref(), &section)?;
             endpoints.push(Endpoint {
                 authorities,
                 ..endpoint
@@ -90,17 +84,6 @@ impl Server<'_> {
         tasks.spawn("remote_write", queue.run(tasks.clone()));
         Ok(intake)
     }
-}
-
-fn authorities(file: &std::path::Path) -> Result<Vec<Certificate>> {
-    let pem = std::fs::read(file).with_context(|| format!("cannot read `{}`", file.display()))?;
-    let authorities = Certificate::from_pem_bundle(&pem)?;
-    ensure!(
-        !authorities.is_empty(),
-        "`{}` has no certificate in PEM",
-        file.display()
-    );
-    Ok(authorities)
 }
 
 /// No page where the process has not the role.
@@ -137,7 +120,7 @@ async fn scrape(
     });
     match text.await {
         Ok(text) => {
-            let body = Body::from_stream(futures::stream::iter(text.map(Ok::<_, Infallible>)));
+            let body = Body::from_stream(futures::stream::iter(text));
             ([(CONTENT_TYPE, format.content_type())], body).into_response()
         }
         Err(reject) => (reject.code.http(), format!("{reject}\n")).into_response(),

@@ -123,12 +123,12 @@ impl Server<'_> {
     }
 
     /// Makes no call for a process that neither reads nor writes it.
-    fn kafka(&mut self, kafka: takt_kafka::Settings, following: &Following) -> Result<Kafka> {
+    fn kafka(&mut self, mut kafka: takt_kafka::Settings, following: &Following) -> Result<Kafka> {
         let (target, tasks) = (&self.settings.target, &self.stages.pipeline.live);
-        let kafka = takt_kafka::Settings {
-            rack: self.settings.control.zone.clone(),
-            ..kafka
-        };
+        kafka
+            .connection
+            .rack
+            .clone_from(&self.settings.control.zone);
         let metrics = takt_kafka::Metrics::register(&mut self.registry);
         let kafka = Kafka::new(kafka, Arc::clone(&self.clock), metrics, tasks.clone());
         let makes_arrivals = target.has_any(&[Role::Distributor, Role::Sampler]);

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use reqwest::Certificate;
 use takt_http::{Acceptor, Clients, Tls};
 
 use crate::config::{self, ClientAuth, Server};
@@ -39,4 +40,16 @@ pub(super) fn pem(tls: &config::Tls, section: &str) -> Result<Tls> {
             (Some(authority), ClientAuth::Required) => Clients::Required(authority),
         },
     })
+}
+
+/// Reads the `ca_file` of a `section`, if it has one.
+pub(super) fn authorities(file: Option<&Path>, section: &str) -> Result<Vec<Certificate>> {
+    let Some(file) = file else {
+        return Ok(Vec::new());
+    };
+    let named = format!("`{}` (`{section}.ca_file`)", file.display());
+    let pem = fs::read(file).with_context(|| format!("cannot read {named}"))?;
+    let authorities = Certificate::from_pem_bundle(&pem).unwrap_or_default();
+    ensure!(!authorities.is_empty(), "{named} has no certificate in PEM");
+    Ok(authorities)
 }

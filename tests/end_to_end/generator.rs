@@ -276,7 +276,7 @@ async fn a_tenant_is_scraped_by_who_may_see_all_of_it_and_counts_what_is_sampled
     };
     let server = start(&dir, &format!("{CLOSED}ingest: {{ decision_wait: 1s }}")).await;
     ctl(&server, &["tenant", "create", "shop"]);
-    let own = token(&server, "own", &["traces:write", "metrics:read"], "shop");
+    let own = token(&server, "own", &["traces:write", "traces:read"], "shop");
     let other = token(&server, "other", &["metrics:read"], "bank");
     let partly = r#"--realms={tenant: shop, allow: ["{ resource.team = 7 }"]}"#;
     let create = ["access-policy", "create", "part", "--scopes=metrics:read"];
@@ -312,19 +312,18 @@ async fn a_tenant_is_scraped_by_who_may_see_all_of_it_and_counts_what_is_sampled
             .await
             .expect("it is taken");
     }
-    let admin = std::fs::read_to_string(server.data("control/admin.token")).expect("it is there");
     let sampled = eventually(SOON, || async {
-        let page = server
-            .client()
-            .token(admin.trim())
-            .get("/metrics")
-            .await?
-            .text();
-        let has = |name| {
-            page.lines()
-                .any(|it| it.starts_with(name) && !it.ends_with(" 0"))
-        };
-        ensure!(has("takt_sampler_spans_dropped_total") && has("takt_live_spans"));
+        for query in ["{ }", "{ } with (dropped=true)"] {
+            ensure!(
+                !server
+                    .client()
+                    .token(&own)
+                    .search(query, 1, 1)
+                    .await?
+                    .is_empty(),
+                "{query}"
+            );
+        }
         Ok(())
     });
     sampled.await.expect("some are kept and some are not");

@@ -10,6 +10,7 @@ mod golden;
 mod kafka;
 mod maintenance;
 mod outage;
+mod receivers;
 mod restart;
 mod routing;
 mod rules;

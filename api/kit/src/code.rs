@@ -110,6 +110,12 @@ impl Reject {
     }
 }
 
+/// The last of an error's sources: what went wrong, without what it was done for.
+#[must_use]
+pub fn cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

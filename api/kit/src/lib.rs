@@ -20,7 +20,7 @@ pub mod tenants;
 pub use blocking::{blocking, spawn_blocking};
 pub use budget::{Budget, Exhausted, Reservation};
 pub use clock::{Clock, ManualClock, SystemClock};
-pub use code::{Code, Reject};
+pub use code::{Code, Reject, cause};
 pub use erased::Erased;
 pub use shares::{Credential, Share, Shares};
 pub use tasks::Tasks;

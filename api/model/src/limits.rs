@@ -66,10 +66,12 @@ macro_rules! limits {
             $( $(#[doc = $doc])+ pub $field: $type, )+
             /// Which metrics are made from its spans, and how.
             pub generator: GeneratorLimits,
+            /// The names of those that get copies of its spans.
+            pub forwarders: Vec<String>,
         }
 
         impl Default for Limits {
-            fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default() } }
+            fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default(), forwarders: Vec::new() } }
         }
 
         /// The fields an operator named; `None` inherits.
@@ -145,6 +147,10 @@ macro_rules! limits {
                 Limits {
                     $( $field: self.$field.clone().unwrap_or_else(|| below.$field.clone()), )+
                     generator: below.generator.under(&self.recorded),
+                    forwarders: match self.recorded.get("forwarders") {
+                        Some(names) => names.split_terminator(',').map(str::to_owned).collect(),
+                        None => below.forwarders.clone(),
+                    },
                 }
             }
         }
@@ -154,7 +160,7 @@ macro_rules! limits {
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
                 let typed = [ $( ($name, $kind::print(&self.$field)), )+ ];
-                typed.into_iter().chain(self.generator.entries()).collect()
+                typed.into_iter().chain(self.generator.entries()).chain([("forwarders", self.forwarders.join(","))]).collect()
             }
         }
     };

@@ -96,6 +96,8 @@ impl Generator {
             shared.settings.clone(),
             shared.parts.metrics.clone(),
         );
+        let state = Arc::new(Mutex::new(state));
+        shared.scraped.add(&state);
         let (unread, finishing) = (watch::Sender::new(0), Tasks::default());
         let handle = Handle {
             finishing: finishing.clone(),
@@ -103,7 +105,7 @@ impl Generator {
         };
         let view = shared.parts.view.load();
         let generator = Self {
-            state: Arc::new(Mutex::new(state)),
+            state,
             checkpoints,
             sources: Vec::new(),
             offsets: BTreeMap::new(),
@@ -152,9 +154,7 @@ impl Generator {
         while !tasks.is_stopped() && !self.finishing.is_stopped() {
             let has_read = self.read().await?;
             if !is_shown && self.sources.iter().all(|it| it.next >= it.shown) {
-                let mut states = self.shared.states.lock();
-                states.retain(|it| it.strong_count() > 0);
-                states.push(Arc::downgrade(&self.state));
+                self.with_state(|state| state.is_current = true).await;
                 is_shown = true;
             }
             if let Err(AppendError::Fenced | AppendError::Closed) = self.save(false).await {

@@ -9,7 +9,7 @@
 //!   counts twice and no counter goes back.
 //! - [`Generators`] is what those of one process share: memory, the queue for remote write, and who scrapes them.
 //!
-//! Start reading at `tenant`, which is pure, then `consumer`.
+//! Start reading at `tenant`, then `consumer`.
 
 mod collection;
 mod consumer;
@@ -19,28 +19,26 @@ mod hold;
 mod labels;
 mod metrics;
 pub mod remote_write;
+mod scrape;
 mod series;
 mod state;
 mod tenant;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use takt_follower::ViewHandle;
 use takt_journal::{Intake, Taken};
-use takt_kit::{Clock, Code, Reject};
+use takt_kit::{Clock, Reject};
 use takt_model::TenantId;
 
 pub use consumer::{Generator, Handle};
 pub use exposition::Format;
 pub use labels::is_free_label;
 pub use metrics::Metrics;
+pub use scrape::Scrape;
 pub use state::State;
-
-/// Each has a copy of the tenant's series for as long as its client takes.
-const SCRAPES_AT_ONCE: usize = 3;
 
 /// What generators are told at start. What is made of whose spans is a [limit](takt_model::GeneratorLimits).
 #[derive(Debug, Clone)]
@@ -90,9 +88,7 @@ pub struct Generators(Arc<Shared>);
 struct Shared {
     settings: Settings,
     parts: Parts,
-    /// Of those that have counted all that an earlier run may have shown.
-    states: Mutex<Vec<Weak<Mutex<State>>>>,
-    scrapes: Mutex<BTreeMap<TenantId, Arc<()>>>,
+    scraped: scrape::Scraped,
 }
 
 impl Generators {
@@ -101,8 +97,7 @@ impl Generators {
         Self(Arc::new(Shared {
             settings,
             parts,
-            states: Mutex::default(),
-            scrapes: Mutex::default(),
+            scraped: scrape::Scraped::default(),
         }))
     }
 
@@ -115,27 +110,8 @@ impl Generators {
     /// A tenant's series as they are now, in pieces of text. Waits for locks: call it where a thread may wait.
     ///
     /// # Errors
-    /// While the tenant is scraped too often at once.
-    pub fn scrape(
-        &self,
-        tenant: &TenantId,
-        format: Format,
-    ) -> Result<impl Iterator<Item = String> + Send + use<>, Reject> {
-        let turn = {
-            let mut scrapes = self.0.scrapes.lock();
-            scrapes.retain(|_, turn| Arc::strong_count(turn) > 1);
-            Arc::clone(scrapes.entry(tenant.clone()).or_default())
-        };
-        if Arc::strong_count(&turn) > 1 + SCRAPES_AT_ONCE {
-            let text = format!(
-                "{SCRAPES_AT_ONCE} scrapes of `{tenant}` are under way; try again when one has ended"
-            );
-            return Err(Reject::new(Code::Exhausted, "TOO_MANY_SCRAPES", text));
-        }
-        let states = self.0.states.lock().clone();
-        let states = states.iter().filter_map(Weak::upgrade);
-        let pieces = states.flat_map(|state| state.lock().snapshot(tenant));
-        let text = exposition::text(pieces.collect(), format);
-        Ok(text.inspect(move |_| _ = &turn))
+    /// While all generators count again what an earlier run has shown.
+    pub fn scrape(&self, tenant: &TenantId, format: Format) -> Result<Scrape, Reject> {
+        self.0.scraped.begin(tenant, format)
     }
 }

@@ -9,7 +9,23 @@ use takt_kit::TenantNames;
 use takt_model::TenantId;
 
 /// Those with no label but the tenant, in the order in which [`Metrics::of`] takes them.
-const OF_TENANTS: [(&str, &str); 8] = [
+const OF_TENANTS: [(&str, &str); 12] = [
+    (
+        "tempo_metrics_generator_bytes_received",
+        "Bytes that were read of tenants who want metrics",
+    ),
+    (
+        "tempo_metrics_generator_registry_collections",
+        "Times that the series of a tenant were collected",
+    ),
+    (
+        "tempo_metrics_generator_registry_series_added",
+        "Series that have begun",
+    ),
+    (
+        "tempo_metrics_generator_registry_series_removed",
+        "Series that have ended",
+    ),
     (
         "tempo_metrics_generator_spans_received",
         "Spans that were read of tenants who want metrics",
@@ -62,6 +78,10 @@ pub struct Metrics {
 /// Those of one tenant.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counters {
+    pub(crate) bytes: Counter,
+    pub(crate) collections: Counter,
+    pub(crate) series_added: Counter,
+    pub(crate) series_removed: Counter,
     pub(crate) spans: Counter,
     pub(crate) repeated_requests: Counter,
     pub(crate) series_limited: Counter,
@@ -71,6 +91,7 @@ pub(crate) struct Counters {
     pub(crate) expired_halves: Counter,
     pub(crate) dropped_halves: Counter,
     pub(crate) untimely_spans: Counter,
+    pub(crate) unjudged_spans: Counter,
     pub(crate) filtered_spans: Counter,
     pub(crate) filtered_halves: Counter,
     pub(crate) series: Gauge,
@@ -121,8 +142,8 @@ impl Metrics {
             metrics.bytes.clone(),
         );
         registry.register(
-            "takt_generator_failed_checkpoints",
-            "Times that counts could not be written down",
+            "tempo_metrics_generator_registry_collections_failed",
+            "Times that counts could not be written down, so that no samples were sent",
             metrics.failed_checkpoints.clone(),
         );
         registry.register(
@@ -149,6 +170,10 @@ impl Metrics {
             tenant: self.names.get(tenant, str::to_owned),
         };
         let [
+            bytes,
+            collections,
+            series_added,
+            series_removed,
             spans,
             repeated_requests,
             series_limited,
@@ -168,6 +193,10 @@ impl Metrics {
             })
         };
         Counters {
+            bytes,
+            collections,
+            series_added,
+            series_removed,
             spans,
             repeated_requests,
             series_limited,
@@ -177,6 +206,7 @@ impl Metrics {
             expired_halves,
             dropped_halves,
             untimely_spans: discarded("outside_metrics_ingestion_slack"),
+            unjudged_spans: discarded("filter_too_slow"),
             filtered_spans: discarded("span_metrics_filtered"),
             filtered_halves: discarded("service_graphs_filtered"),
             series: self.series.get_or_create_owned(&label),

@@ -165,6 +165,9 @@ pub(crate) struct Point {
     /// Whether no collection has had it.
     #[prost(bool, tag = "5")]
     pub(crate) is_new: bool,
+    /// Whether none has had it as it is. Then it is not stale, however long ago its spans came.
+    #[prost(bool, tag = "6")]
+    pub(crate) has_changed: bool,
 }
 
 /// How far a table may grow; 0 is no bound.
@@ -235,7 +238,7 @@ impl Table {
                 None => self.overflow(metric),
             };
             let point = &mut self.entities[entity].points[point];
-            point.updated = of.at;
+            (point.updated, point.has_changed) = (of.at, true);
             match (&mut point.histogram, self.layout.shape(metric)) {
                 (Some(histogram), Some(shape)) => {
                     histogram.observe(shape, value, of);
@@ -263,6 +266,9 @@ impl Table {
                 self.account(at, point);
             }
         }
+        self.counters
+            .series_removed
+            .inc_by(before.saturating_sub(self.series));
         self.series != before
     }
 
@@ -270,7 +276,7 @@ impl Table {
     pub(crate) fn collected(&mut self) -> bool {
         let mut had_news = false;
         for point in self.entities.iter_mut().flat_map(|it| &mut it.points) {
-            had_news |= std::mem::take(&mut point.is_new);
+            had_news |= std::mem::take(&mut point.is_new) | std::mem::take(&mut point.has_changed);
             for exemplar in point.histogram.iter_mut().flat_map(|it| &mut it.exemplars) {
                 had_news |= std::mem::take(&mut exemplar.is_new);
             }
@@ -361,6 +367,9 @@ impl Table {
         });
         let at = points.len() - 1;
         self.account(entity, at);
+        self.counters
+            .series_added
+            .inc_by(self.layout.cost(metric).0);
         at
     }
 

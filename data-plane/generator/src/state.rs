@@ -24,6 +24,8 @@ pub struct State {
     tenants: BTreeMap<TenantId, Entry>,
     /// Since the last checkpoint.
     pub(crate) has_changed: bool,
+    /// Whether it has counted all that an earlier run may have shown.
+    pub(crate) is_current: bool,
 }
 
 /// A tenant, and what the gauges of the process have of it.
@@ -62,6 +64,7 @@ impl State {
             metrics,
             tenants: BTreeMap::new(),
             has_changed: false,
+            is_current: false,
         }
     }
 
@@ -92,7 +95,7 @@ impl State {
 
     fn admit(&mut self, id: &TenantId, saved: Saved, view: &View) {
         let limits = &view.limits(id).generator;
-        if !limits.is_on() {
+        if !limits.is_on() || view.admit(id).is_err() {
             return;
         }
         let mut common = String::new();
@@ -131,9 +134,10 @@ impl State {
         self.tenants.retain(|id, entry| {
             let limits = &view.limits(id).generator;
             let configured = entry.tenant.configure(limits, &self.settings);
-            self.has_changed |= configured != Ok(false);
+            let is_wanted = limits.is_on() && view.admit(id).is_ok();
+            self.has_changed |= configured != Ok(false) || !is_wanted;
             entry.gauge();
-            configured.map_err(|why| unreadable(id, &why)).is_ok() && limits.is_on()
+            configured.map_err(|why| unreadable(id, &why)).is_ok() && is_wanted
         });
     }
 

@@ -1,4 +1,4 @@
-//! What is made of one tenant's spans. Pure: records and times in, series out.
+//! What is made of one tenant's spans: records and times in, series out.
 
 mod attributes;
 mod filter;
@@ -17,6 +17,7 @@ use takt_model::{GeneratorLimits, UnixNano};
 use takt_trace::walk::{self, Head};
 
 use self::attributes::{Span, Values};
+use self::filter::Filter;
 use self::graph::{Half, Waiting};
 use self::plan::Plan;
 use crate::collection::Collection;
@@ -75,6 +76,7 @@ struct Remembered {
     hashes: HashSet<u64>,
     /// With when they came, the oldest first.
     in_order: VecDeque<(u64, u64)>,
+    most: usize,
 }
 
 impl Tenant {
@@ -92,7 +94,10 @@ impl Tenant {
             common,
             table: Table::new(saved.layout, saved.entities, counters),
             waiting: Waiting::default(),
-            remembered: Remembered::default(),
+            remembered: Remembered {
+                most: MAX_REMEMBERED,
+                ..Remembered::default()
+            },
             now: saved.now,
             expired: saved.now,
             collected: saved.collected,
@@ -155,6 +160,10 @@ impl Tenant {
     pub(crate) fn count(&mut self, request: &[u8], received: UnixNano, left: usize) {
         let at = milliseconds(received);
         self.pass(at);
+        // What it takes and what is left move as it grows, and meet half way. No part of it takes the room of another.
+        let eighth = self.bytes().midpoint(left) / 8;
+        (self.table.room, self.waiting.room) = (5 * eighth, 2 * eighth);
+        self.remembered.most = MAX_REMEMBERED.min(eighth / REMEMBERED_BYTES);
         if !self
             .remembered
             .insert(FixedState::default().hash_one(request), at)
@@ -162,11 +171,10 @@ impl Tenant {
             self.table.counters.repeated_requests.inc();
             return;
         }
-        // Both move as it grows, and meet half way.
-        self.table.room = self
-            .bytes()
-            .midpoint(left)
-            .saturating_sub(self.remembered.bytes());
+        // An earlier one of this tenant may have sent samples until now.
+        if self.collected == 0 {
+            self.collected = at;
+        }
         let Self {
             plan,
             table,
@@ -179,6 +187,7 @@ impl Tenant {
         let (mut spans, mut untimely) = (0, 0);
         for batch in walk::batches(request) {
             resource.pick(&plan.keys, walk::resource_attributes(batch));
+            plan.filters().for_each(|it| it.begin(batch.len()));
             let (mut has_spans, mut is_described) = (false, false);
             for encoded in walk::spans(batch) {
                 spans += 1;
@@ -213,6 +222,11 @@ impl Tenant {
             }
         }
         table.counters.spans.inc_by(spans);
+        table.counters.bytes.inc_by(request.len() as u64);
+        table
+            .counters
+            .unjudged_spans
+            .inc_by(plan.filters().map(Filter::take_unjudged).sum());
         table.counters.untimely_spans.inc_by(untimely);
     }
 
@@ -254,7 +268,7 @@ impl Tenant {
         out: Option<impl FnMut(Collection)>,
     ) -> bool {
         let oldest = self.now.saturating_sub(whole_milliseconds(stale));
-        let lives = |point: &Point| point.updated >= oldest || point.is_new;
+        let lives = |point: &Point| point.updated >= oldest || point.has_changed;
         let mut points = self.table.entities().iter().flat_map(|it| &it.points);
         let has_changed = !points.all(lives) && self.table.retain(|point| lives(point));
         let earliest = now.saturating_sub(whole_milliseconds(self.plan.interval));
@@ -268,6 +282,7 @@ impl Tenant {
             pieces.for_each(out);
         }
         self.collected = now;
+        self.table.counters.collections.inc();
         self.table.collected() || has_changed
     }
 
@@ -326,7 +341,7 @@ impl Remembered {
     /// Those that came `before`, and the oldest of too many.
     fn forget(&mut self, before: u64) {
         while let Some((hash, came)) = self.in_order.front()
-            && (*came < before || self.in_order.len() > MAX_REMEMBERED)
+            && (*came < before || self.in_order.len() > self.most)
         {
             self.hashes.remove(hash);
             self.in_order.pop_front();

@@ -2,15 +2,19 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rdkafka::config::{FromClientConfigAndContext, RDKafkaLogLevel};
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{ClientConfig, ClientContext};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
-use crate::Settings;
+use crate::{Connection, Error, Settings};
 
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// No more requests than this are under way to one broker. With more waiting, librdkafka's thread for it spins.
 pub(crate) const REQUESTS_PER_BROKER: usize = 4;
 /// Of a batch around the value of its one record, with the padding of the longest.
@@ -77,7 +81,17 @@ impl<T: Send + Sync> Drop for Client<T> {
     }
 }
 
-pub(crate) fn common(settings: &Settings) -> ClientConfig {
+/// For a call that waits for a coordinator longer than a process that stops may: it gets no thread of the runtime.
+pub(crate) async fn apart(
+    call: impl FnOnce() -> KafkaResult<()> + Send + 'static,
+) -> Result<(), Error> {
+    let (done, answer) = oneshot::channel();
+    std::thread::spawn(move || done.send(call()));
+    let answer = timeout(ANSWER_WITHIN, answer).await;
+    Ok(answer.ok().and_then(Result::ok).ok_or(Error::Silent)??)
+}
+
+pub(crate) fn common(settings: &Connection) -> ClientConfig {
     let mut config = ClientConfig::new();
     let protocol = match (&settings.sasl, &settings.tls) {
         (None, None) => "plaintext",
@@ -117,7 +131,7 @@ pub(crate) fn common(settings: &Settings) -> ClientConfig {
     config
 }
 
-pub(crate) fn consumer(settings: &Settings, group: &str) -> ClientConfig {
+pub(crate) fn consumer(settings: &Connection, group: &str) -> ClientConfig {
     let mut config = common(settings);
     config
         .set("group.id", group)
@@ -135,7 +149,7 @@ pub(crate) fn consumer(settings: &Settings, group: &str) -> ClientConfig {
 }
 
 pub(crate) fn producer(settings: &Settings) -> ClientConfig {
-    let mut config = common(settings);
+    let mut config = common(&settings.connection);
     let longest = settings.max_record_bytes + BATCH_MARGIN;
     let timeout = settings.write_timeout.as_millis();
     config

@@ -14,6 +14,7 @@ mod metrics;
 mod partition;
 mod producer;
 mod record;
+mod subscription;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -31,17 +32,14 @@ use takt_kit::{Clock, Tasks};
 use client::{Client, Context};
 pub use metrics::Metrics;
 pub use partition::Opened;
+pub use subscription::Subscription;
 
 /// What the engine is told at start.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Some of the brokers, each as `host:port`.
-    pub brokers: Vec<String>,
+    pub connection: Connection,
     /// For spans. Those that wait for a sampler are in another, with `-arrivals` behind this name.
     pub topic: String,
-    pub client_id: String,
-    /// Brokers that are set up for it let this process read from the replica in this rack.
-    pub rack: String,
     /// Under which offsets are committed, and where a partition without notes begins.
     pub consumer_group: String,
     pub write_timeout: Duration,
@@ -52,6 +50,16 @@ pub struct Settings {
     pub tempo_records: bool,
     /// Topics are made with so many partitions, and get more when the ring has more. None: they stay as they are.
     pub create_partitions: Option<u32>,
+}
+
+/// How brokers are reached.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    /// Some of the brokers, each as `host:port`.
+    pub brokers: Vec<String>,
+    pub client_id: String,
+    /// Brokers that are set up for it let this process read from the replica in this rack.
+    pub rack: String,
     pub tls: Option<Tls>,
     pub sasl: Option<Sasl>,
 }
@@ -159,7 +167,7 @@ impl Kafka {
         if let Some(asker) = askers.get(&self.1) {
             return Ok(asker.clone());
         }
-        let config = client::consumer(&self.0.settings, &self.1);
+        let config = client::consumer(&self.0.settings.connection, &self.1);
         let asker = Client::<BaseConsumer<Context>>::new(&config, &self.0.context)?;
         askers.insert(Arc::clone(&self.1), asker.clone());
         Ok(asker)

@@ -192,7 +192,7 @@ impl Kafka {
 
     fn consumer(&self, (topic, number): (Topic, u32), from: Offset) -> KafkaResult<Consumer> {
         let consumer = Consumer::new(
-            &client::consumer(&self.0.settings, &self.1),
+            &client::consumer(&self.0.settings.connection, &self.1),
             &self.0.context,
         )?;
         let from = Position::Offset(from.0.cast_signed());

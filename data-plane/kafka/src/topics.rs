@@ -8,13 +8,11 @@ use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{Offset as Position, TopicPartitionList};
 use takt_journal::{Offset, Topic};
 use takt_model::UnixNano;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use crate::client::{self, BATCH_MARGIN, Client, Context};
+use crate::client::{self, ANSWER_WITHIN, BATCH_MARGIN, Client, Context, apart};
 use crate::{Error, Kafka};
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const TICK: Duration = Duration::from_millis(250);
 /// Between two looks at a topic that is as it should be, and at one that is not.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -165,7 +163,10 @@ impl Kafka {
             return Err(lacks("`ingest.kafka.auto_create_topic_enabled` is off"));
         };
         let refused = |error: &dyn std::fmt::Display| lacks(&format!("Kafka refuses to: {error}"));
-        let admin = Client::<AdminClient<Context>>::new(&client::common(settings), &self.0.context);
+        let admin = Client::<AdminClient<Context>>::new(
+            &client::common(&settings.connection),
+            &self.0.context,
+        );
         let admin = admin.map_err(|error| refused(&error))?;
         let options = AdminOptions::new().request_timeout(Some(LOOK_EVERY));
         let grown = if has == 0 {
@@ -270,11 +271,8 @@ impl Kafka {
         to: Offset,
     ) -> Result<(), Error> {
         let list = self.list(topic, &[partition], Position::Offset(to.0.cast_signed()))?;
-        let (asker, (done, answer)) = (self.connected()?, oneshot::channel());
-        // It waits for a coordinator longer than a process that stops may, so it is no thread of the runtime.
-        std::thread::spawn(move || done.send(asker.commit(&list, CommitMode::Sync)));
-        let answer = timeout(ANSWER_WITHIN, answer).await;
-        Ok(answer.ok().and_then(Result::ok).ok_or(Error::Silent)??)
+        let asker = self.connected()?;
+        apart(move || asker.commit(&list, CommitMode::Sync)).await
     }
 
     pub(crate) fn list(

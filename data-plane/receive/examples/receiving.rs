@@ -30,7 +30,7 @@ use takt_journal::{Fsync, Journal};
 use takt_kit::{SystemClock, Tasks};
 use takt_live::Live;
 use takt_model::{ByteSize, Limits, TenantId};
-use takt_receive::{Receiver, Settings, serve_grpc, serve_http};
+use takt_receive::{Forwarders, Parts, Receiver, Settings, Transport, serve};
 use tokio::net::TcpListener;
 
 const SPANS: usize = 400;
@@ -70,9 +70,13 @@ async fn receive(requests: &str) {
     .unwrap();
     let receiver = Receiver::new(
         Settings::default(),
-        gateway,
-        distributor,
-        Cells::alone(ViewHandle::default()),
+        Parts {
+            gateway,
+            distributor,
+            cells: Cells::alone(ViewHandle::default()),
+            forwarders: Forwarders::default(),
+            clock: Arc::new(SystemClock),
+        },
         &mut registry,
     )
     .unwrap();
@@ -83,8 +87,14 @@ async fn receive(requests: &str) {
         format!("grpc://{}", grpc.local_addr().unwrap()),
         format!("http://{}", http.local_addr().unwrap()),
     ];
-    tasks.spawn("grpc", serve_grpc(grpc, receiver.clone(), tasks.clone()));
-    tasks.spawn("http", serve_http(http, receiver, tasks.clone()));
+    tasks.spawn(
+        "grpc",
+        serve(grpc, Transport::Grpc, receiver.clone(), tasks.clone()),
+    );
+    tasks.spawn(
+        "http",
+        serve(http, Transport::Http, receiver, tasks.clone()),
+    );
     for url in urls {
         let before = cpu();
         let mut sender = Command::new(std::env::current_exe().unwrap())

@@ -1,4 +1,4 @@
-//! OTLP over gRPC, by hand: one unary method whose message is never decoded.
+//! OTLP and Jaeger over gRPC, by hand: one unary method each, whose message no codec sees.
 //!
 //! The frame of a unary call is five bytes and a message, which is less to read than a codec that
 //! avoids decoding. Done here, the bounds on size, unpacked size, time and memory are the same ones
@@ -9,29 +9,37 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
 use http_body::Body;
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
+use takt_formats::Format;
 use takt_http::Peer;
 use takt_ingest::Accepted;
 
 use crate::encoding::{self, Encoding};
-use crate::receiver::{Arrived, Form, Receiver, Sent, Transport};
+use crate::receiver::{Arrived, Receiver, Sent};
 use crate::refusal::Refusal;
 use crate::serve::Answer;
+use crate::{Form, Transport};
 
-const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+const POST_SPANS: &str = "/jaeger.api_v2.CollectorService/PostSpans";
+pub(crate) const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const PREFIX: usize = 5;
 
 /// Answers one call.
 pub(crate) async fn answer(
     receiver: &Receiver,
+    transport: Transport,
     request: Request<impl Body<Data = Bytes>>,
     peer: &Peer,
 ) -> Response<Answer> {
     let mut sent = Sent::in_body(request.body());
-    match export(receiver, request, peer, &mut sent).await {
-        Ok(accepted) => accepted_answer(accepted),
+    match export(receiver, transport, request, peer, &mut sent).await {
+        Ok(accepted) if transport == Transport::Grpc => {
+            accepted_answer(&crate::http::success(accepted).encode_to_vec())
+        }
+        // Jaeger's answer has no fields.
+        Ok(_) => accepted_answer(&[]),
         Err(refusal) => {
-            receiver.refused(Transport::Grpc, &refusal, &sent);
+            receiver.refused(transport, &refusal, &sent);
             refused_answer(&refusal)
         }
     }
@@ -39,15 +47,18 @@ pub(crate) async fn answer(
 
 async fn export(
     receiver: &Receiver,
+    transport: Transport,
     request: Request<impl Body<Data = Bytes>>,
     peer: &Peer,
     sent: &mut Sent,
 ) -> Result<Accepted, Refusal> {
     let (mut head, body) = request.into_parts();
-    check(&head)?;
-    let sender = receiver
-        .enter(&mut head.headers, peer, Form::Protobuf, sent)
-        .await?;
+    let (method, form) = match transport {
+        Transport::JaegerGrpc => (POST_SPANS, Form::Other(Format::JaegerProto)),
+        _ => (EXPORT, Form::Protobuf),
+    };
+    check(&head, method)?;
+    let sender = receiver.enter(&mut head.headers, peer, form, sent).await?;
     // Calls do not say how long they are, and what is refused is counted: so they are read first.
     let (frame, held) = receiver.read(&sender, body, PREFIX, sent).await?;
     let named = named_encoding(&head.headers)?;
@@ -62,7 +73,7 @@ async fn export(
         (true, encoding) => encoding,
     };
     let arrived = Arrived {
-        transport: Transport::Grpc,
+        transport,
         sender,
         encoding,
         packed,
@@ -71,7 +82,7 @@ async fn export(
     receiver.accept(arrived, sent).await
 }
 
-fn check(head: &http::request::Parts) -> Result<(), Refusal> {
+fn check(head: &http::request::Parts, method: &'static str) -> Result<(), Refusal> {
     if head.method != Method::POST {
         return Err(Refusal::Method(head.method.clone()));
     }
@@ -86,8 +97,8 @@ fn check(head: &http::request::Parts) -> Result<(), Refusal> {
             supported: "`application/grpc`",
         });
     }
-    if head.uri.path() != EXPORT {
-        return Err(Refusal::Path(head.uri.path().to_owned()));
+    if head.uri.path() != method {
+        return Err(Refusal::Path(head.uri.path().to_owned(), method));
     }
     Ok(())
 }
@@ -117,13 +128,12 @@ fn deframe(frame: &Bytes) -> Result<(bool, Bytes), Refusal> {
     Ok((is_packed, message))
 }
 
-fn accepted_answer(accepted: Accepted) -> Response<Answer> {
-    let message = crate::http::success(accepted);
-    let length = message.encoded_len();
+fn accepted_answer(message: &[u8]) -> Response<Answer> {
+    let length = message.len();
     let mut frame = BytesMut::with_capacity(PREFIX + length);
     frame.put_u8(0);
     frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    frame.extend_from_slice(&message.encode_to_vec());
+    frame.extend_from_slice(message);
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
     let body = Full::new(frame.freeze())

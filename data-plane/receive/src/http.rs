@@ -1,4 +1,5 @@
-//! OTLP over HTTP: `POST /v1/traces`, protobuf or JSON, answered in the form it was asked in.
+//! OTLP over HTTP: `POST /v1/traces`, protobuf or JSON, answered in the form it was asked in. Jaeger's and Zipkin's pages,
+//! answered in text.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -10,31 +11,46 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 };
 use prost::Message as _;
 use serde_json::json;
+use takt_formats::Format;
 use takt_http::{Peer, discard};
 use takt_ingest::Accepted;
 use takt_kit::Reject;
 
 use crate::encoding::{self, Encoding};
-use crate::receiver::{Arrived, Form, Receiver, Sent, Transport};
+use crate::receiver::{Arrived, Receiver, Sent};
 use crate::refusal::Refusal;
 use crate::serve::Answer;
+use crate::{Form, Transport};
 
-const TRACES: &str = "/v1/traces";
+pub(crate) const TRACES: &str = "/v1/traces";
+const JAEGER: &str = "/api/traces";
+const ZIPKIN: &str = "/api/v2/spans";
+const ZIPKIN_V1: &str = "/api/v1/spans";
 
 /// Answers one request.
 pub(crate) async fn answer(
     receiver: &Receiver,
+    transport: Transport,
     request: Request<impl Body<Data = Bytes> + Unpin>,
     peer: &Peer,
 ) -> Response<Answer> {
-    let form = form(request.headers());
+    let form = form(transport, request.uri().path(), request.headers());
     let is_one_by_one = request.version() < Version::HTTP_2;
     let mut sent = Sent::in_body(request.body());
     let (head, mut body) = request.into_parts();
-    match export(receiver, (head, &mut body), form, peer, &mut sent).await {
+    match export(
+        receiver,
+        transport,
+        (head, &mut body),
+        form,
+        peer,
+        &mut sent,
+    )
+    .await
+    {
         Ok(accepted) => accepted_answer(accepted, form),
         Err(refusal) => {
-            receiver.refused(Transport::Http, &refusal, &sent);
+            receiver.refused(transport, &refusal, &sent);
             let mut answer = refused_answer(&refusal, form);
             // What it has sent was not read, so the connection cannot go on; a client that is not told takes the end for a fault.
             if is_one_by_one && !sent.is_read {
@@ -50,26 +66,35 @@ pub(crate) async fn answer(
 
 async fn export(
     receiver: &Receiver,
+    transport: Transport,
     (mut head, body): (Parts, &mut (impl Body<Data = Bytes> + Unpin)),
     form: Option<Form>,
     peer: &Peer,
     sent: &mut Sent,
 ) -> Result<Accepted, Refusal> {
-    if head.uri.path() != TRACES {
-        return Err(Refusal::Path(head.uri.path().to_owned()));
+    let (page, supported) = match (transport, head.uri.path()) {
+        (Transport::JaegerHttp, _) => (JAEGER, "`application/x-thrift`"),
+        (Transport::Zipkin, ZIPKIN_V1) => {
+            (ZIPKIN_V1, "`application/json` or `application/x-thrift`")
+        }
+        (Transport::Zipkin, _) => (ZIPKIN, "`application/json` or `application/x-protobuf`"),
+        _ => (TRACES, "`application/x-protobuf` or `application/json`"),
+    };
+    if head.uri.path() != page {
+        return Err(Refusal::Path(head.uri.path().to_owned(), page));
     }
     if head.method != Method::POST {
         return Err(Refusal::Method(head.method));
     }
     let form = form.ok_or_else(|| Refusal::ContentType {
         given: String::from_utf8_lossy(content_type(&head.headers)).into_owned(),
-        supported: "`application/x-protobuf` or `application/json`",
+        supported,
     })?;
     let sender = receiver.enter(&mut head.headers, peer, form, sent).await?;
     let encoding = named_encoding(&head.headers)?;
     let (packed, held) = receiver.read(&sender, body, 0, sent).await?;
     let arrived = Arrived {
-        transport: Transport::Http,
+        transport,
         sender,
         encoding,
         packed,
@@ -86,12 +111,28 @@ fn content_type(headers: &HeaderMap) -> &[u8] {
 }
 
 /// The form that the content type names; parameters such as a charset change nothing.
-fn form(headers: &HeaderMap) -> Option<Form> {
+fn form(transport: Transport, path: &str, headers: &HeaderMap) -> Option<Form> {
     let essence = content_type(headers).split(|byte| *byte == b';').next()?;
-    match essence.trim_ascii().to_ascii_lowercase().as_slice() {
-        b"application/x-protobuf" | b"application/protobuf" => Some(Form::Protobuf),
-        b"application/json" => Some(Form::Json),
-        _ => None,
+    let essence = essence.trim_ascii().to_ascii_lowercase();
+    let (is_protobuf, is_thrift) = (
+        matches!(
+            &essence[..],
+            b"application/x-protobuf" | b"application/protobuf"
+        ),
+        matches!(
+            &essence[..],
+            b"application/x-thrift" | b"application/vnd.apache.thrift.binary"
+        ),
+    );
+    let is_json = essence == b"application/json";
+    match (transport, path) {
+        (Transport::JaegerHttp, _) => is_thrift.then_some(Form::Other(Format::JaegerThrift)),
+        (Transport::Zipkin, ZIPKIN_V1) if is_thrift => Some(Form::Other(Format::ZipkinV1Thrift)),
+        (Transport::Zipkin, ZIPKIN_V1) => is_json.then_some(Form::Other(Format::ZipkinV1Json)),
+        (Transport::Zipkin, _) if is_protobuf => Some(Form::Other(Format::ZipkinProto)),
+        (Transport::Zipkin, _) => is_json.then_some(Form::Other(Format::ZipkinJson)),
+        _ if is_protobuf => Some(Form::Protobuf),
+        _ => is_json.then_some(Form::Json),
     }
 }
 
@@ -129,6 +170,13 @@ fn accepted_answer(accepted: Accepted, form: Option<Form>) -> Response<Answer> {
         .to_string()
         .into(),
         Some(Form::Protobuf) | None => success(accepted).encode_to_vec().into(),
+        Some(Form::Other(_)) => {
+            return respond(
+                StatusCode::ACCEPTED,
+                form,
+                accepted.reason.unwrap_or_default().into(),
+            );
+        }
     };
     respond(StatusCode::OK, form, body)
 }
@@ -139,7 +187,7 @@ fn refused_answer(refusal: &Refusal, form: Option<Form>) -> Response<Answer> {
     let body = match form {
         Some(Form::Json) => status_json(&reject).into(),
         Some(Form::Protobuf) => Bytes::copy_from_slice(reject.status().details()),
-        None => refusal.to_string().into(),
+        Some(Form::Other(_)) | None => refusal.to_string().into(),
     };
     let mut response = respond(refusal.http(), form, body);
     let headers = response.headers_mut();
@@ -179,7 +227,7 @@ fn respond(status: StatusCode, form: Option<Form>, body: Bytes) -> Response<Answ
     let content_type = match form {
         Some(Form::Protobuf) => "application/x-protobuf",
         Some(Form::Json) => "application/json",
-        None => "text/plain; charset=utf-8",
+        Some(Form::Other(_)) | None => "text/plain; charset=utf-8",
     };
     let mut response = Response::new(Full::new(body).boxed());
     *response.status_mut() = status;

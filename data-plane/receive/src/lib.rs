@@ -1,23 +1,30 @@
-//! OTLP receivers: bytes in over gRPC and HTTP, bounded at every step, handed to the distributor as they came.
+//! Receivers: bytes in over gRPC, HTTP, UDP and from Kafka, bounded at every step, handed to the distributor as OTLP.
 //!
 //! What is promised here:
-//! - A request is never decoded; it is unpacked if compressed, and converted if it is JSON.
+//! - A request of OTLP is never decoded; it is unpacked if compressed, and converted if it is JSON. Jaeger's and Zipkin's are
+//!   translated, and go the same way from there.
 //! - Every wait has an end and every buffer a bound: connections, headers, bodies, unpacked bodies,
 //!   and the bytes of all requests in flight. Full means a refusal with a hint when to retry.
 //! - A sender gets the status, body and retry hint an OpenTelemetry collector would give.
 //!
-//! Start reading at [`serve_grpc`] and [`serve_http`], then `receiver`, through which both go.
+//! Start reading at [`serve()`] and [`Inlet`], then `receiver`, through which all go.
 
 mod encoding;
+mod forward;
 mod grpc;
 mod http;
+mod inlet;
 mod metrics;
 mod receiver;
 mod refusal;
 mod serve;
 mod settings;
 mod tenant;
+mod transport;
 
-pub use receiver::Receiver;
-pub use serve::{serve_grpc, serve_http};
+pub use forward::{Destination, Forwarders};
+pub use inlet::Inlet;
+pub use receiver::{Parts, Receiver};
+pub use serve::serve;
 pub use settings::Settings;
+pub use transport::{Form, Transport};

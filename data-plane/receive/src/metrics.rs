@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 use takt_kit::{Shares, TenantNames};
 use takt_model::TenantId;
 
-use crate::receiver::Transport;
+use crate::Transport;
 
 /// Tempo exposes the receivers' span counts without the `_total` that counters end in here, and its
 /// dashboards ask for exactly that name; only a gauge can have it.
@@ -43,7 +43,7 @@ pub(crate) struct Metrics {
     refused_requests: Family<Reason, Counter>,
     connections: Family<Over, Gauge>,
     refused_connections: Family<Over, Counter>,
-    tenants: [TenantNames<Spans>; 2],
+    tenants: [TenantNames<Spans>; Transport::COUNT],
 }
 
 /// The span counts of one tenant over one transport.
@@ -95,7 +95,7 @@ impl Metrics {
     pub(crate) fn spans(&self, transport: Transport, tenant: &TenantId) -> Spans {
         self.tenants[transport as usize].get(tenant, |name| {
             let source = Source {
-                receiver: "otlp",
+                receiver: transport.receiver(),
                 transport: transport.name(),
                 tenant: name.to_owned(),
             };

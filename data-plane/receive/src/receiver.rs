@@ -4,25 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
 use takt_cells::{CELL_REFUSED, Cells, FROM_CELL};
+use takt_formats::{Format, Options};
 use takt_gateway::{Admitted, Gateway};
 use takt_http::{Acceptor, Peer, TlsError, Unread, read_body};
 use takt_ingest::{Accepted, Distributor, Refused};
 use takt_kit::shares::Seat;
-use takt_kit::{Share, Shares};
+use takt_kit::{Clock, Share, Shares};
 use takt_model::TenantId;
 use takt_policy::scope::Scope;
 use takt_policy::stamp::Stamp;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::encoding::Encoding;
+use crate::forward::{FORWARDED, Forwarders};
+use crate::inlet::may_pass_later;
 use crate::metrics::Metrics;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::tenant::tenant;
+use crate::{Form, Transport};
 
 /// A caller who was let in so long before their request had arrived may no longer be welcome.
 const LONG_AGO: Duration = Duration::from_secs(1);
@@ -33,42 +39,34 @@ const SHORT: u64 = 16 << 10;
 /// JSON takes at most so many times as much as the same spans in protobuf, by which they are charged.
 const LONGEST_JSON: u64 = 16;
 
-/// What both receivers share: bounds, counters and the distributor. Clones are the same receiver.
+/// Characters of why a request cannot be read, which may quote it.
+const LONGEST_REASON: usize = 300;
+
+const TURNS: usize = 4;
+
+/// What all receivers share: bounds, counters and the distributor. Clones are the same receiver.
 #[derive(Debug, Clone)]
 pub struct Receiver(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     settings: Settings,
-    gateway: Gateway,
-    distributor: Arc<Distributor>,
-    cells: Cells,
+    parts: Parts,
     in_flight: Shares,
+    /// To translate datagrams and messages, of which a thousand come at once, each for a thread.
+    turns: Semaphore,
     metrics: Metrics,
-    tls: [Option<Acceptor>; 2],
+    tls: Vec<(Transport, Acceptor)>,
 }
 
-/// How a request travels.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Transport {
-    Grpc,
-    Http,
-}
-
-impl Transport {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-        }
-    }
-}
-
-/// How an export request is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
-    Protobuf,
-    Json,
+/// What it works with.
+#[derive(Debug)]
+pub struct Parts {
+    pub gateway: Gateway,
+    pub distributor: Arc<Distributor>,
+    pub cells: Cells,
+    pub forwarders: Forwarders,
+    pub clock: Arc<dyn Clock>,
 }
 
 /// Whose spans these are, and what must be on them.
@@ -79,6 +77,8 @@ pub(crate) struct Sender {
     form: Form,
     /// Another cell has passed the request on.
     is_cell: bool,
+    /// A forwarder has sent it.
+    is_copy: bool,
     entered: Instant,
 }
 
@@ -128,30 +128,37 @@ impl Receiver {
     /// When the certificates or the key cannot be used.
     pub fn new(
         settings: Settings,
-        gateway: Gateway,
-        distributor: Arc<Distributor>,
-        cells: Cells,
+        parts: Parts,
         registry: &mut Registry,
     ) -> Result<Self, TlsError> {
         let most = settings.max_in_flight_bytes;
         // With several tenants, some is kept for who comes next.
         let reserve = if settings.multitenancy { most / 4 } else { 0 };
         let in_flight = Shares::new(most, reserve);
-        let acceptor = |protocols: &[&[u8]]| {
-            settings
-                .tls
-                .as_ref()
-                .map(|tls| Acceptor::new(tls, protocols))
-                .transpose()
-        };
+        let mut tls = Vec::new();
+        for (transport, pem) in [
+            (Transport::Grpc, &settings.tls),
+            (Transport::Http, &settings.tls),
+            (Transport::JaegerGrpc, &settings.jaeger_tls),
+            (Transport::JaegerHttp, &settings.jaeger_tls),
+            (Transport::Zipkin, &settings.zipkin_tls),
+        ] {
+            let protocols: &[&[u8]] = if transport.is_grpc() {
+                &[b"h2"]
+            } else {
+                &[b"h2", b"http/1.1"]
+            };
+            if let Some(pem) = pem {
+                tls.push((transport, Acceptor::new(pem, protocols)?));
+            }
+        }
         Ok(Self(Arc::new(Inner {
             metrics: Metrics::register(registry, in_flight.clone()),
-            tls: [acceptor(&[b"h2"])?, acceptor(&[b"h2", b"http/1.1"])?],
+            tls,
             settings,
-            gateway,
-            distributor,
-            cells,
+            parts,
             in_flight,
+            turns: Semaphore::new(TURNS),
         })))
     }
 
@@ -162,7 +169,7 @@ impl Receiver {
     /// Whether senders have to say who they are.
     #[must_use]
     pub fn asks_who(&self) -> bool {
-        self.0.gateway.asks_who()
+        self.0.parts.gateway.asks_who()
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {
@@ -177,7 +184,7 @@ impl Receiver {
         form: Form,
         sent: &mut Sent,
     ) -> Result<Sender, Refusal> {
-        let gateway = &self.0.gateway;
+        let gateway = &self.0.parts.gateway;
         let admitted = gateway.admit(headers, Some(peer), Scope::TracesWrite);
         let admitted = admitted.await.map_err(takt_gateway::told);
         let admitted = admitted.map_err(Refusal::Rejected)?;
@@ -189,12 +196,14 @@ impl Receiver {
             admitted,
             form,
             is_cell: headers.contains_key(FROM_CELL),
+            is_copy: headers.contains_key(FORWARDED),
             entered: Instant::now(),
         })
     }
 
     pub(crate) fn tls(&self, transport: Transport) -> Option<&Acceptor> {
-        self.0.tls[transport as usize].as_ref()
+        let found = self.0.tls.iter().find(|(of, _)| *of == transport);
+        found.map(|(_, acceptor)| acceptor)
     }
 
     /// Reads a body of at most `max_request_bytes` and `framing` bytes more.
@@ -230,7 +239,7 @@ impl Receiver {
         })?;
         sent.is_read = true;
         if sender.entered.elapsed() >= LONG_AGO {
-            let checked = self.0.gateway.check_again(&sender.admitted).await;
+            let checked = self.0.parts.gateway.check_again(&sender.admitted).await;
             checked.map_err(|reject| Refusal::Rejected(takt_gateway::told(reject)))?;
         }
         Ok((bytes, held))
@@ -238,12 +247,12 @@ impl Receiver {
 
     /// Refuses what is over a rate by its length, before it is read or unpacked.
     fn check_rates(&self, sender: &Sender, length: u64) -> Result<(), Refusal> {
-        let Inner {
+        let Parts {
             gateway,
             cells,
             distributor,
             ..
-        } = &*self.0;
+        } = &self.0.parts;
         if length <= SHORT {
             return Ok(());
         }
@@ -251,7 +260,7 @@ impl Receiver {
         let least = match sender.form {
             // What cannot be compressed becomes a little longer.
             Form::Protobuf => length.saturating_sub(length / 16 + 64),
-            Form::Json => length / LONGEST_JSON,
+            Form::Json | Form::Other(_) => length / LONGEST_JSON,
         };
         let checked = gateway.check_rate(&sender.admitted, tenant, least);
         let checked = checked.and_then(|()| match cells.writes(tenant, sender.is_cell)? {
@@ -270,20 +279,35 @@ impl Receiver {
         let (transport, tenant) = (arrived.transport, arrived.sender.seat.tenant().clone());
         let limit = self.settings().max_decompressed_bytes;
         self.check_rates(&arrived.sender, arrived.packed.len() as u64)?;
-        let is_cell = arrived.sender.is_cell;
+        let Sender {
+            is_cell, is_copy, ..
+        } = arrived.sender;
+        let is_other = matches!(arrived.sender.form, Form::Other(_));
+        let options = Options {
+            now: self.0.parts.clock.now(),
+            parse_string_tags: self.settings().parse_string_tags,
+        };
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
-        let unpacked = unpack(arrived, limit).await?;
+        let unpacked = {
+            let has_no_connection = transport.is_udp() || transport == Transport::Kafka;
+            let _turn = OptionFuture::from(has_no_connection.then(|| self.0.turns.acquire())).await;
+            unpack(arrived, limit, options).await?
+        };
         sent.bytes = unpacked.request.len() as u64;
         let (request, left_out, _held) = stamped(unpacked, stamps).await?;
         let bytes = request.len() as u64;
-        let charged = self.0.gateway.charge(&admitted, &tenant, bytes);
+        let charged = self.0.parts.gateway.charge(&admitted, &tenant, bytes);
         charged.map_err(Refusal::Rejected)?;
         let spans = |tenant| self.metrics().spans(transport, tenant);
-        match self.push(&tenant, request, is_cell).await {
+        match self.push(&tenant, request.clone(), is_cell).await {
             Ok(mut accepted) => {
+                if !is_cell {
+                    self.0.parts.forwarders.forward(&tenant, &request, is_copy);
+                }
                 if let Some(LeftOut { amount, why }) = left_out {
                     self.0
+                        .parts
                         .distributor
                         .refused(&tenant, "resource_denied", amount);
                     accepted.rejected_spans += amount.0;
@@ -293,12 +317,26 @@ impl Receiver {
                 let spans = spans(&tenant);
                 spans.accepted.inc_by(accepted.accepted_spans);
                 spans.refused.inc_by(accepted.rejected_spans);
-                Ok(accepted)
+                // OTLP alone can say that spans are refused of a request that is taken.
+                match accepted
+                    .reason
+                    .take_if(|_| accepted.accepted_spans == 0 && is_other)
+                {
+                    Some(why) => {
+                        // Its spans are counted.
+                        sent.tenant = None;
+                        Err(Refusal::AllSpans(why))
+                    }
+                    None => Ok(accepted),
+                }
             }
             Err(refused) => {
                 sent.spans = refused.spans + left_out.map_or(0, |left_out| left_out.amount.0);
-                spans(&tenant).refused.inc_by(sent.spans);
-                Err(Refusal::Rejected(refused.reject))
+                let refusal = Refusal::Rejected(refused.reject);
+                if transport != Transport::Kafka || !may_pass_later(&refusal) {
+                    spans(&tenant).refused.inc_by(sent.spans);
+                }
+                Err(refusal)
             }
         }
     }
@@ -313,7 +351,7 @@ impl Receiver {
             && reason != CELL_REFUSED
         {
             let amount = (sent.spans, sent.bytes);
-            self.0.distributor.refused(tenant, reason, amount);
+            self.0.parts.distributor.refused(tenant, reason, amount);
         }
     }
 }
@@ -326,9 +364,9 @@ impl Receiver {
         request: Bytes,
         is_cell: bool,
     ) -> Result<Accepted, Refused> {
-        let Inner {
+        let Parts {
             cells, distributor, ..
-        } = &*self.0;
+        } = &self.0.parts;
         let cell = cells.writes(tenant, is_cell);
         let cell = cell.map_err(|reject| Refused { reject, spans: 0 })?;
         let accepted = match cell {
@@ -343,7 +381,7 @@ impl Receiver {
 }
 
 /// The request as protobuf. Work that takes long leaves the thread that serves connections.
-async fn unpack(arrived: Arrived, limit: usize) -> Result<Unpacked, Refusal> {
+async fn unpack(arrived: Arrived, limit: usize, options: Options) -> Result<Unpacked, Refusal> {
     let Arrived {
         encoding,
         packed,
@@ -362,6 +400,7 @@ async fn unpack(arrived: Arrived, limit: usize) -> Result<Unpacked, Refusal> {
         let request = match form {
             Form::Protobuf => plain,
             Form::Json => from_json(&plain, &mut held)?,
+            Form::Other(format) => translate(format, &plain, options, limit, &mut held)?,
         };
         Ok(Unpacked { request, held })
     })
@@ -424,4 +463,35 @@ fn from_json(json: &[u8], held: &mut Share) -> Result<Bytes, Refusal> {
     takt_trace::encode::from_otlp_json(json)
         .map(Bytes::from)
         .map_err(|error| Refusal::Json(error.to_string()))
+}
+
+/// Into at most `limit` bytes of OTLP.
+fn translate(
+    format: Format,
+    plain: &[u8],
+    options: Options,
+    limit: usize,
+    held: &mut Share,
+) -> Result<Bytes, Refusal> {
+    let (mut written, mut granted, mut refusal) = (0, 0, Refusal::UnpackedTooLarge { limit });
+    let mut room = |more: usize| {
+        written += more;
+        if (granted + 1..=limit).contains(&written) {
+            let wanted = limit.min(written + written / 4);
+            // It is copied once more at the end.
+            match held.grow(2 * (wanted - granted)) {
+                Ok(()) => granted = wanted,
+                Err(refused) => refusal = Refusal::Busy(refused),
+            }
+        }
+        written <= granted
+    };
+    match takt_formats::translate(format, plain, options, &mut room) {
+        Ok(request) => Ok(request.into()),
+        Err(takt_formats::Error::NoRoom) => Err(refusal),
+        Err(error) => {
+            let why = error.to_string().chars().take(LONGEST_REASON).collect();
+            Err(Refusal::Untranslatable(format.name(), why))
+        }
+    }
 }

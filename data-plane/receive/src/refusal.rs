@@ -15,8 +15,8 @@ pub(crate) enum Refusal {
     TenantNotAscii,
     #[error("{0}")]
     Tenant(IdError),
-    #[error("`{0}` is not served here, spans go to `/v1/traces`")]
-    Path(String),
+    #[error("`{0}` is not served here, spans go to `{1}`")]
+    Path(String, &'static str),
     #[error("method `{0}` is not supported, use `POST`")]
     Method(http::Method),
     #[error("content type `{given}` is not supported, use {supported}")]
@@ -45,6 +45,11 @@ pub(crate) enum Refusal {
     Malformed(takt_trace::decode::Malformed),
     #[error("request is not OTLP JSON: {0}")]
     Json(String),
+    #[error("request is not {0}: {1}")]
+    Untranslatable(&'static str, String),
+    /// In a protocol that cannot say it of a part.
+    #[error("{0}")]
+    AllSpans(String),
     #[error("request is not one gRPC message: {0}")]
     Framing(&'static str),
     #[error("too many bytes of requests are in flight: {0}")]
@@ -56,7 +61,7 @@ pub(crate) enum Refusal {
 impl Refusal {
     pub(crate) fn http(&self) -> StatusCode {
         match self {
-            Self::Path(_) => StatusCode::NOT_FOUND,
+            Self::Path(..) => StatusCode::NOT_FOUND,
             Self::Method(_) => StatusCode::METHOD_NOT_ALLOWED,
             Self::ContentType { .. } | Self::Encoding(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::TooLarge { .. } | Self::UnpackedTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
@@ -68,6 +73,8 @@ impl Refusal {
             | Self::Broken
             | Self::Corrupt { .. }
             | Self::Json(_)
+            | Self::Untranslatable(..)
+            | Self::AllSpans(_)
             | Self::Malformed(_)
             | Self::Framing(_)
             | Self::Busy(_)
@@ -77,7 +84,7 @@ impl Refusal {
 
     pub(crate) fn grpc(&self) -> tonic::Status {
         match self {
-            Self::Path(_) | Self::Encoding(_) => tonic::Status::unimplemented(self.to_string()),
+            Self::Path(..) | Self::Encoding(_) => tonic::Status::unimplemented(self.to_string()),
             Self::Slow { .. } => tonic::Status::deadline_exceeded(self.to_string()),
             Self::Method(_)
             | Self::ContentType { .. }
@@ -90,6 +97,8 @@ impl Refusal {
             | Self::Broken
             | Self::Corrupt { .. }
             | Self::Json(_)
+            | Self::Untranslatable(..)
+            | Self::AllSpans(_)
             | Self::Malformed(_)
             | Self::Framing(_)
             | Self::Busy(_)
@@ -109,7 +118,7 @@ impl Refusal {
             Self::ManyTenants | Self::TenantNotAscii | Self::Tenant(_) => {
                 (Code::Invalid, "TENANT_INVALID")
             }
-            Self::Path(_) => (Code::NotFound, "PATH_UNKNOWN"),
+            Self::Path(..) => (Code::NotFound, "PATH_UNKNOWN"),
             Self::Method(_) => (Code::Invalid, "METHOD_UNSUPPORTED"),
             Self::ContentType { .. } => (Code::Invalid, "CONTENT_TYPE_UNSUPPORTED"),
             Self::Encoding(_) => (Code::Invalid, "ENCODING_UNSUPPORTED"),
@@ -119,9 +128,12 @@ impl Refusal {
             }
             Self::Slow { .. } => (Code::Unavailable, "REQUEST_SLOW"),
             Self::Broken => (Code::Unavailable, "CONNECTION_BROKEN"),
-            Self::Corrupt { .. } | Self::Json(_) | Self::Malformed(_) | Self::Framing(_) => {
-                (Code::Invalid, "REQUEST_MALFORMED")
-            }
+            Self::Corrupt { .. }
+            | Self::Json(_)
+            | Self::Untranslatable(..)
+            | Self::AllSpans(_)
+            | Self::Malformed(_)
+            | Self::Framing(_) => (Code::Invalid, "REQUEST_MALFORMED"),
         };
         Reject::new(code, reason, self.to_string())
     }

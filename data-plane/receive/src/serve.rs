@@ -1,4 +1,4 @@
-//! The two ports.
+//! The ports of gRPC and HTTP.
 
 use std::convert::Infallible;
 
@@ -10,8 +10,7 @@ use takt_kit::Tasks;
 use tokio::net::TcpListener;
 use tower::{ServiceBuilder, service_fn};
 
-use crate::receiver::{Receiver, Transport};
-use crate::{grpc, http};
+use crate::{Receiver, Transport, grpc, http};
 
 /// The body of every answer.
 pub(crate) type Answer = BoxBody<Bytes, Infallible>;
@@ -19,31 +18,11 @@ pub(crate) type Answer = BoxBody<Bytes, Infallible>;
 /// What a connection may send ahead of being read; this is memory outside the budget of bytes in flight.
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
-/// Serves OTLP over gRPC on a listener until `tasks` stop; connections then finish what they have begun.
+/// Serves a transport over TCP on a listener until `tasks` stop; connections then finish what they have begun.
 ///
 /// # Errors
 /// Never; the type is what [`Tasks::spawn`] takes.
-pub async fn serve_grpc(
-    listener: TcpListener,
-    receiver: Receiver,
-    tasks: Tasks,
-) -> Result<(), Infallible> {
-    serve(listener, Transport::Grpc, receiver, tasks).await
-}
-
-/// Serves OTLP over HTTP on a listener until `tasks` stop; connections then finish what they have begun.
-///
-/// # Errors
-/// Never; the type is what [`Tasks::spawn`] takes.
-pub async fn serve_http(
-    listener: TcpListener,
-    receiver: Receiver,
-    tasks: Tasks,
-) -> Result<(), Infallible> {
-    serve(listener, Transport::Http, receiver, tasks).await
-}
-
-async fn serve(
+pub async fn serve(
     listener: TcpListener,
     transport: Transport,
     receiver: Receiver,
@@ -58,7 +37,7 @@ async fn serve(
         read_timeout: settings.read_timeout,
         idle_timeout: Some(settings.idle_timeout),
         connection_window: CONNECTION_WINDOW,
-        http2_only: transport == Transport::Grpc,
+        http2_only: transport.is_grpc(),
         tls: receiver.tls(transport).cloned(),
         open: receiver.metrics().connections(transport),
         refused: receiver.metrics().refused_connections(transport),
@@ -70,9 +49,9 @@ async fn serve(
         let service = service_fn(move |request: hyper::Request<Incoming>| {
             let (receiver, peer) = (receiver.clone(), peer.clone());
             async move {
-                Ok::<_, Infallible>(match transport {
-                    Transport::Grpc => grpc::answer(&receiver, request, &peer).await,
-                    Transport::Http => http::answer(&receiver, request, &peer).await,
+                Ok::<_, Infallible>(match transport.is_grpc() {
+                    true => grpc::answer(&receiver, transport, request, &peer).await,
+                    false => http::answer(&receiver, transport, request, &peer).await,
                 })
             }
         });

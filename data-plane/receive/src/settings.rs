@@ -5,7 +5,7 @@ use std::time::Duration;
 use takt_http::Tls;
 use tower_http::cors::CorsLayer;
 
-/// Settings of both receivers.
+/// Settings of all receivers.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Whether the tenant comes with the request; otherwise everybody is `single-tenant`.
@@ -23,8 +23,12 @@ pub struct Settings {
     pub read_timeout: Duration,
     /// How long a connection may stay silent.
     pub idle_timeout: Duration,
-    /// Without it, connections are not encrypted.
+    /// Of OTLP, Jaeger and Zipkin. Without it, connections are not encrypted.
     pub tls: Option<Tls>,
+    pub jaeger_tls: Option<Tls>,
+    pub zipkin_tls: Option<Tls>,
+    /// Whether Zipkin's tags that look like numbers or truths become such.
+    pub parse_string_tags: bool,
     /// Which pages of other origins may send over HTTP; without it, browsers let none.
     pub cors: Option<CorsLayer>,
 }
@@ -40,6 +44,9 @@ impl Default for Settings {
             read_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),
             tls: None,
+            jaeger_tls: None,
+            zipkin_tls: None,
+            parse_string_tags: false,
             cors: None,
         }
     }

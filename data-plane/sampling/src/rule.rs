@@ -11,6 +11,7 @@ use crate::features::Features;
 use crate::hash::fnv;
 use crate::traffic::{Adaptive, Candidate, Slot, Traffic};
 
+pub(crate) use query::of_one_span;
 pub(crate) use read::Reader;
 
 #[derive(Debug)]

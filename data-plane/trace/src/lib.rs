@@ -24,7 +24,7 @@ pub mod scan;
 pub mod split;
 pub mod stamp;
 pub mod walk;
-mod wire;
+pub mod wire;
 
 #[cfg(test)]
 mod arbitrary;

@@ -23,7 +23,7 @@ pub(crate) const MAX_DEPTH: usize = 30;
 
 /// The value of a field as it lies on the wire.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Field<'a> {
+pub enum Field<'a> {
     Varint(u64),
     Fixed64(u64),
     Bytes(&'a [u8]),
@@ -35,12 +35,13 @@ pub(crate) type Whole<'a> = (u32, Field<'a>, &'a [u8]);
 
 /// Walks the fields of one message.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Fields<'a> {
+pub struct Fields<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    pub(crate) fn new(message: &'a [u8]) -> Self {
+    #[must_use]
+    pub fn new(message: &'a [u8]) -> Self {
         Self { rest: message }
     }
 
@@ -50,12 +51,19 @@ impl<'a> Fields<'a> {
     }
 
     /// The next field's number and value; `None` at the end.
+    ///
+    /// # Errors
+    /// Where it is malformed.
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "an iterator would have the error inside"
+    )]
     #[expect(
         clippy::inline_always,
         reason = "every byte that comes in passes here twice; measured, see `examples/columns.rs`"
     )]
     #[inline(always)]
-    pub(crate) fn next(&mut self) -> Result<Option<(u32, Field<'a>)>, Malformed> {
+    pub fn next(&mut self) -> Result<Option<(u32, Field<'a>)>, Malformed> {
         if self.rest.is_empty() {
             return Ok(None);
         }
@@ -131,22 +139,23 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Each fails where the field, of that number, has another wire type.
 impl<'a> Field<'a> {
-    pub(crate) fn bytes(self, field: u32) -> Result<&'a [u8], Malformed> {
+    pub fn bytes(self, field: u32) -> Result<&'a [u8], Malformed> {
         match self {
             Self::Bytes(bytes) => Ok(bytes),
             other => Err(other.mismatch(field)),
         }
     }
 
-    pub(crate) fn varint(self, field: u32) -> Result<u64, Malformed> {
+    pub fn varint(self, field: u32) -> Result<u64, Malformed> {
         match self {
             Self::Varint(number) => Ok(number),
             other => Err(other.mismatch(field)),
         }
     }
 
-    pub(crate) fn fixed64(self, field: u32) -> Result<u64, Malformed> {
+    pub fn fixed64(self, field: u32) -> Result<u64, Malformed> {
         match self {
             Self::Fixed64(number) => Ok(number),
             other => Err(other.mismatch(field)),
@@ -186,7 +195,7 @@ pub(crate) fn header(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
 }
 
 /// Appends a length-delimited field.
-pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
+pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     put_tag(out, field, 2);
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -211,11 +220,7 @@ pub(crate) fn put_fixed32(out: &mut Vec<u8>, field: u32, value: u32) {
 }
 
 /// Appends a message that `write` fills in place; a long one is moved to make room for its length.
-pub(crate) fn put_message<T>(
-    out: &mut Vec<u8>,
-    field: u32,
-    write: impl FnOnce(&mut Vec<u8>) -> T,
-) -> T {
+pub fn put_message<T>(out: &mut Vec<u8>, field: u32, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     put_tag(out, field, 2);
     let at = out.len();
     out.push(0);

@@ -86,7 +86,14 @@ impl Callers {
         receivers: &Receivers,
         control: &Control,
     ) {
-        let mut tls = [&server.tls, &receivers.tls].into_iter().flatten();
+        let mut tls = [
+            &server.tls,
+            &receivers.tls,
+            &receivers.inlets.jaeger_tls,
+            &receivers.inlets.zipkin_tls,
+        ]
+        .into_iter()
+        .flatten();
         if !self.certificates.is_empty() && tls.all(|tls| tls.client_authority.is_none()) {
             fields.refuse(
                 "certificates",
@@ -108,7 +115,17 @@ impl Callers {
         }
         let reachable = |address: &&SocketAddr| !address.ip().is_loopback();
         let api = [&server.http_listen_address, &server.grpc_listen_address];
-        let all = api.into_iter().chain([&receivers.grpc, &receivers.http]);
+        let ports: Vec<_> = receivers.ports().collect();
+        let all = api.into_iter().chain(ports.iter().map(|(.., at)| at));
+        let mut datagrams = ports.iter().filter(|(transport, ..)| transport.is_udp());
+        if self.auth != Auth::Off
+            && let Some((_, field, port)) = datagrams.find(|(.., at)| reachable(&at))
+        {
+            fields.refuse(
+                "open_to_everybody",
+                format!("must be `true` for `{field}`: UDP has no credentials, so whoever reaches {port} sends with those of `receivers.jaeger.authorization`"),
+            );
+        }
         if self.auth == Auth::Off
             && let Some(port) = all.into_iter().find(reachable)
         {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use takt_kafka::{Sasl, Settings, Tls};
+use takt_kafka::{Connection, Sasl, Settings, Tls};
 use takt_model::ByteSize;
 
 use super::Server;
@@ -28,7 +28,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
     fields.section("kafka", "Kafka as the journal of a cluster, which lets each process have other roles; see docs/kafka.md.", |fields| {
         let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on the disk, or in the bucket", "Some of the brokers, such as `kafka-1:9092,kafka-2:9092`.");
         let topic: String = fields.value("topic", "takt-ingest", "One for all tenants; it may be Tempo's. Spans that wait for a sampler are in a second one, with `-arrivals` behind this name.");
-        let client_id = fields.value("client_id", "takt", "What brokers call this process in their logs and quotas.");
+        let client_id = client_id(fields);
         let consumer_group = fields.value("consumer_group", "takt", "Under which it is committed what is in blocks, and where a partition begins that Takt has no notes of. `block-builder` goes on where Tempo's block builders have stopped; never while they run.");
         let write_timeout: Duration = fields.value("write_timeout", "8s", "How long spans wait for brokers until their sender is told to come again. Exporters give up after ten seconds.");
         let longest: ByteSize = fields.value("producer_max_record_size_bytes", "15983616", "Longer pieces of a request are cut between traces; the topic's `max.message.bytes` must allow for it.");
@@ -49,24 +49,43 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
         if buffered < ByteSize::mib(1) {
             fields.refuse("producer_max_buffered_bytes", "must be 1MiB or more: what waits is always bounded");
         }
-        if brokers.as_ref().is_some_and(Vec::is_empty) {
-            fields.refuse("address", "names no broker: give `host:port`");
-        }
-        let (sasl, tls) = (sasl(fields), tls(fields));
         Some(Settings {
-            brokers: brokers?,
+            connection: connection(fields, ("address", brokers), client_id)?,
             topic,
-            client_id,
-            rack: String::new(),
             consumer_group,
             write_timeout,
             max_record_bytes: longest.as_usize(),
             max_buffered_bytes: buffered.as_usize(),
             tempo_records,
             create_partitions: creates.then_some(partitions),
-            tls,
-            sasl,
         })
+    })
+}
+
+pub(super) fn client_id(fields: &mut Fields<'_, '_, '_>) -> String {
+    fields.value(
+        "client_id",
+        "takt",
+        "What brokers call this process in their logs and quotas.",
+    )
+}
+
+/// With the fields of SASL and TLS. Nothing where the `field` of the brokers is left out.
+pub(super) fn connection(
+    fields: &mut Fields<'_, '_, '_>,
+    (field, brokers): (&'static str, Option<Vec<String>>),
+    client_id: String,
+) -> Option<Connection> {
+    if brokers.as_ref().is_some_and(Vec::is_empty) {
+        fields.refuse(field, "names no broker: give `host:port`");
+    }
+    let (sasl, tls, rack) = (sasl(fields), tls(fields), String::new());
+    Some(Connection {
+        brokers: brokers?,
+        client_id,
+        rack,
+        tls,
+        sasl,
     })
 }
 

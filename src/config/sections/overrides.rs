@@ -12,7 +12,8 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Limits {
             // Headers may be secrets, and the configuration is shown.
             let known = takt_model::overrides()
                 .filter(|it| it.acted_on && !it.field.name.ends_with("_headers"));
-            let known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
+            let mut known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
+            known.sort_by_key(|(name, _)| name.contains('.'));
             read_under(&known, &Limits::default().entries(), fields, &mut patch);
             patch.over(&Limits::default())
         })

@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use takt_model::ByteSize;
+use takt_receive::Transport;
 
+use super::inlets::{Asked, Inlets};
 use super::{Cors, Tls};
 use crate::config::fields::Fields;
 
@@ -19,12 +21,24 @@ pub(crate) struct Receivers {
     pub(crate) cors: Option<Cors>,
     /// `None`: spans can be read on the way.
     pub(crate) tls: Option<Tls>,
+    pub(crate) inlets: Inlets,
 }
 
 impl Receivers {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    /// Each with its field.
+    pub(crate) fn ports(&self) -> impl Iterator<Item = (Transport, &str, SocketAddr)> {
+        let otlp = [
+            (Transport::Grpc, "receivers.otlp.grpc.endpoint", self.grpc),
+            (Transport::Http, "receivers.otlp.http.endpoint", self.http),
+        ];
+        let others = self.inlets.ports.iter();
+        otlp.into_iter()
+            .chain(others.map(|(transport, field, at)| (*transport, field.as_str(), *at)))
+    }
+
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
         fields.section("receivers", "Where spans come in.", |fields| {
-            fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
+            let otlp = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
                 let max_request_bytes = fields.value(
                     "max_request_bytes",
                     "16MiB",
@@ -55,8 +69,9 @@ impl Receivers {
                     "Encryption of what is sent to both ports.",
                     "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for.",
                 );
-                Self { grpc, http, max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls }
-            })
+                Self { grpc, http, max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls, inlets: Inlets::default() }
+            });
+            Self { inlets: Inlets::read(fields, asked), ..otlp }
         })
     }
 }

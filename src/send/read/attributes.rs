@@ -2,52 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
-use opentelemetry_proto::tonic::common::v1::{
-    AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList,
-};
+use opentelemetry_proto::tonic::common::v1::{InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use serde_json::Value;
-
-pub(super) fn text(key: impl Into<String>, value: impl Into<String>) -> KeyValue {
-    attribute(key, Any::StringValue(value.into()))
-}
-
-pub(super) fn attribute(key: impl Into<String>, value: Any) -> KeyValue {
-    KeyValue {
-        key: key.into(),
-        value: Some(AnyValue { value: Some(value) }),
-        ..KeyValue::default()
-    }
-}
-
-/// A JSON value as it is; `None` for null.
-pub(super) fn from_json(value: &Value) -> Option<Any> {
-    Some(match value {
-        Value::Null => return None,
-        Value::Bool(flag) => Any::BoolValue(*flag),
-        Value::Number(number) => match number.as_i64() {
-            Some(whole) => Any::IntValue(whole),
-            None => Any::DoubleValue(number.as_f64()?),
-        },
-        Value::String(text) => Any::StringValue(text.clone()),
-        Value::Array(values) => Any::ArrayValue(ArrayValue {
-            values: values
-                .iter()
-                .map(|value| AnyValue {
-                    value: from_json(value),
-                })
-                .collect(),
-        }),
-        Value::Object(map) => Any::KvlistValue(KeyValueList {
-            values: map
-                .iter()
-                .filter_map(|(key, value)| Some(attribute(key, from_json(value)?)))
-                .collect(),
-        }),
-    })
-}
+pub(super) use takt_formats::{attribute, from_json, text};
 
 /// Puts spans that come one by one under their resources and scopes.
 #[derive(Debug, Default)]

@@ -111,8 +111,10 @@ impl Drop for CacheServer {
     }
 }
 
+/// Where `make test` has installed something, by the variable that it sets.
 #[expect(clippy::print_stderr, reason = "a test that has no server says so")]
-pub(crate) fn program(variable: &str) -> Option<PathBuf> {
+#[must_use]
+pub fn program(variable: &str) -> Option<PathBuf> {
     let found = std::env::var_os(variable);
     if found.is_none() {
         eprintln!("NOT RUN: {variable} is not set; `make test` installs the server and sets it");

@@ -19,7 +19,7 @@ mod stored;
 mod usage;
 
 pub use bucket::Bucket;
-pub use cache::CacheServer;
+pub use cache::{CacheServer, program};
 pub use client::{Answer, Client, eventually};
 pub use cluster::Cluster;
 pub use corpus::{Corpus, Replay, spans_by_trace};
@@ -27,7 +27,7 @@ pub use kafka::{Broker, Deployment};
 pub use outage::{Control, Outage, outage};
 pub use prometheus::Prometheus;
 pub use sender::{Acknowledged, Sender};
-pub use server::{Server, Signal};
+pub use server::{Server, Signal, free_ports};
 pub use shim::Shim;
 pub use stored::Stored;
 pub use usage::Usage;

@@ -21,6 +21,8 @@ pub struct Server {
     binary: PathBuf,
     dir: PathBuf,
     ports: Ports,
+    /// Fields of `receivers` besides `otlp`, each with a comma before it; for the next [`Server::configure`].
+    pub receivers: String,
     process: Option<Child>,
 }
 
@@ -82,6 +84,7 @@ impl Server {
             binary: binary.to_owned(),
             dir: dir.to_owned(),
             ports,
+            receivers: String::new(),
             process: None,
         };
         server.configure(more)?;
@@ -313,10 +316,11 @@ impl Server {
         } = self.ports;
         format!(
             "data_dir: {}\n\
-             receivers: {{ otlp: {{ grpc: {{ endpoint: 127.0.0.1:{otlp_grpc} }}, http: {{ endpoint: 127.0.0.1:{otlp_http} }} }} }}\n\
+             receivers: {{ otlp: {{ grpc: {{ endpoint: 127.0.0.1:{otlp_grpc} }}, http: {{ endpoint: 127.0.0.1:{otlp_http} }} }}{} }}\n\
              server:\n  http_listen_address: 127.0.0.1:{http}\n  grpc_listen_address: 127.0.0.1:{grpc}\n\
              {more}",
-            self.data("").display()
+            self.data("").display(),
+            self.receivers,
         )
     }
 }
@@ -335,7 +339,7 @@ impl Drop for Server {
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
 /// Ports nobody listens on now, and that are given to nobody else of this process until all others were.
-pub(crate) fn free_ports<const N: usize>() -> anyhow::Result<[u16; N]> {
+pub fn free_ports<const N: usize>() -> anyhow::Result<[u16; N]> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let all = u32::from(PORTS.end - PORTS.start);
     // Processes that run at the same time begin at different places.

@@ -1,4 +1,4 @@
-//! Overrides that are checked and kept as canonical text: those of the metrics generator, and those that nothing acts on yet.
+//! Overrides that are checked and kept as canonical text: those of the metrics generator, `forwarders`, and those that nothing acts on yet.
 //!
 //! Whoever comes from Tempo may set the latter today; the part of Takt that will act on one moves it to
 //! [`Limits`](crate::Limits).
@@ -174,8 +174,9 @@ const RECORDED: &[Recorded] = &[
         "forwarders",
         LIST,
         names,
-        "Where spans are sent to as well.",
-    ),
+        "Which of the `forwarders` in the configuration get copies of the tenant's spans.",
+    )
+    .acted_on(""),
     of(
         "storage.parquet_dedicated_columns",
         JSON,

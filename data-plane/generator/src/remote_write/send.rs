@@ -1,7 +1,6 @@
 //! One attempt to bring one record of the queue to one endpoint.
 
 use std::collections::BTreeMap;
-use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,6 +64,8 @@ impl Sender {
     }
 
     pub(super) async fn send(&self, tenant: &TenantId, offset: Offset) -> Result<(), Failure> {
+        let admitted = self.view.load().admit(tenant);
+        admitted.map_err(|reject| Failure::ForGood(reject.message))?;
         let _turn = self.turns.acquire().await;
         let body = self.body(offset).await;
         let body = body.map_err(|error| {
@@ -74,13 +75,11 @@ impl Sender {
             .client
             .post(self.endpoint.url.clone())
             .headers(self.headers(tenant));
-        let answer = request.body(body).send().await.map_err(|error| {
-            let causes = std::iter::successors(error.source(), |it| (*it).source());
-            let cause = causes
-                .last()
-                .map_or_else(|| error.to_string(), ToString::to_string);
-            Failure::ForNow(cause, Duration::ZERO)
-        })?;
+        let answer = request
+            .body(body)
+            .send()
+            .await
+            .map_err(|error| Failure::ForNow(takt_kit::cause(&error), Duration::ZERO))?;
         self.judge(answer).await
     }
 

@@ -1,7 +1,13 @@
 //! Tempo's `filter_policies`: which spans a processor counts.
+//!
+//! Tenants write these themselves, and all tenants of a lane wait for one generator. So regular expressions have an allowance of
+//! processor time that grows with the bytes that come; a span that needs one beyond it is not counted.
+
+use std::cell::Cell;
 
 use regex::Regex;
 use serde_json::Value as Json;
+use takt_kit::clock::thread_time;
 use takt_model::re2::Expression;
 use takt_model::{FilterPolicy, MatchType, PolicyMatch, format_float};
 
@@ -9,6 +15,11 @@ use super::attributes::{Key, Keys, Span, Type};
 
 /// As much as an override may take to be accepted.
 const REGEX_BYTES: usize = 1 << 20;
+/// Nanoseconds that may be taken at once, and that each byte of a request earns: ten times what all else costs.
+const BURST: i64 = 500_000_000;
+const EARNED_BY_BYTE: i64 = 20;
+/// Nanoseconds of one match that cost nothing: looking at the clock takes some.
+const FREE: i64 = 5000;
 
 /// Each policy is some conditions, which all have to hold.
 #[derive(Debug, Default)]
@@ -16,10 +27,19 @@ pub(super) struct Filter {
     exclude: Vec<Vec<Condition>>,
     include_any: Vec<Vec<Condition>>,
     include: Vec<Vec<Condition>>,
+    /// Nanoseconds of the allowance; more than [`BURST`] are a debt.
+    spent: Cell<i64>,
+    /// Since that was asked last.
+    unjudged: Cell<u64>,
 }
 
 #[derive(Debug)]
-struct Condition(Subject, Test);
+struct Condition {
+    subject: Subject,
+    test: Test,
+    /// What is known of the present resource, if it is about that.
+    known: Cell<Option<bool>>,
+}
 
 #[derive(Debug)]
 enum Subject {
@@ -52,14 +72,42 @@ impl Filter {
         Ok(filter)
     }
 
+    /// The spans of another resource follow, in so many bytes.
+    pub(super) fn begin(&self, bytes: usize) {
+        let earned = i64::try_from(bytes).unwrap_or_default() * EARNED_BY_BYTE;
+        self.spent.update(|spent| (spent - earned).max(0));
+        let all = self
+            .exclude
+            .iter()
+            .chain(&self.include_any)
+            .chain(&self.include);
+        all.flatten().for_each(|it| it.known.set(None));
+    }
+
     #[inline]
     pub(super) fn keeps(&self, span: &Span<'_, '_>) -> bool {
-        let holds = |policy: &Vec<Condition>| policy.iter().all(|it| it.holds(span));
+        let is_judged = Cell::new(true);
+        let holds = |policy: &Vec<Condition>| {
+            policy.iter().all(|it| {
+                let holds = it.holds(span, &self.spent);
+                is_judged.update(|so_far| so_far && holds.is_some());
+                holds == Some(true)
+            })
+        };
         let is_included = || match self.include.is_empty() {
             true => self.include_any.is_empty(),
             false => self.include.iter().all(holds),
         };
-        !self.exclude.iter().any(holds) && (self.include_any.iter().any(holds) || is_included())
+        let keeps = !self.exclude.iter().any(holds)
+            && (self.include_any.iter().any(holds) || is_included());
+        self.unjudged
+            .update(|count| count + u64::from(!is_judged.get()));
+        keeps && is_judged.get()
+    }
+
+    /// How many spans it has not kept for want of time, since this was asked last.
+    pub(super) fn take_unjudged(&self) -> u64 {
+        self.unjudged.take()
     }
 }
 
@@ -83,23 +131,41 @@ fn conditions(policy: &PolicyMatch, keys: &mut Keys) -> Result<Vec<Condition>, S
             (Json::Number(it), _) => Test::Equals(Type::Int, it.to_string()),
             (flag, _) => Test::Equals(Type::Bool, flag.to_string()),
         };
-        Ok(Condition(subject, test))
+        Ok(Condition {
+            subject,
+            test,
+            known: Cell::default(),
+        })
     });
     conditions.collect()
 }
 
 impl Condition {
-    fn holds(&self, span: &Span<'_, '_>) -> bool {
-        let found = match self.0 {
+    /// None where there is no time to find out.
+    fn holds(&self, span: &Span<'_, '_>, spent: &Cell<i64>) -> Option<bool> {
+        if let Some(known) = self.known.get() {
+            return Some(known);
+        }
+        let found = match self.subject {
             Subject::Name => Some((Type::String, span.name)),
             Subject::Kind => Some((Type::String, span.kind())),
             Subject::Status => Some((Type::String, span.status())),
             Subject::Span(key) => span.own.get(key).map(|it| (it.kind, &*it.text)),
             Subject::Resource(key) => span.resource.get(key).map(|it| (it.kind, &*it.text)),
         };
-        found.is_some_and(|(kind, text)| match &self.1 {
-            Test::Equals(wanted, value) => kind == *wanted && text == value,
-            Test::Matches(regex) => kind == Type::String && regex.is_match(text),
-        })
+        let holds = match (found, &self.test) {
+            (Some((kind, text)), Test::Equals(wanted, value)) => kind == *wanted && text == value,
+            (Some((Type::String, _)), Test::Matches(_)) if spent.get() > BURST => return None,
+            (Some((Type::String, text)), Test::Matches(regex)) => {
+                let (began, holds) = (thread_time(), regex.is_match(text));
+                let taken = i64::try_from((thread_time() - began).as_nanos()).unwrap_or(BURST);
+                spent.update(|spent| spent + (taken - FREE).max(0));
+                holds
+            }
+            _ => false,
+        };
+        self.known
+            .set(matches!(self.subject, Subject::Resource(_)).then_some(holds));
+        Some(holds)
     }
 }

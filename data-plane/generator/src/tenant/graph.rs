@@ -29,9 +29,11 @@ pub(super) struct GraphPlan {
     /// In the order of their names.
     labels: Vec<(String, Source)>,
     dimensions: Vec<(String, Key)>,
-    filter: Filter,
+    pub(super) filter: Filter,
     multiplier: Multiplier,
     service: Key,
+    /// Of a server whose span has the id of its client's, as Zipkin has them.
+    shared: Key,
     peer: Vec<Key>,
     database: Vec<Key>,
     /// What a database is called by before its own name: `peer.service`, `server.address`, and the network's peer with its port.
@@ -98,6 +100,8 @@ pub(crate) struct Half {
 /// The halves that wait.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
+    /// None is added while they take as many bytes.
+    pub(super) room: usize,
     halves: HashTable<Half>,
     bytes: usize,
 }
@@ -158,6 +162,7 @@ impl GraphPlan {
             filter: own.filter(keys)?,
             multiplier: own.multiplier(keys),
             service: keys.key("service.name"),
+            shared: keys.key("zipkin.shared"),
             peer: keys.all(own.list("peer_attributes")),
             database: keys.all(DATABASE),
             host: [
@@ -204,8 +209,7 @@ impl GraphPlan {
         }
         let is_matched = waiting.meet(&half, |other| record(&alone.with(other)));
         let half = Half { is_matched, ..half };
-        let has_room = waiting.bytes + table.bytes() < table.room;
-        if half.waits() && !(has_room && waiting.put(half)) {
+        if half.waits() && !(waiting.bytes < waiting.room && waiting.put(half)) {
             table.counters.dropped_halves.inc_by((!is_matched).into());
         }
     }
@@ -253,11 +257,13 @@ impl GraphPlan {
         Some(Half {
             trace_high: u64::from_be_bytes(padded(&trace[..8])),
             trace_low: u64::from_be_bytes(padded(&trace[8..])),
-            call: u64::from_be_bytes(padded(if is_server {
-                head.parent_id
-            } else {
-                head.span_id
-            })),
+            call: u64::from_be_bytes(padded(
+                if is_server && span.own.text(self.shared) != "true" {
+                    head.parent_id
+                } else {
+                    head.span_id
+                },
+            )),
             is_server,
             is_message,
             has_failed: head.status == Status::ERROR.0,

@@ -18,8 +18,8 @@ use crate::series::{Bounds, Layout, Metric};
 
 /// Also where a tenant sets no bound.
 const MAX_NATIVE_BUCKETS: u64 = 1024;
-/// Of the smallest probability that a trace state can tell.
-const MAX_WEIGHT: f64 = (1u64 << 56) as f64;
+/// No span stands for more: after one of 2^53, a counter would not see the next.
+const MAX_WEIGHT: f64 = (1u64 << 24) as f64;
 
 #[derive(Debug)]
 pub(super) struct Plan {
@@ -106,6 +106,11 @@ impl Plan {
             interval: or_default("collection_interval", settings.collection_interval),
             is_sent: !all.flag("disable_collection"),
         })
+    }
+
+    pub(super) fn filters(&self) -> impl Iterator<Item = &Filter> {
+        let of_spans = self.spans.iter().map(|it| &it.filter);
+        of_spans.chain(self.graph.iter().map(|it| &it.filter))
     }
 }
 
@@ -224,7 +229,7 @@ impl Multiplier {
             && let Ok(state) = str::from_utf8(span.head.trace_state)
             && trace_state::threshold(state).is_some()
         {
-            return trace_state::weight(state);
+            return trace_state::weight(state).min(MAX_WEIGHT);
         }
         let value = self
             .key
@@ -234,7 +239,7 @@ impl Multiplier {
             .and_then(|it| it.text.parse().ok());
         let weight = probability
             .map(f64::recip)
-            .filter(|it| *it > 0.0 && *it <= MAX_WEIGHT);
-        weight.unwrap_or(1.0)
+            .filter(|it| *it > 0.0 && it.is_finite());
+        weight.map_or(1.0, |it| it.min(MAX_WEIGHT))
     }
 }

@@ -30,7 +30,7 @@ pub(super) struct SpanMetrics {
     metrics: Vec<Metric>,
     /// In the order of their names.
     labels: Vec<(String, Source)>,
-    filter: Filter,
+    pub(super) filter: Filter,
     multiplier: Multiplier,
     target: Option<TargetInfo>,
 }

@@ -1,3 +1,6 @@
+mod bounds;
+mod graph;
+
 use std::time::Duration;
 
 use expect_test::{Expect, expect};
@@ -348,6 +351,7 @@ fn a_sampled_span_stands_for_others_but_for_their_size() {
             by_state,
             span("key", json!({ "p": 0.1 })),
             span("tiny", json!({ "p": 1e-320 })),
+            span("small", json!({ "p": 1e-30 })),
             span("negative", json!({ "p": -1.0 })),
         ],
     );
@@ -355,6 +359,7 @@ fn a_sampled_span_stands_for_others_but_for_their_size() {
         ("state", 4.0),
         ("key", 10.0),
         ("tiny", 1.0),
+        ("small", 16_777_216.0),
         ("negative", 1.0),
     ] {
         for metric in ["calls_total", "latency_count"] {
@@ -366,181 +371,6 @@ fn a_sampled_span_stands_for_others_but_for_their_size() {
         }
     }
     assert_eq!(world.sum("size_total{span_name=\"state\""), bytes);
-}
-
-#[test]
-fn halves_meet_in_any_order_and_across_a_restart() {
-    let exclude = r#"graph.filter_policies=[{"exclude":{"match_type":"strict","attributes":[{"key":"span.skip","value":true}]}}]"#;
-    let mut world = World::new(&[
-        "processors=service-graphs",
-        "graph.dimensions=zone",
-        "graph.enable_client_server_prefix=true",
-        "graph.enable_virtual_node_label=true",
-        "graph.enable_messaging_system_latency_histogram=true",
-        exclude,
-    ]);
-    let consumer = Span {
-        start_time_unix_nano: NOW.0 + 250 * MILLISECOND,
-        ..half(Consumer, 3, Json::Null)
-    };
-    world.send(
-        json!("back"),
-        [
-            failed(half(Server, 1, json!({ "zone": "b" }))),
-            consumer,
-            half(Server, 7, Json::Null),
-        ],
-    );
-    world.send(
-        json!("front"),
-        [
-            half(Server, 0, Json::Null),
-            half(Client, 2, Json::Null),
-            half(Client, 8, json!({ "skip": true })),
-        ],
-    );
-    world.wait(9);
-    world.restart();
-    world.send(
-        json!("back"),
-        [half(Server, 2, Json::Null), half(Server, 8, Json::Null)],
-    );
-    world.send(
-        json!("front"),
-        [
-            half(Client, 1, json!({ "zone": "a" })),
-            half(Producer, 3, Json::Null),
-            half(
-                Client,
-                4,
-                json!({ "db.system": "pg", "network.peer.address": "db", "network.peer.port": 5 }),
-            ),
-            half(Client, 5, json!({ "peer.service": "bank" })),
-            half(Client, 6, Json::Null),
-        ],
-    );
-    world.wait(9);
-    assert_eq!(world.lines("bank").len(), 0, "its server may still come");
-    world.wait(1);
-    world.check("_total", &expect![[r#"
-        traces_service_graph_request_failed_total{client="front",client_zone="a",server="back",server_zone="b"} 1
-        traces_service_graph_request_total{client="front",client_zone="a",server="back",server_zone="b"} 1
-        traces_service_graph_request_total{client="front",connection_type="database",server="db:5"} 1
-        traces_service_graph_request_total{client="front",connection_type="messaging_system",server="back"} 1
-        traces_service_graph_request_total{client="front",connection_type="virtual_node",server="bank",virtual_node="server"} 1
-        traces_service_graph_request_total{client="front",server="back"} 1
-        traces_service_graph_request_total{client="user",connection_type="virtual_node",server="front",virtual_node="client"} 1
-    "#]]);
-    assert_eq!(world.sum("messaging_system_seconds_sum"), 0.25);
-    assert_eq!(
-        world.sum("server_seconds_sum{client=\"front\",connection_type=\"database\""),
-        0.1
-    );
-}
-
-#[test]
-fn each_consumer_of_a_message_is_a_call() {
-    let mut world = World::new(&["processors=service-graphs-request"]);
-    for service in ["a", "b", "producer", "c", "d"] {
-        let kind = if service == "producer" {
-            Producer
-        } else {
-            Consumer
-        };
-        world.send(
-            json!(service),
-            [half(kind, 1, json!({ "peer.service": "queue" }))],
-        );
-    }
-    world.wait(10);
-    assert_eq!(
-        (
-            world.lines("").len(),
-            world.sum("client=\"producer\",connection_type=\"messaging")
-        ),
-        (4, 4.0)
-    );
-}
-
-#[test]
-fn what_passes_a_limit_is_counted_all_the_same_and_says_so() {
-    let check = |limit: &str, expected: Expect| {
-        let mut world = World::new(&[
-            "processors=span-metrics-count",
-            NAME_ONLY,
-            "spans.dimensions=n",
-            limit,
-        ]);
-        for restart in 0..2 {
-            world.send(
-                json!(restart.to_string()),
-                ["a", "b", "c", "d"].map(|name| span(name, json!({ "n": name == "d" }))),
-            );
-            world.restart();
-        }
-        world.check("", &expected);
-    };
-    check(
-        "max_active_series=2",
-        expect![[r#"
-        traces_spanmetrics_calls_total{metric_overflow="true"} 4
-        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
-        traces_spanmetrics_calls_total{n="false",span_name="b"} 2
-    "#]],
-    );
-    check(
-        "max_active_entities=1",
-        expect![[r#"
-        traces_spanmetrics_calls_total{metric_overflow="true"} 6
-        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
-    "#]],
-    );
-    check(
-        "max_cardinality_per_label=2",
-        expect![[r#"
-        traces_spanmetrics_calls_total{n="false",span_name="__cardinality_overflow__"} 2
-        traces_spanmetrics_calls_total{n="false",span_name="a"} 2
-        traces_spanmetrics_calls_total{n="false",span_name="b"} 2
-        traces_spanmetrics_calls_total{n="true",span_name="__cardinality_overflow__"} 2
-    "#]],
-    );
-}
-
-#[test]
-fn one_tenant_leaves_memory_for_the_next_and_no_set_of_labels_is_long() {
-    let settings = Settings {
-        max_bytes: 100_000,
-        ..Settings::default()
-    };
-    let mut world = World::with(
-        settings,
-        &[
-            "processors=span-metrics-count",
-            "spans.dimensions=a,b,c,d,e",
-        ],
-    );
-    for request in 0..10 {
-        world.send(
-            json!("a"),
-            (0..1000).map(|it| span(&format!("{request} {it}"), Json::Null)),
-        );
-    }
-    assert_eq!(world.sum("calls_total"), 10_000.0);
-    assert!(world.sum("metric_overflow") > 9000.0);
-    world.tenant = TenantId::new("next").unwrap();
-    let long = "é".repeat(2000);
-    let all_long = json!({ "a": long, "b": long, "c": long, "d": long, "e": long });
-    world.send(
-        json!("a"),
-        (0..50)
-            .map(|it| span(&it.to_string(), Json::Null))
-            .chain([span("cut", json!({ "a": long })), span("", all_long)]),
-    );
-    assert_eq!(
-        (world.lines("").len(), world.sum("metric_overflow")),
-        (52, 1.0)
-    );
-    assert_eq!(world.lines("cut")[0].matches('é').count(), 1024);
 }
 
 #[test]
@@ -571,27 +401,40 @@ fn counters_outlast_other_overrides_and_a_request_that_comes_again() {
 }
 
 #[test]
-fn a_series_is_new_once_and_ends_when_it_is_stale() {
+fn a_series_is_new_once_and_ends_when_it_is_stale_and_sent() {
     let mut world = World::new(&["processors=span-metrics-count"]);
-    world.send(json!("a"), [span("one", Json::Null)]);
     let collect = |world: &mut World, seconds| {
         world.wait(seconds);
         let records = world.state.collect(world.now, Some(0), true);
         world.restart();
         let piece =
             Collection::decode(&*zstd::decode_all(&*records.first()?.body).unwrap()).unwrap();
-        Some((piece.entities[0].points[0].is_new, piece.at - piece.zero_at))
+        let point = &piece.entities[0].points[0];
+        Some((
+            point.value,
+            point.is_new.then_some(piece.at - piece.zero_at),
+        ))
     };
-    let collected = [0, 1, 14, 880, 15].map(|seconds| collect(&mut world, seconds));
+    world.send(json!("a"), [span("one", Json::Null)]);
+    let collected = [0, 5, 1, 15].map(|seconds| collect(&mut world, seconds));
     assert_eq!(
         collected,
-        [
-            Some((true, 14_999)),
-            None,
-            Some((false, 14_999)),
-            Some((false, 14_999)),
-            None
-        ]
+        [None, Some((1.0, Some(4999))), None, Some((1.0, None))]
     );
+    world.send(json!("a"), [span("one", json!({ "again": true }))]);
+    let after_an_outage = [3600, 15].map(|seconds| collect(&mut world, seconds));
+    assert_eq!(
+        (after_an_outage, world.lines("").len()),
+        ([Some((2.0, None)), None], 0)
+    );
+}
+
+#[test]
+fn a_tenant_that_may_not_read_has_no_series() {
+    let mut world = World::new(&["processors=span-metrics-count"]);
+    world.send(json!("a"), [span("one", Json::Null)]);
+    world.view.unknown = takt_follower::UnknownTenants::Refuse;
+    world.state.configure(&world.view);
+    world.send(json!("a"), [span("two", Json::Null)]);
     assert_eq!(world.lines("").len(), 0);
 }

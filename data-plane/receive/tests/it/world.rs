@@ -19,7 +19,7 @@ use takt_kit::{Clock, SystemClock, Tasks};
 use takt_live::Live;
 use takt_model::Limits;
 use takt_policy::secret::Secret;
-use takt_receive::{Receiver, Settings, serve_grpc, serve_http};
+use takt_receive::{Forwarders, Parts, Receiver, Settings, Transport, serve};
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::control::v1::{NodeRow, NodeToken, node_row::Row};
 use tokio::net::TcpListener;
@@ -92,9 +92,13 @@ impl World {
         change(&mut settings);
         let receiver = Receiver::new(
             settings,
-            gateway,
-            distributor,
-            Cells::alone(view.clone()),
+            Parts {
+                gateway,
+                distributor,
+                cells: Cells::alone(view.clone()),
+                forwarders: Forwarders::default(),
+                clock: Arc::new(SystemClock),
+            },
             &mut registry,
         )
         .unwrap();
@@ -111,9 +115,12 @@ impl World {
         };
         tasks.spawn(
             "receive_grpc",
-            serve_grpc(grpc, receiver.clone(), tasks.clone()),
+            serve(grpc, Transport::Grpc, receiver.clone(), tasks.clone()),
         );
-        tasks.spawn("receive_http", serve_http(http, receiver, tasks.clone()));
+        tasks.spawn(
+            "receive_http",
+            serve(http, Transport::Http, receiver, tasks.clone()),
+        );
         world
     }
 

@@ -50,7 +50,7 @@ impl Reader {
 }
 
 /// A query that is one filter.
-pub(super) fn of_one_span(text: &str) -> Result<SpanTest, String> {
+pub(crate) fn of_one_span(text: &str) -> Result<SpanTest, String> {
     test(takt_traceql::parse_filter(text).map_err(|error| error.explain(text))?)
 }
 

@@ -269,12 +269,24 @@ pub(super) const FIELDS: &[Recorded] = &[
         "Attributes that name the host, the first that is there wins.",
     ).acted_on("k8s.node.name,host.id"),
     theirs(
-        "metrics_generator.processor.host_info.metric_name",
-        TEXT,
-        label,
+        "metrics_generator.processor.host_info.metric_name", TEXT, host_metric,
         "What the series of hosts is called.",
     ).acted_on("traces_host_info"),
 ];
+
+fn host_metric(text: &str) -> Result<String, String> {
+    let taken = [
+        "traces_spanmetrics_",
+        "traces_service_graph_",
+        "traces_target_info",
+    ];
+    match taken.iter().find(|begin| text.starts_with(**begin)) {
+        Some(begin) => Err(format!(
+            "names that begin with `{begin}` are of other series"
+        )),
+        None => label(text),
+    }
+}
 
 fn label_or_attribute(text: &str) -> Result<String, String> {
     if text.is_empty() {

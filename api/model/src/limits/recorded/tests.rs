@@ -96,6 +96,11 @@ fn illegal_values_are_refused_with_the_reason() {
             r#"[{"name":"a","type":"float"}]"#.to_owned(),
             "string, int",
         ),
+        (
+            "metrics_generator.processor.host_info.metric_name",
+            "traces_target_info".to_owned(),
+            "other series",
+        ),
         ("forwarders", "a,a".to_owned(), "twice"),
     ];
     for (name, text, said) in cases {

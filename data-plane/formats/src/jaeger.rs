@@ -1,0 +1,188 @@
+//! Jaeger's spans.
+//!
+//! The process is the resource, tags are attributes but for those that stand for a field of OTLP, and logs are events named by their
+//! `event` or `message`. The parent is the first `CHILD_OF` reference into the same trace, or else the first `FOLLOWS_FROM`; the other
+//! references are links.
+
+pub(crate) mod json;
+pub(crate) mod proto;
+pub(crate) mod thrift;
+
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
+
+use crate::request::Scoped;
+use crate::{Error, Request, attribute, text};
+
+/// Ids are as OTLP has them, times in nanoseconds since the Unix epoch.
+#[derive(Debug, Default)]
+pub struct Span {
+    pub trace: Vec<u8>,
+    pub id: Vec<u8>,
+    /// Where it is said apart from the references; else empty.
+    pub parent: Vec<u8>,
+    pub name: String,
+    pub start: u64,
+    pub duration: u64,
+    pub references: Vec<Reference>,
+    pub tags: Vec<Tag>,
+    pub logs: Vec<Log>,
+    /// None: that of its batch.
+    pub process: Option<Process>,
+}
+
+pub type Tag = (String, Any);
+
+#[derive(Debug, Default)]
+pub struct Reference {
+    pub trace: Vec<u8>,
+    pub span: Vec<u8>,
+    /// Otherwise it is `CHILD_OF`.
+    pub follows_from: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Log {
+    pub time: u64,
+    pub fields: Vec<Tag>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Process {
+    pub service: String,
+    pub tags: Vec<Tag>,
+}
+
+impl Span {
+    /// # Errors
+    /// When the request has no room for it.
+    pub fn add_to(mut self, request: &mut Request<'_>) -> Result<(), Error> {
+        let (mut scoped, parent) = (Scoped::default(), self.take_parent());
+        let span = &mut scoped.span;
+        (span.trace_id, span.span_id, span.parent_span_id, span.name) =
+            (self.trace, self.id, parent, self.name);
+        (span.start_time_unix_nano, span.end_time_unix_nano) =
+            (self.start, self.start.saturating_add(self.duration));
+        span.links = self.references.into_iter().map(Reference::link).collect();
+        span.events = self.logs.into_iter().map(Log::event).collect();
+        for (key, value) in self.tags {
+            match (key.as_str(), &value) {
+                ("error", Any::BoolValue(true)) => scoped.fail(),
+                ("error", Any::StringValue(it)) if it == "true" => scoped.fail(),
+                (_, Any::StringValue(it)) if scoped.take(&key, it) => {}
+                _ => scoped.span.attributes.push(attribute(key, value)),
+            }
+        }
+        request.add(self.process.map(Process::attributes), scoped)
+    }
+
+    /// It is no reference any more.
+    fn take_parent(&mut self) -> Vec<u8> {
+        let is_said = self.parent.iter().any(|byte| *byte != 0);
+        let candidates = self.references.iter().enumerate();
+        let candidates = candidates
+            .filter(|(_, it)| it.trace == self.trace && (!is_said || it.span == self.parent));
+        match candidates.min_by_key(|(_, it)| it.follows_from) {
+            Some((at, _)) => self.references.remove(at).span,
+            None if is_said => std::mem::take(&mut self.parent),
+            None => Vec::new(),
+        }
+    }
+}
+
+impl Reference {
+    fn link(self) -> Link {
+        let kind = if self.follows_from {
+            "follows_from"
+        } else {
+            "child_of"
+        };
+        Link {
+            trace_id: self.trace,
+            span_id: self.span,
+            attributes: vec![text("opentracing.ref_type", kind)],
+            ..Link::default()
+        }
+    }
+}
+
+impl Log {
+    fn event(mut self) -> Event {
+        let place = |name| {
+            self.fields
+                .iter()
+                .position(|(key, value)| key == name && matches!(value, Any::StringValue(_)))
+        };
+        let name = match place("event")
+            .or_else(|| place("message"))
+            .map(|at| self.fields.remove(at))
+        {
+            Some((_, Any::StringValue(name))) => name,
+            _ => String::new(),
+        };
+        let attributes = self
+            .fields
+            .into_iter()
+            .map(|(key, value)| attribute(key, value))
+            .collect();
+        Event {
+            time_unix_nano: self.time,
+            name,
+            attributes,
+            ..Event::default()
+        }
+    }
+}
+
+impl Process {
+    fn attributes(self) -> Vec<KeyValue> {
+        let service = (!self.service.is_empty()).then(|| text("service.name", self.service));
+        // The Collector renames it, and dashboards know it by that.
+        let tag = |(key, value): Tag| {
+            attribute(
+                if key == "hostname" {
+                    "host.name".to_owned()
+                } else {
+                    key
+                },
+                value,
+            )
+        };
+        service
+            .into_iter()
+            .chain(self.tags.into_iter().map(tag))
+            .collect()
+    }
+}
+
+/// A tag has a field for each type, and says which counts.
+#[derive(Debug, Default)]
+struct Values {
+    string: String,
+    flag: bool,
+    int: i64,
+    float: f64,
+    binary: Vec<u8>,
+}
+
+impl Values {
+    /// By the numbers of protobuf's `ValueType`.
+    fn of_type(self, number: u64) -> Any {
+        match number {
+            1 => Any::BoolValue(self.flag),
+            2 => Any::IntValue(self.int),
+            3 => Any::DoubleValue(self.float),
+            4 => Any::BytesValue(self.binary),
+            _ => Any::StringValue(self.string),
+        }
+    }
+}
+
+/// One of 64 bits gets zeros on its left.
+fn trace_id(bytes: &[u8]) -> Vec<u8> {
+    match bytes.len() {
+        8 => [&[0; 8], bytes].concat(),
+        _ => bytes.to_vec(),
+    }
+}

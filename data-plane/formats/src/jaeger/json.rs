@@ -1,0 +1,131 @@
+//! A `jaeger.api_v2.Span` in the JSON of protobuf: ids in base64, times as RFC 3339, durations as `1.5s`.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use chrono::{DateTime, Utc};
+use serde::Deserialize;
+use serde_json::Value;
+use takt_model::parse_duration;
+
+use super::{Values, trace_id};
+use crate::{Error, MAX_JSON_SPAN};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Span {
+    trace_id: String,
+    span_id: String,
+    #[serde(default)]
+    operation_name: String,
+    #[serde(default)]
+    references: Vec<Reference>,
+    start_time: DateTime<Utc>,
+    #[serde(default)]
+    duration: String,
+    #[serde(default)]
+    tags: Vec<Tag>,
+    #[serde(default)]
+    logs: Vec<Log>,
+    process: Option<Process>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Reference {
+    trace_id: String,
+    span_id: String,
+    #[serde(default)]
+    ref_type: String,
+}
+
+#[derive(Deserialize)]
+struct Log {
+    timestamp: DateTime<Utc>,
+    #[serde(default)]
+    fields: Vec<Tag>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(rename_all = "camelCase", default)]
+struct Process {
+    service_name: String,
+    tags: Vec<Tag>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Tag {
+    key: String,
+    v_type: Option<String>,
+    v_str: Option<String>,
+    v_bool: Option<bool>,
+    v_int64: Option<Value>,
+    v_float64: Option<Value>,
+    v_binary: Option<String>,
+}
+
+pub(crate) fn span(json: &[u8]) -> Result<super::Span, Error> {
+    if json.len() > MAX_JSON_SPAN {
+        return Err(Error::LargeSpan);
+    }
+    let span: Span = serde_json::from_slice(json)?;
+    let reference = |it: Reference| super::Reference {
+        trace: trace_id(&bytes(&it.trace_id)),
+        span: bytes(&it.span_id),
+        follows_from: it.ref_type == "FOLLOWS_FROM",
+    };
+    let log = |it: Log| super::Log {
+        time: nanoseconds(it.timestamp),
+        fields: tags(it.fields),
+    };
+    let duration = parse_duration(&span.duration).unwrap_or_default();
+    Ok(super::Span {
+        trace: trace_id(&bytes(&span.trace_id)),
+        id: bytes(&span.span_id),
+        parent: Vec::new(),
+        name: span.operation_name,
+        start: nanoseconds(span.start_time),
+        duration: duration.as_nanos().try_into().unwrap_or(u64::MAX),
+        references: span.references.into_iter().map(reference).collect(),
+        tags: tags(span.tags),
+        logs: span.logs.into_iter().map(log).collect(),
+        process: span.process.map(|it| super::Process {
+            service: it.service_name,
+            tags: tags(it.tags),
+        }),
+    })
+}
+
+fn tags(tags: Vec<Tag>) -> Vec<super::Tag> {
+    let tag = |tag: Tag| {
+        let values = Values {
+            string: tag.v_str.unwrap_or_default(),
+            flag: tag.v_bool.unwrap_or_default(),
+            int: number(tag.v_int64),
+            float: number(tag.v_float64),
+            binary: bytes(&tag.v_binary.unwrap_or_default()),
+        };
+        let mut types = (1..).zip(["BOOL", "INT64", "FLOAT64", "BINARY"]);
+        let kind = types.find(|(_, name)| tag.v_type.as_deref() == Some(name));
+        (
+            tag.key,
+            values.of_type(kind.map_or(0, |(number, _)| number)),
+        )
+    };
+    tags.into_iter().map(tag).collect()
+}
+
+/// It may be written as a string.
+fn number<T: std::str::FromStr + Default>(value: Option<Value>) -> T {
+    let parsed = value.and_then(|it| it.to_string().trim_matches('"').parse().ok());
+    parsed.unwrap_or_default()
+}
+
+fn bytes(base64: &str) -> Vec<u8> {
+    STANDARD.decode(base64).unwrap_or_default()
+}
+
+fn nanoseconds(time: DateTime<Utc>) -> u64 {
+    let since = time.timestamp_nanos_opt().and_then(|it| it.try_into().ok());
+    since.unwrap_or_default()
+}

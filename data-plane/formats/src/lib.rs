@@ -1,0 +1,166 @@
+//! Spans of Jaeger and Zipkin, in each of their encodings, as an encoded `ExportTraceServiceRequest`. Pure.
+//!
+//! - Each format has one model and one mapping, which is that of OpenTelemetry's specification backwards; encodings only fill the model.
+//! - One span is in memory at a time, and has a bound. What is written asks for its room as it grows.
+//! - An id that cannot be read becomes an empty one: that span alone is refused, by who takes the request in.
+//!
+//! Start reading at [`translate`], then [`jaeger`] and `zipkin`.
+
+mod apache_thrift;
+pub mod jaeger;
+mod request;
+mod zipkin;
+
+use takt_model::UnixNano;
+use takt_trace::wire::{Field, Fields, Malformed};
+
+pub use request::{Request, attribute, from_json, text};
+
+/// Tags, logs, their fields and references of one span together, or the tags of one process.
+const MAX_PARTS: usize = 1 << 16;
+/// Of one span in JSON, whose parts cannot be counted before they are in memory.
+const MAX_JSON_SPAN: usize = 2 << 20;
+/// One byte can be such a span, and each takes its time before it is refused.
+const MAX_WITHOUT_IDS: usize = 1000;
+
+/// What a request or a message is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// A `jaeger.api_v2.PostSpansRequest`.
+    JaegerProto,
+    /// A `Batch` in Thrift's binary protocol.
+    JaegerThrift,
+    /// The agent's call `emitBatch`, in Thrift's compact protocol.
+    JaegerCompactCall,
+    /// The same in its binary one.
+    JaegerBinaryCall,
+    /// One `jaeger.api_v2.Span` with its process, as Jaeger writes them into Kafka.
+    JaegerSpanProto,
+    /// The same in the JSON of protobuf.
+    JaegerSpanJson,
+    /// Zipkin's v2: an array of spans.
+    ZipkinJson,
+    /// A `zipkin.proto3.ListOfSpans`.
+    ZipkinProto,
+    ZipkinV1Json,
+    /// A list of v1 spans in Thrift's binary protocol.
+    ZipkinV1Thrift,
+}
+
+impl Format {
+    /// For people.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::JaegerProto => "a `PostSpansRequest` of Jaeger",
+            Self::JaegerThrift => "a `Batch` of Jaeger in binary Thrift",
+            Self::JaegerCompactCall => "Jaeger's `emitBatch` in compact Thrift",
+            Self::JaegerBinaryCall => "Jaeger's `emitBatch` in binary Thrift",
+            Self::JaegerSpanProto => "a span of Jaeger in protobuf",
+            Self::JaegerSpanJson => "a span of Jaeger in JSON",
+            Self::ZipkinJson => "an array of Zipkin's v2 spans in JSON",
+            Self::ZipkinProto => "a `ListOfSpans` of Zipkin in protobuf",
+            Self::ZipkinV1Json => "an array of Zipkin's v1 spans in JSON",
+            Self::ZipkinV1Thrift => "a list of Zipkin's v1 spans in Thrift",
+        }
+    }
+}
+
+/// How Zipkin's spans are read.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Options {
+    /// For a span without a time, where no span of its trace before it has one.
+    pub now: UnixNano,
+    /// Whether tags that look like numbers or truths become such; all of Zipkin's are texts.
+    pub parse_string_tags: bool,
+}
+
+/// Why there is no request.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Protobuf(#[from] Malformed),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("{0}")]
+    Thrift(String),
+    #[error(
+        "a span has more than {MAX_PARTS} tags, logs and references, or more than {MAX_JSON_SPAN} bytes of JSON"
+    )]
+    LargeSpan,
+    #[error("more than {MAX_WITHOUT_IDS} of its spans have no ids")]
+    NoIds,
+    #[error("there is no room for it as OTLP")]
+    NoRoom,
+}
+
+/// The same spans as OTLP. `room` is asked for each number of bytes that the result grows by.
+///
+/// # Errors
+/// When the bytes are not of that format, or `room` says no.
+pub fn translate(
+    format: Format,
+    bytes: &[u8],
+    options: Options,
+    room: &mut dyn FnMut(usize) -> bool,
+) -> Result<Vec<u8>, Error> {
+    let mut request = Request::new(room);
+    let mut zipkin = zipkin::Reader::new(options, &mut request);
+    match format {
+        Format::JaegerProto => jaeger::proto::post_spans(bytes, &mut request),
+        Format::JaegerThrift => {
+            jaeger::thrift::batch(&mut apache_thrift::binary(bytes), &mut request)
+        }
+        Format::JaegerCompactCall => {
+            jaeger::thrift::call(&mut apache_thrift::compact(bytes), &mut request)
+        }
+        Format::JaegerBinaryCall => {
+            jaeger::thrift::call(&mut apache_thrift::binary(bytes), &mut request)
+        }
+        Format::JaegerSpanProto => jaeger::proto::span(bytes)?.add_to(&mut request),
+        Format::JaegerSpanJson => jaeger::json::span(bytes)?.add_to(&mut request),
+        Format::ZipkinJson => {
+            request::each_of_array(bytes, |span| zipkin.add(serde_json::from_str(span)?))
+        }
+        Format::ZipkinProto => zipkin::proto::list(bytes, &mut zipkin),
+        Format::ZipkinV1Json => request::each_of_array(bytes, |span| {
+            serde_json::from_str::<zipkin::v1::Span>(span)?.add_to(&mut zipkin)
+        }),
+        Format::ZipkinV1Thrift => {
+            zipkin::thrift::list(&mut apache_thrift::binary(bytes), &mut zipkin)
+        }
+    }?;
+    Ok(request.finish())
+}
+
+/// Counts the parts of one span or process as they are read.
+#[derive(Debug, Default)]
+struct Parts(usize);
+
+impl Parts {
+    fn one_more(&mut self) -> Result<(), Error> {
+        self.0 += 1;
+        if self.0 > MAX_PARTS {
+            Err(Error::LargeSpan)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// Bytes that are no UTF-8 become U+FFFD, as in OTLP.
+fn lossy(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Reads a message of protobuf.
+fn fields(
+    message: &[u8],
+    mut each: impl FnMut(u32, Field<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut fields = Fields::new(message);
+    while let Some((number, value)) = fields.next()? {
+        each(number, value)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,242 @@
+//! Spans that come one by one, written under their resources and scopes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use prost::Message as _;
+use serde::de::{self, Deserializer as _, SeqAccess};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use takt_trace::wire::{put_bytes, put_message};
+
+use crate::{Error, MAX_JSON_SPAN, MAX_WITHOUT_IDS};
+
+/// What a resource or a scope takes here besides its bytes.
+const GROUP_BYTES: usize = 256;
+
+/// An `ExportTraceServiceRequest` that is being written.
+pub struct Request<'a> {
+    /// By encoded resource, or none for that of the batch: how many came before it, and by scope the spans as fields.
+    groups: BTreeMap<Option<Vec<u8>>, (usize, Scopes)>,
+    of_batch: Vec<u8>,
+    without_ids: usize,
+    room: &'a mut dyn FnMut(usize) -> bool,
+}
+
+type Scopes = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// A span, and what tags have said of its scope.
+#[derive(Debug, Default)]
+pub(crate) struct Scoped {
+    pub(crate) span: Span,
+    pub(crate) scope: InstrumentationScope,
+}
+
+impl fmt::Debug for Request<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request").finish_non_exhaustive()
+    }
+}
+
+impl<'a> Request<'a> {
+    /// `room` is asked for each number of bytes that it grows by.
+    pub fn new(room: &'a mut dyn FnMut(usize) -> bool) -> Self {
+        Self {
+            groups: BTreeMap::new(),
+            of_batch: Vec::new(),
+            without_ids: 0,
+            room,
+        }
+    }
+
+    /// For the spans without one of their own, those before it too.
+    pub(crate) fn set_resource(&mut self, attributes: Vec<KeyValue>) -> Result<(), Error> {
+        self.of_batch = encoded(attributes);
+        (self.room)(self.of_batch.len())
+            .then_some(())
+            .ok_or(Error::NoRoom)
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        resource: Option<Vec<KeyValue>>,
+        Scoped { span, scope }: Scoped,
+    ) -> Result<(), Error> {
+        self.without_ids +=
+            usize::from(span.span_id.is_empty() || span.trace_id.iter().all(|byte| *byte == 0));
+        if self.without_ids > MAX_WITHOUT_IDS {
+            return Err(Error::NoIds);
+        }
+        let (span, count) = (span.encode_to_vec(), self.groups.len());
+        let mut bytes = span.len() + 1 + prost::length_delimiter_len(span.len());
+        let (_, scopes) = self
+            .groups
+            .entry(resource.map(encoded))
+            .or_insert_with_key(|resource| {
+                bytes += GROUP_BYTES + resource.as_ref().map_or(0, Vec::len);
+                (count, Scopes::new())
+            });
+        let spans = scopes
+            .entry(scope.encode_to_vec())
+            .or_insert_with_key(|scope| {
+                bytes += GROUP_BYTES + scope.len();
+                Vec::new()
+            });
+        (self.room)(bytes)
+            .then(|| put_bytes(spans, 2, &span))
+            .ok_or(Error::NoRoom)
+    }
+
+    /// Resources stand in the order of their first spans.
+    #[must_use]
+    pub fn finish(self) -> Vec<u8> {
+        let (mut groups, mut request) = (Vec::from_iter(self.groups), Vec::new());
+        groups.sort_unstable_by_key(|(_, (place, _))| *place);
+        for (resource, (_, scopes)) in groups {
+            put_message(&mut request, 1, |out| {
+                put_bytes(out, 1, resource.as_ref().unwrap_or(&self.of_batch));
+                for (scope, spans) in scopes {
+                    put_message(out, 2, |out| {
+                        put_bytes(out, 1, &scope);
+                        out.extend(spans);
+                    });
+                }
+            });
+        }
+        request
+    }
+}
+
+impl Scoped {
+    /// Takes a tag by which OpenTelemetry's exporters say what these formats have no field for. Whether it is one.
+    pub(crate) fn take(&mut self, key: &str, value: &str) -> bool {
+        let Self { span, scope } = self;
+        match key {
+            "span.kind" => match takt_model::KINDS
+                .iter()
+                .zip(0..)
+                .find(|(name, _)| **name == value)
+            {
+                Some((_, kind)) => span.kind = kind,
+                None => return false,
+            },
+            "otel.library.name" | "otel.scope.name" => value.clone_into(&mut scope.name),
+            "otel.library.version" | "otel.scope.version" => value.clone_into(&mut scope.version),
+            "otel.status_code" => match value.trim_start_matches("STATUS_CODE_") {
+                "ERROR" => self.fail(),
+                "OK" => {
+                    let status = span.status.get_or_insert_default();
+                    status.code = status.code.max(1);
+                }
+                "UNSET" => {}
+                _ => return false,
+            },
+            "otel.status_description" => {
+                value.clone_into(&mut span.status.get_or_insert_default().message)
+            }
+            "w3c.tracestate" => value.clone_into(&mut span.trace_state),
+            _ => return false,
+        }
+        true
+    }
+
+    pub(crate) fn fail(&mut self) {
+        self.span.status.get_or_insert_default().code = 2;
+    }
+}
+
+fn encoded(attributes: Vec<KeyValue>) -> Vec<u8> {
+    Resource {
+        attributes,
+        ..Resource::default()
+    }
+    .encode_to_vec()
+}
+
+/// An attribute that is a string.
+pub fn text(key: impl Into<String>, value: impl Into<String>) -> KeyValue {
+    attribute(key, Any::StringValue(value.into()))
+}
+
+/// An attribute of any type.
+pub fn attribute(key: impl Into<String>, value: Any) -> KeyValue {
+    KeyValue {
+        key: key.into(),
+        value: Some(AnyValue { value: Some(value) }),
+        ..KeyValue::default()
+    }
+}
+
+/// A JSON value as it is; `None` for null.
+#[must_use]
+pub fn from_json(value: &Value) -> Option<Any> {
+    Some(match value {
+        Value::Null => return None,
+        Value::Bool(flag) => Any::BoolValue(*flag),
+        Value::Number(number) => match number.as_i64() {
+            Some(whole) => Any::IntValue(whole),
+            None => Any::DoubleValue(number.as_f64()?),
+        },
+        Value::String(text) => Any::StringValue(text.clone()),
+        Value::Array(values) => Any::ArrayValue(ArrayValue {
+            values: values
+                .iter()
+                .map(|value| AnyValue {
+                    value: from_json(value),
+                })
+                .collect(),
+        }),
+        Value::Object(map) => Any::KvlistValue(KeyValueList {
+            values: map
+                .iter()
+                .filter_map(|(key, value)| Some(attribute(key, from_json(value)?)))
+                .collect(),
+        }),
+    })
+}
+
+/// Hands out the text of each element of a JSON array, without holding any of the others.
+pub(crate) fn each_of_array(
+    json: &[u8],
+    mut each: impl FnMut(&str) -> Result<(), Error>,
+) -> Result<(), Error> {
+    struct Elements<'a>(&'a mut dyn FnMut(&str) -> bool);
+
+    impl<'de> de::Visitor<'de> for Elements<'_> {
+        type Value = ();
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an array")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
+            while elements
+                .next_element::<&RawValue>()?
+                .is_some_and(|it| (self.0)(it.get()))
+            {}
+            Ok(())
+        }
+    }
+
+    // Its error would quote a string whole.
+    if !json.trim_ascii_start().starts_with(b"[") {
+        return Err(Error::Json(de::Error::custom("it does not begin with `[`")));
+    }
+    let (mut taken, mut reader) = (Ok(()), serde_json::Deserializer::from_slice(json));
+    let read = reader.deserialize_seq(Elements(&mut |span| {
+        taken = if span.len() > MAX_JSON_SPAN {
+            Err(Error::LargeSpan)
+        } else {
+            each(span)
+        };
+        taken.is_ok()
+    }));
+    taken?;
+    Ok(read.and_then(|()| reader.end())?)
+}

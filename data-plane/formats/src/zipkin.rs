@@ -1,0 +1,350 @@
+//! Zipkin's spans, in the model of its v2.
+//!
+//! The local endpoint's service is the resource, with the tags that are a resource's by their names. Other tags are attributes but for
+//! those that stand for a field of OTLP, annotations are events, endpoints become `net.host.*`, `net.peer.*` and `peer.service`, and
+//! `error` makes the status. The server's half of a shared span keeps its id, and has the attribute `zipkin.shared`.
+
+pub(crate) mod proto;
+pub(crate) mod thrift;
+pub(crate) mod v1;
+
+use std::collections::BTreeMap;
+
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::span::{Event, Link, SpanKind};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Map, Value};
+
+use crate::request::Scoped;
+use crate::{Error, Options, Request, attribute, from_json, text};
+
+/// Exporters write the attributes of a resource among the tags. These are such by OpenTelemetry's conventions.
+const OF_RESOURCES: [&str; 10] = [
+    "service.",
+    "telemetry.",
+    "deployment.",
+    "host.",
+    "os.",
+    "process.",
+    "container.",
+    "k8s.",
+    "cloud.",
+    "faas.name",
+];
+/// Of the attributes that an exporter has written into the annotations and links of one span: they take fifty times that in memory.
+/// More, and what is nested, stay as they are written.
+const MAX_EMBEDDED_BYTES: usize = 64 << 10;
+
+/// Times are microseconds, since the Unix epoch; 0 is none.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Span {
+    trace_id: Id<16>,
+    id: Id<8>,
+    parent_id: Option<Id<8>>,
+    kind: Option<String>,
+    name: Option<String>,
+    timestamp: Option<u64>,
+    duration: Option<u64>,
+    local_endpoint: Option<Endpoint>,
+    remote_endpoint: Option<Endpoint>,
+    annotations: Option<Vec<Annotation>>,
+    tags: Option<BTreeMap<String, Text>>,
+    /// Its client has a span of the same id.
+    shared: Option<bool>,
+}
+
+/// Of `N` bytes, or empty where it cannot be read. In JSON it is hex, of which zeros on the left may be missing.
+#[derive(Debug, Clone, Default)]
+struct Id<const N: usize>(Vec<u8>);
+
+/// Some clients write numbers and truths as they are. Zipkin takes those for texts, and `null` for none.
+#[derive(Debug, Default)]
+struct Text(Option<String>);
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Endpoint {
+    service_name: Option<String>,
+    ipv4: Option<String>,
+    ipv6: Option<String>,
+    port: Option<i64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct Annotation {
+    timestamp: u64,
+    value: String,
+}
+
+/// Takes the spans of one request.
+#[derive(Debug)]
+pub(crate) struct Reader<'r, 'a> {
+    options: Options,
+    request: &'r mut Request<'a>,
+    /// The last trace with a time, and the earliest of it in nanoseconds.
+    earliest: (Vec<u8>, u64),
+    /// What the present span has left of [`MAX_EMBEDDED_BYTES`].
+    embeddable: usize,
+}
+
+impl<'r, 'a> Reader<'r, 'a> {
+    pub(crate) fn new(options: Options, request: &'r mut Request<'a>) -> Self {
+        Self {
+            options,
+            request,
+            earliest: (Vec::new(), options.now.0),
+            embeddable: 0,
+        }
+    }
+
+    pub(crate) fn add(&mut self, zipkin: Span) -> Result<(), Error> {
+        let (mut scoped, start) = (Scoped::default(), self.start(&zipkin));
+        self.embeddable = MAX_EMBEDDED_BYTES;
+        let span = &mut scoped.span;
+        (span.trace_id, span.span_id) = (zipkin.trace_id.0, zipkin.id.0);
+        span.parent_span_id = zipkin
+            .parent_id
+            .map(|it| it.0)
+            .filter(|it| it.iter().any(|byte| *byte != 0))
+            .unwrap_or_default();
+        span.name = zipkin.name.unwrap_or_default();
+        span.kind = kind(zipkin.kind.as_deref()).into();
+        span.start_time_unix_nano = start;
+        span.end_time_unix_nano =
+            start.saturating_add(nanoseconds(zipkin.duration.unwrap_or_default()));
+        span.events = zipkin
+            .annotations
+            .into_iter()
+            .flatten()
+            .map(|it| it.event(&mut self.embeddable))
+            .collect();
+        let (local, remote) = (
+            zipkin.local_endpoint.unwrap_or_default(),
+            zipkin.remote_endpoint.unwrap_or_default(),
+        );
+        let mut resource = Vec::from_iter(local.service().map(|name| text("service.name", name)));
+        for (key, Text(value)) in zipkin.tags.unwrap_or_default() {
+            value
+                .into_iter()
+                .for_each(|value| self.tag((&key, value), &mut scoped, &mut resource));
+        }
+        let is_timeless = zipkin.timestamp.unwrap_or_default() == 0;
+        let more = local.address("host").chain(remote.address("peer"));
+        let more = more.chain(remote.service().map(|name| text("peer.service", name)));
+        let flags = [
+            ("zipkin.timestamp.absent", is_timeless),
+            ("zipkin.shared", zipkin.shared == Some(true)),
+        ];
+        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+        for new in more.chain(flags.map(|(key, _)| attribute(key, Any::BoolValue(true)))) {
+            add_once(&mut scoped.span.attributes, new);
+        }
+        self.request.add(Some(resource), scoped)
+    }
+
+    /// A span without a time gets that of its first annotation, or the earliest of the spans of its trace just before it.
+    fn start(&mut self, span: &Span) -> u64 {
+        let annotated = span
+            .annotations
+            .iter()
+            .flatten()
+            .map(|it| it.timestamp)
+            .min();
+        let own = span
+            .timestamp
+            .filter(|it| *it > 0)
+            .or(annotated)
+            .map(nanoseconds);
+        let (trace, earliest) = &mut self.earliest;
+        if *trace != span.trace_id.0 {
+            trace.clone_from(&span.trace_id.0);
+            *earliest = own.unwrap_or(self.options.now.0);
+        }
+        *earliest = own.map_or(*earliest, |own| own.min(*earliest));
+        own.unwrap_or(*earliest)
+    }
+
+    fn tag(
+        &mut self,
+        (key, value): (&str, String),
+        scoped: &mut Scoped,
+        resource: &mut Vec<KeyValue>,
+    ) {
+        if key == "error" && value != "false" {
+            scoped.fail();
+            if !["", "true"].contains(&value.as_str()) {
+                scoped.take("otel.status_description", &value);
+            }
+        } else if let Some(link) = key
+            .starts_with("otlp.link.")
+            .then(|| link(&value, &mut self.embeddable))
+            .flatten()
+        {
+            scoped.span.links.push(link);
+        } else if key == "service.name" {
+            add_once(resource, text(key, value));
+        } else if OF_RESOURCES.iter().any(|begin| key.starts_with(begin)) {
+            resource.push(attribute(key, self.typed(value)));
+        } else if !scoped.take(key, &value) {
+            scoped
+                .span
+                .attributes
+                .push(attribute(key, self.typed(value)));
+        }
+    }
+
+    /// Only what is written back the same: `007` and `1.10` stay texts.
+    fn typed(&self, text: String) -> Any {
+        fn same<T: std::str::FromStr + ToString>(text: &str) -> Option<T> {
+            text.parse().ok().filter(|it: &T| it.to_string() == text)
+        }
+        let typed = || {
+            let float = || same(&text).filter(|it: &f64| it.is_finite() && text.contains('.'));
+            let number = same(&text)
+                .map(Any::IntValue)
+                .or_else(|| float().map(Any::DoubleValue));
+            number.or_else(|| same(&text).map(Any::BoolValue))
+        };
+        let typed = self.options.parse_string_tags.then(typed).flatten();
+        typed.unwrap_or(Any::StringValue(text))
+    }
+}
+
+/// Exporters leave the kind out where it is internal.
+fn kind(name: Option<&str>) -> SpanKind {
+    match name {
+        Some("SERVER") => SpanKind::Server,
+        Some("CLIENT") => SpanKind::Client,
+        Some("PRODUCER") => SpanKind::Producer,
+        Some("CONSUMER") => SpanKind::Consumer,
+        _ => SpanKind::Internal,
+    }
+}
+
+fn nanoseconds(microseconds: u64) -> u64 {
+    microseconds.saturating_mul(1000)
+}
+
+fn add_once(attributes: &mut Vec<KeyValue>, new: KeyValue) {
+    if attributes.iter().all(|it| it.key != new.key) {
+        attributes.push(new);
+    }
+}
+
+/// `{attributes}|dropped`, as the Collector's exporter ends events and links.
+fn embedded(rest: &str, left: &mut usize) -> Option<(Vec<KeyValue>, u32)> {
+    let (json, dropped) = rest.rsplit_once('|')?;
+    *left = left.checked_sub(json.len())?;
+    let (all, dropped): (Map<String, Value>, _) =
+        (serde_json::from_str(json).ok()?, dropped.parse().ok()?);
+    let attributes = all
+        .iter()
+        .filter_map(|(key, value)| Some(attribute(key, from_json(value)?)));
+    let is_simple = |value: &Value| !value.is_array() && !value.is_object();
+    let is_flat = |value: &Value| {
+        value
+            .as_array()
+            .map_or_else(|| is_simple(value), |all| all.iter().all(is_simple))
+    };
+    all.values()
+        .all(is_flat)
+        .then(|| (attributes.collect(), dropped))
+}
+
+/// `trace|span|state|{attributes}|dropped`.
+fn link(text: &str, left: &mut usize) -> Option<Link> {
+    let mut parts = text.splitn(4, '|');
+    let (trace, span, state) = (parts.next()?, parts.next()?, parts.next()?);
+    let (attributes, dropped_attributes_count) = embedded(parts.next()?, left)?;
+    let (trace_id, span_id) = (Id::<16>::of_hex(trace).0, Id::<8>::of_hex(span).0);
+    Some(Link {
+        trace_id,
+        span_id,
+        trace_state: state.to_owned(),
+        attributes,
+        dropped_attributes_count,
+        flags: 0,
+    })
+}
+
+impl Annotation {
+    fn event(self, left: &mut usize) -> Event {
+        let parts = self
+            .value
+            .split_once('|')
+            .and_then(|(name, rest)| Some((name.to_owned(), embedded(rest, left)?)));
+        let (name, (attributes, dropped_attributes_count)) =
+            parts.unwrap_or_else(|| (self.value, Default::default()));
+        Event {
+            time_unix_nano: nanoseconds(self.timestamp),
+            name,
+            attributes,
+            dropped_attributes_count,
+        }
+    }
+}
+
+impl Endpoint {
+    /// Of an address of 4 or 16 bytes; zeros are none.
+    fn set_address(&mut self, bytes: &[u8]) {
+        match (<[u8; 4]>::try_from(bytes), <[u8; 16]>::try_from(bytes)) {
+            _ if bytes.iter().all(|byte| *byte == 0) => {}
+            (Ok(v4), _) => self.ipv4 = Some(std::net::Ipv4Addr::from(v4).to_string()),
+            (_, Ok(v6)) => self.ipv6 = Some(std::net::Ipv6Addr::from(v6).to_string()),
+            _ => {}
+        }
+    }
+
+    fn service(&self) -> Option<&str> {
+        self.service_name.as_deref().filter(|name| !name.is_empty())
+    }
+
+    fn address(&self, side: &str) -> impl Iterator<Item = KeyValue> {
+        let ip = self
+            .ipv4
+            .as_ref()
+            .or(self.ipv6.as_ref())
+            .map(|ip| text(format!("net.{side}.ip"), ip));
+        let port = self.port.filter(|port| *port != 0);
+        ip.into_iter()
+            .chain(port.map(|port| attribute(format!("net.{side}.port"), Any::IntValue(port))))
+    }
+}
+
+impl<const N: usize> Id<N> {
+    fn of_hex(text: &str) -> Self {
+        let number = u128::from_str_radix(text, 16)
+            .ok()
+            .filter(|_| text.len() <= 2 * N);
+        Self(
+            number
+                .map(|it| it.to_be_bytes()[16 - N..].to_vec())
+                .unwrap_or_default(),
+        )
+    }
+
+    fn of_bytes(bytes: &[u8]) -> Self {
+        Self(
+            N.checked_sub(bytes.len())
+                .map(|zeros| [&[0; N][..zeros], bytes].concat())
+                .unwrap_or_default(),
+        )
+    }
+}
+
+impl<'de, const N: usize> Deserialize<'de> for Id<N> {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        Text::deserialize(json).map(|Text(text)| Self::of_hex(&text.unwrap_or_default()))
+    }
+}
+
+impl<'de> Deserialize<'de> for Text {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        let written = <&serde_json::value::RawValue>::deserialize(json)?.get();
+        Ok(Self(
+            serde_json::from_str(written).unwrap_or_else(|_| Some(written.to_owned())),
+        ))
+    }
+}

@@ -1,0 +1,168 @@
+//! Zipkin's v1, where annotations say what a span is: `cs` and `cr` a client's, `sr` and `ss` a server's, `ms` and `mr` of messages.
+//!
+//! One that has both sides of a call becomes two. Any other annotation or tag goes to the side of its endpoint, or else to the first.
+
+use serde::Deserialize;
+
+use super::{Endpoint, Id, Reader, Text};
+use crate::Error;
+
+/// The kind, the annotations that begin and end it, and the tag whose endpoint is its other side.
+const SIDES: [[&str; 4]; 4] = [
+    ["CLIENT", "cs", "cr", "sa"],
+    ["SERVER", "sr", "ss", "ca"],
+    ["PRODUCER", "ms", "ws", "ma"],
+    ["CONSUMER", "mr", "", "ma"],
+];
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Span {
+    pub(super) trace_id: Id<16>,
+    pub(super) id: Id<8>,
+    pub(super) parent_id: Option<Id<8>>,
+    pub(super) name: Option<String>,
+    pub(super) timestamp: Option<u64>,
+    pub(super) duration: Option<u64>,
+    pub(super) annotations: Option<Vec<Annotation>>,
+    pub(super) binary_annotations: Option<Vec<Tag>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Annotation {
+    pub(super) timestamp: u64,
+    pub(super) value: String,
+    pub(super) endpoint: Option<Endpoint>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Tag {
+    pub(super) key: String,
+    pub(super) value: Text,
+    pub(super) endpoint: Option<Endpoint>,
+}
+
+impl Span {
+    pub(crate) fn add_to(mut self, reader: &mut Reader<'_, '_>) -> Result<(), Error> {
+        let mut annotations = self.annotations.take().unwrap_or_default();
+        let mut tags = self.binary_annotations.take().unwrap_or_default();
+        let mut sides: Vec<super::Span> = Vec::new();
+        for [kind, begin, end, other] in SIDES {
+            let mut take = |value: &str| {
+                Some(
+                    annotations.remove(
+                        annotations
+                            .iter()
+                            .position(|it| it.value == value && !value.is_empty())?,
+                    ),
+                )
+            };
+            let begin = take(begin);
+            // A client has `ws` too, for when its bytes were on the wire.
+            let end = (begin.is_some() || kind != "PRODUCER")
+                .then(|| take(end))
+                .flatten();
+            if begin.is_some() || end.is_some() {
+                let remote = tags
+                    .iter()
+                    .find(|it| it.is_address() && it.key == other)
+                    .and_then(|it| it.endpoint.clone());
+                let side = self.side(begin, end, sides.is_empty());
+                sides.push(super::Span {
+                    kind: Some(kind.to_owned()),
+                    remote_endpoint: remote,
+                    // Who has begun a span tells its time.
+                    shared: Some(
+                        kind == "SERVER" && (!sides.is_empty() || self.timestamp.is_none()),
+                    ),
+                    ..side
+                });
+            }
+        }
+        if sides.is_empty() {
+            let own = tags
+                .iter()
+                .filter(|it| !it.is_address())
+                .map(|it| &it.endpoint);
+            let local = own
+                .chain(annotations.iter().map(|it| &it.endpoint))
+                .flatten()
+                .next()
+                .cloned();
+            let remote = tags
+                .iter()
+                .filter(|it| it.is_address())
+                .find_map(|it| it.endpoint.clone());
+            sides.push(super::Span {
+                local_endpoint: local,
+                remote_endpoint: remote,
+                ..self.side(None, None, true)
+            });
+        }
+        for Annotation {
+            timestamp,
+            value,
+            endpoint,
+        } in annotations
+        {
+            let side = side_of(&mut sides, endpoint.as_ref());
+            side.annotations
+                .get_or_insert_default()
+                .push(super::Annotation { timestamp, value });
+        }
+        // An empty `lc` is only there to carry the endpoint of a local span.
+        tags.retain(|it| !(it.is_address() || it.key == "lc" && it.value.0.as_deref() == Some("")));
+        for Tag {
+            key,
+            value,
+            endpoint,
+        } in tags
+        {
+            side_of(&mut sides, endpoint.as_ref())
+                .tags
+                .get_or_insert_default()
+                .insert(key, value);
+        }
+        sides.into_iter().try_for_each(|side| reader.add(side))
+    }
+
+    /// The span's own time and duration are those of its first side, where annotations do not tell.
+    fn side(
+        &self,
+        begin: Option<Annotation>,
+        end: Option<Annotation>,
+        is_first: bool,
+    ) -> super::Span {
+        let [began, ended] = [&begin, &end].map(|it| it.as_ref().map(|it| it.timestamp));
+        let between = began
+            .zip(ended)
+            .map(|(began, ended)| ended.saturating_sub(began));
+        super::Span {
+            trace_id: self.trace_id.clone(),
+            id: self.id.clone(),
+            parent_id: self.parent_id.clone(),
+            name: self.name.clone(),
+            timestamp: began
+                .or_else(|| self.timestamp.filter(|_| is_first))
+                .or(ended),
+            duration: between.or_else(|| self.duration.filter(|_| is_first)),
+            local_endpoint: begin.into_iter().chain(end).find_map(|it| it.endpoint),
+            ..super::Span::default()
+        }
+    }
+}
+
+impl Tag {
+    fn is_address(&self) -> bool {
+        ["sa", "ca", "ma"].contains(&self.key.as_str())
+            && matches!(self.value.0.as_deref(), Some("true" | "1"))
+    }
+}
+
+fn side_of<'a>(sides: &'a mut [super::Span], endpoint: Option<&Endpoint>) -> &'a mut super::Span {
+    let service = endpoint.and_then(Endpoint::service);
+    let at = sides
+        .iter()
+        .position(|side| side.local_endpoint.as_ref().and_then(Endpoint::service) == service);
+    &mut sides[at.unwrap_or_default()]
+}

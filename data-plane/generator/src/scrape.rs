@@ -1,0 +1,113 @@
+//! Scrapes under way. Each has a copy of its tenant's series for as long as its client takes, so a tenant has few.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::{fmt, io};
+
+use parking_lot::Mutex;
+use takt_kit::{Code, Reject};
+use takt_model::TenantId;
+
+use crate::{Format, State, exposition};
+
+/// One more ends the oldest, whose client has most likely stopped reading.
+const AT_ONCE: usize = 4;
+
+/// What is left of a scrape's text; none when it was ended.
+type Rest = Mutex<Option<Box<dyn Iterator<Item = String> + Send>>>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Scraped {
+    states: Mutex<Vec<Weak<Mutex<State>>>>,
+    /// The oldest first.
+    scrapes: Mutex<BTreeMap<TenantId, Vec<Weak<Rest>>>>,
+}
+
+/// Pieces of text, or an error where it was ended for later ones.
+pub struct Scrape(Arc<Rest>);
+
+impl Scraped {
+    pub(crate) fn add(&self, state: &Arc<Mutex<State>>) {
+        let mut states = self.states.lock();
+        states.retain(|it| it.strong_count() > 0);
+        states.push(Arc::downgrade(state));
+    }
+
+    pub(crate) fn begin(&self, tenant: &TenantId, format: Format) -> Result<Scrape, Reject> {
+        let mut states: Vec<_> = self
+            .states
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect();
+        let has_any = !states.is_empty();
+        // Their counters would seem to go back.
+        states.retain(|state| state.lock().is_current);
+        if has_any && states.is_empty() {
+            let text = "spans from before the last start are still being counted; try again";
+            return Err(Reject::new(Code::Unavailable, "GENERATOR_BEHIND", text));
+        }
+        let mut scrapes = self.scrapes.lock();
+        let pieces = states
+            .iter()
+            .flat_map(|state| state.lock().snapshot(tenant));
+        let scrape = Scrape(Arc::new(Mutex::new(Some(Box::new(exposition::text(
+            pieces.collect(),
+            format,
+        ))))));
+        scrapes.retain(|_, all| {
+            all.retain(|it| it.strong_count() > 0);
+            !all.is_empty()
+        });
+        let own = scrapes.entry(tenant.clone()).or_default();
+        own.push(Arc::downgrade(&scrape.0));
+        if let Some(oldest) = (own.len() > AT_ONCE)
+            .then(|| own.remove(0).upgrade())
+            .flatten()
+        {
+            *oldest.lock() = None;
+        }
+        Ok(scrape)
+    }
+}
+
+impl Iterator for Scrape {
+    type Item = io::Result<String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        match &mut *self.0.lock() {
+            Some(rest) => rest.next().map(Ok),
+            None => Some(Err(io::Error::other("later scrapes have taken its place"))),
+        }
+    }
+}
+
+impl fmt::Debug for Scrape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Scrape").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Metrics, Settings};
+
+    #[test]
+    fn nothing_is_shown_too_early_and_who_does_not_read_makes_way() {
+        let (scraped, state) = (
+            Scraped::default(),
+            State::new("i", Settings::default(), Metrics::default()),
+        );
+        let state = Arc::new(Mutex::new(state));
+        scraped.add(&state);
+        let begin = || scraped.begin(&TenantId::single(), Format::OpenMetrics);
+        assert_eq!(begin().unwrap_err().code, Code::Unavailable);
+        state.lock().is_current = true;
+        let all = [(); 5].map(|()| begin().unwrap());
+        assert_eq!(
+            all.map(|mut it| it.next().unwrap().is_ok()),
+            [false, true, true, true, true]
+        );
+    }
+}

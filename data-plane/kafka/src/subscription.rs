@@ -1,0 +1,158 @@
+//! A topic that others fill, read as a member of a consumer group. It is no journal: what is in it has yet to be taken in.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use rdkafka::Message as _;
+use rdkafka::consumer::{CommitMode, Consumer as _, StreamConsumer};
+use rdkafka::error::KafkaResult;
+use rdkafka::{Offset, TopicPartitionList};
+use tokio::time::{Instant, sleep};
+
+use crate::client::{self, ANSWER_WITHIN, Client, Context, apart};
+use crate::{Connection, Error};
+
+/// A batch ends after so many messages or bytes.
+const BATCH_MESSAGES: usize = 1000;
+const BATCH_BYTES: usize = 4 << 20;
+const RETRY: Duration = Duration::from_secs(1);
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Each message is given out at least once.
+pub struct Subscription {
+    consumer: Client<StreamConsumer<Context>>,
+    context: Context,
+    topic: String,
+    /// By partition, the last message that was given out.
+    given: BTreeMap<i32, i64>,
+    warned: Option<Instant>,
+    from_first: bool,
+    is_subscribed: bool,
+}
+
+impl fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Subscription({})", self.topic)
+    }
+}
+
+impl Subscription {
+    /// Where the `group` has committed nothing, it begins with the first message or behind the last. Waits for no broker.
+    ///
+    /// # Errors
+    /// When the settings cannot be used, such as a certificate that cannot be read.
+    pub fn new(
+        connection: &Connection,
+        topic: &str,
+        group: &str,
+        from_first: bool,
+    ) -> Result<Self, Error> {
+        let (mut config, context) = (client::consumer(connection, group), Context::default());
+        config
+            .set("enable.auto.commit", "true")
+            .set("auto.commit.interval.ms", "1000")
+            .set("session.timeout.ms", "10000")
+            .set("auto.offset.reset", "earliest");
+        let consumer = Client::<StreamConsumer<Context>>::new(&config, &context)?;
+        Ok(Self {
+            consumer,
+            context,
+            topic: topic.to_owned(),
+            given: BTreeMap::new(),
+            warned: None,
+            from_first,
+            is_subscribed: false,
+        })
+    }
+
+    /// Waits for some messages, and gives out their values.
+    pub async fn next(&mut self) -> Vec<Bytes> {
+        while !self.is_subscribed {
+            match self.subscribe().await {
+                Ok(()) => self.is_subscribed = true,
+                Err(error) => {
+                    self.warn(&error);
+                    sleep(RETRY).await;
+                }
+            }
+        }
+        let (mut batch, mut bytes, consumer) = (Vec::new(), 0, self.consumer.clone());
+        while batch.len() < BATCH_MESSAGES && bytes < BATCH_BYTES {
+            let fetched = match batch.is_empty() {
+                true => Some(consumer.recv().await),
+                false => consumer.recv().now_or_never(),
+            };
+            match fetched {
+                None => break,
+                Some(Err(error)) => self.warn(&error),
+                Some(Ok(message)) => {
+                    self.given.insert(message.partition(), message.offset());
+                    bytes += message.payload_len();
+                    batch.push(Bytes::copy_from_slice(
+                        message.payload().unwrap_or_default(),
+                    ));
+                }
+            }
+        }
+        batch
+    }
+
+    async fn subscribe(&self) -> Result<(), Error> {
+        if !self.from_first {
+            let (consumer, topic) = (self.consumer.clone(), self.topic.clone());
+            apart(move || begin_at_end(&consumer, &topic)).await?;
+        }
+        Ok(self.consumer.subscribe(&[&self.topic])?)
+    }
+
+    /// All that was given out need not come again.
+    pub fn done(&mut self) {
+        for (partition, offset) in std::mem::take(&mut self.given) {
+            if let Err(error) = self.consumer.store_offset(&self.topic, partition, offset) {
+                tracing::debug!(%error, partition, "it is another's now, who reads these messages again");
+            }
+        }
+    }
+
+    /// Commits what is done, if Kafka takes that soon.
+    pub async fn close(self) {
+        let commit = move || self.consumer.commit_consumer_state(CommitMode::Sync);
+        let _or_read_again = apart(commit).await;
+    }
+
+    fn warn(&mut self, error: &dyn fmt::Display) {
+        if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            self.warned = Some(Instant::now());
+            let (topic, last) = (&self.topic, self.context.last_error());
+            tracing::warn!(topic, %error, last, "a topic of Kafka cannot be read; it is tried again");
+        }
+    }
+}
+
+/// Commits the ends of a topic for a group that has nothing committed there. Otherwise each start would begin at the end anew, and
+/// pass over what has come and was not taken in.
+fn begin_at_end(consumer: &StreamConsumer<Context>, topic: &str) -> KafkaResult<()> {
+    let (metadata, mut all) = (
+        consumer.fetch_metadata(Some(topic), ANSWER_WITHIN)?,
+        TopicPartitionList::new(),
+    );
+    for partition in metadata.topics().iter().flat_map(|it| it.partitions()) {
+        all.add_partition_offset(topic, partition.id(), Offset::End)?;
+    }
+    // All of a topic that is yet to be made is new.
+    if all.count() == 0 {
+        return Ok(());
+    }
+    let committed =
+        crate::topics::offsets(&consumer.committed_offsets(all.clone(), ANSWER_WITHIN)?)?;
+    if committed.iter().any(Option::is_some) {
+        return Ok(());
+    }
+    consumer.commit(
+        &consumer.offsets_for_times(all, ANSWER_WITHIN)?,
+        CommitMode::Sync,
+    )
+}

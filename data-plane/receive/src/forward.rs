@@ -1,0 +1,331 @@
+//! Forwarders: copies of what a tenant has sent, for other endpoints of OTLP.
+//!
+//! Nobody waits for a copy. Each forwarder has a bounded room of which tenants have shares; what finds none, or is not taken within a
+//! minute, is dropped and counted.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use http::header::{AUTHORIZATION, CONTENT_TYPE, TE};
+use http::{HeaderValue, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use reqwest::{Certificate, Client, Url};
+use takt_follower::ViewHandle;
+use takt_kit::{Share, Shares, Tasks};
+use takt_model::TenantId;
+use takt_sampling::Selector;
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::scan::scan;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{sleep, timeout};
+use tonic::Code;
+
+/// On each copy. What comes with it is not forwarded again, so nothing goes round in circles.
+pub(crate) const FORWARDED: &str = "takt-forwarded";
+const WAITING_BYTES: usize = 64 << 20;
+/// Each copy counts as so many bytes at least, which bounds their number.
+const LEAST_BYTES: usize = 8 << 10;
+const UNDER_WAY: usize = 8;
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const LONGEST_ANSWER: usize = 64 << 10;
+const RETRY_FIRST: Duration = Duration::from_millis(250);
+const RETRY_MOST: Duration = Duration::from_secs(10);
+const RETRY_FOR: Duration = Duration::from_secs(60);
+/// So long a process that stops goes on sending.
+const LAST_SEND: Duration = Duration::from_secs(3);
+
+/// Where copies go, and which.
+#[derive(Debug, Clone)]
+pub struct Destination {
+    /// Over HTTP, `/v1/traces` is added.
+    pub endpoint: Url,
+    pub is_grpc: bool,
+    pub authorization: Option<HeaderValue>,
+    /// Trusted besides those of the system.
+    pub authorities: Vec<Certificate>,
+    /// A span is sent if each of these says of it what stands beside.
+    pub selectors: Vec<(Arc<Selector>, bool)>,
+}
+
+/// Those of a process, by their names.
+#[derive(Debug, Default)]
+pub struct Forwarders {
+    queues: BTreeMap<String, (Shares, mpsc::Sender<Copy>)>,
+    view: ViewHandle,
+    outcomes: Outcomes,
+}
+
+#[derive(Debug)]
+struct Copy {
+    tenant: TenantId,
+    request: Bytes,
+    _held: Share,
+}
+
+struct Forwarder {
+    name: String,
+    destination: Destination,
+    client: Client,
+    turns: Semaphore,
+    outcomes: Outcomes,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Outcomes(Family<Outcome, Counter>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Outcome {
+    forwarder: String,
+    outcome: &'static str,
+}
+
+/// Why a copy was not taken, and whether another attempt can help.
+type Failure = (String, bool);
+
+impl Forwarders {
+    /// They send until `tasks` stop.
+    ///
+    /// # Errors
+    /// When the machine's certificates cannot be read.
+    pub fn start(
+        destinations: BTreeMap<String, Destination>,
+        view: ViewHandle,
+        tasks: &Tasks,
+        registry: &mut Registry,
+    ) -> reqwest::Result<Self> {
+        let (outcomes, mut queues) = (Outcomes::default(), BTreeMap::new());
+        registry.register("takt_forwarder_requests", "Copies of requests: `sent`, `failed`, `dropped` for want of room, not made of a `copy`, or for a forwarder that is `unknown`", outcomes.0.clone());
+        for (name, destination) in destinations {
+            let client = Client::builder()
+                .redirect(reqwest::redirect::Policy::none())
+                .timeout(ANSWER_WITHIN);
+            let client = client.tls_certs_merge(destination.authorities.clone());
+            let client = if destination.is_grpc {
+                client.http2_prior_knowledge()
+            } else {
+                client
+            };
+            let (queue, copies) = mpsc::channel(WAITING_BYTES / LEAST_BYTES);
+            queues.insert(
+                name.clone(),
+                (Shares::new(WAITING_BYTES, WAITING_BYTES / 4), queue),
+            );
+            let (turns, outcomes) = (Semaphore::new(UNDER_WAY), outcomes.clone());
+            let forwarder = Forwarder {
+                name,
+                destination,
+                client: client.build()?,
+                turns,
+                outcomes,
+            };
+            tasks.spawn("forwarder", forwarder.run(copies, tasks.clone()));
+        }
+        Ok(Self {
+            queues,
+            view,
+            outcomes,
+        })
+    }
+
+    /// Hands a request that was taken in to those that its tenant's override names.
+    pub(crate) fn forward(&self, tenant: &TenantId, request: &Bytes, is_copy: bool) {
+        for name in &self.view.load().limits(tenant).forwarders {
+            let Some((room, queue)) = self.queues.get(name) else {
+                self.outcomes.fail(
+                    "",
+                    "unknown",
+                    tenant,
+                    &format!("`{name}` is not among the `forwarders` of this process"),
+                );
+                continue;
+            };
+            if is_copy {
+                self.outcomes.count(name, "copy");
+                continue;
+            }
+            let mut held = room.enter(tenant.clone(), None).share();
+            let has_room = held.grow(request.len().max(LEAST_BYTES)).is_ok();
+            let copy = Copy {
+                tenant: tenant.clone(),
+                request: request.clone(),
+                _held: held,
+            };
+            if !has_room || queue.try_send(copy).is_err() {
+                self.outcomes
+                    .fail(name, "dropped", tenant, "too many wait for it");
+            }
+        }
+    }
+}
+
+impl Forwarder {
+    async fn run(self, mut copies: mpsc::Receiver<Copy>, tasks: Tasks) -> Result<(), Infallible> {
+        let mut sending = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(()) = sending.next() => {}
+                Some(copy) = copies.recv() => sending.push(self.deliver(copy)),
+                () = tasks.stopped() => break,
+            }
+        }
+        let _or_lost = timeout(LAST_SEND, sending.count()).await;
+        Ok(())
+    }
+
+    /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
+    async fn deliver(&self, copy: Copy) {
+        let mut why = "it had no turn within a minute".to_owned();
+        let outcome = timeout(RETRY_FOR, async {
+            let (request, mut pause) = (self.select(copy.request.clone()).await?, RETRY_FIRST);
+            while let Err((now, can_help)) = self.attempt(&copy.tenant, &request).await {
+                why = now;
+                if !can_help {
+                    return Some(false);
+                }
+                sleep(pause).await;
+                pause = (pause * 2).min(RETRY_MOST);
+            }
+            Some(true)
+        });
+        match outcome.await {
+            Ok(None) => {}
+            Ok(Some(true)) => _ = self.outcomes.count(&self.name, "sent"),
+            Ok(Some(false)) | Err(_) => {
+                self.outcomes.fail(&self.name, "failed", &copy.tenant, &why)
+            }
+        }
+    }
+
+    /// The spans that are to be sent, if there are any. Those that were refused here for what they are, are not.
+    async fn select(&self, request: Bytes) -> Option<Bytes> {
+        let (_turn, selectors) = (
+            self.turns.acquire().await,
+            self.destination.selectors.clone(),
+        );
+        takt_kit::blocking(move || {
+            let mut request = part(request, || true)?;
+            for (selector, wanted) in selectors {
+                let (mut columns, limits) = (
+                    SpanColumns::default(),
+                    DecodeLimits {
+                        max_attribute_bytes: 0,
+                    },
+                );
+                Decoder::default()
+                    .append(&mut columns, &request, &limits)
+                    .ok()?;
+                let mut rows = selector.rows(&columns).into_iter();
+                request = part(request, || rows.next() == Some(wanted))?;
+            }
+            Some(request)
+        })
+        .await
+    }
+
+    async fn attempt(&self, tenant: &TenantId, spans: &Bytes) -> Result<(), Failure> {
+        let (
+            _turn,
+            Destination {
+                endpoint,
+                is_grpc,
+                authorization,
+                ..
+            },
+        ) = (self.turns.acquire().await, &self.destination);
+        let at = |path| {
+            self.client
+                .post(format!("{}{path}", endpoint.as_str().trim_end_matches('/')))
+        };
+        let mut request = match is_grpc {
+            true => {
+                let length = u32::try_from(spans.len()).unwrap_or(u32::MAX).to_be_bytes();
+                let call = at(crate::grpc::EXPORT).header(TE, "trailers");
+                call.header(CONTENT_TYPE, "application/grpc")
+                    .body([&[0][..], &length, spans].concat())
+            }
+            false => at(crate::http::TRACES)
+                .header(CONTENT_TYPE, "application/x-protobuf")
+                .body(spans.clone()),
+        };
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let request = request
+            .header(crate::tenant::HEADER, tenant.as_str())
+            .header(FORWARDED, "1");
+        let answer = request
+            .send()
+            .await
+            .map_err(|error| (takt_kit::cause(&error), true))?;
+        let (head, body) = http::Response::from(answer).into_parts();
+        if !head.status.is_success() {
+            use StatusCode as Http;
+            let passing = [
+                Http::TOO_MANY_REQUESTS,
+                Http::BAD_GATEWAY,
+                Http::SERVICE_UNAVAILABLE,
+                Http::GATEWAY_TIMEOUT,
+            ];
+            return Err((head.status.to_string(), passing.contains(&head.status)));
+        }
+        let body = Limited::new(body, LONGEST_ANSWER).collect().await;
+        if !is_grpc {
+            return Ok(());
+        }
+        let body = body.map_err(|error| (error.to_string(), true))?;
+        let status = tonic::Status::from_header_map(body.trailers().unwrap_or(&head.headers));
+        let status = status.unwrap_or_else(|| tonic::Status::unknown("the answer is none of gRPC"));
+        let passing = [
+            Code::Unavailable,
+            Code::ResourceExhausted,
+            Code::Aborted,
+            Code::DeadlineExceeded,
+            Code::Cancelled,
+        ];
+        match status.code() {
+            Code::Ok => Ok(()),
+            code => Err((
+                format!("{code:?}: {}", status.message()),
+                passing.contains(&code),
+            )),
+        }
+    }
+}
+
+/// Of the spans that are well formed, those for which `keep` says so, asked in their order. Nothing if there are none.
+fn part(request: Bytes, mut keep: impl FnMut() -> bool) -> Option<Bytes> {
+    let found = scan(&request, |it| {
+        keep() && it.malformed.is_none() && it.trace_id.is_some() && it.span_id.is_some()
+    })
+    .ok()?;
+    match found.refused {
+        all if all == found.spans => None,
+        0 => Some(request),
+        _ => Some(found.reframe(&request).into()),
+    }
+}
+
+impl Outcomes {
+    /// How many there were before.
+    fn count(&self, forwarder: &str, outcome: &'static str) -> u64 {
+        let forwarder = forwarder.to_owned();
+        self.0.get_or_create(&Outcome { forwarder, outcome }).inc()
+    }
+
+    fn fail(&self, forwarder: &str, outcome: &'static str, tenant: &TenantId, why: &str) {
+        if (self.count(forwarder, outcome) + 1).is_power_of_two() {
+            tracing::warn!(forwarder, %tenant, why, "spans are not forwarded; `takt_forwarder_requests_total` counts all");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Spans that come without a request: in datagrams, or from a topic of Kafka. Nobody says whose they are, so the configuration does,
+//! and nobody hears a refusal, so the log does.
+
+use std::convert::Infallible;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::{self, FuturesUnordered};
+use http::HeaderMap;
+use http_body_util::Full;
+use parking_lot::Mutex;
+use takt_formats::Format;
+use takt_http::Peer;
+use takt_kafka::Subscription;
+use takt_kit::{Code, Tasks};
+use tokio::net::UdpSocket;
+use tokio::time::{Instant, sleep};
+
+use crate::encoding::Encoding;
+use crate::receiver::{Arrived, Receiver, Sent};
+use crate::refusal::Refusal;
+use crate::{Form, Transport};
+
+const LONGEST_DATAGRAM: usize = 65_535;
+/// So many wait for the journal at once. More wait in the socket's buffer, and are lost when that is full.
+const AT_ONCE: usize = 1000;
+const RETRY_FIRST: Duration = Duration::from_millis(100);
+const RETRY_MOST: Duration = Duration::from_secs(5);
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// One of those ways in. What comes by it is treated as if it had come with some headers.
+#[derive(Debug)]
+pub struct Inlet {
+    receiver: Receiver,
+    transport: Transport,
+    form: Form,
+    headers: HeaderMap,
+    warned: Mutex<Option<Instant>>,
+}
+
+impl Inlet {
+    /// For one of Jaeger's two ports for UDP. `headers` have the tenant and the credentials.
+    #[must_use]
+    pub fn of_agent(receiver: Receiver, transport: Transport, headers: HeaderMap) -> Self {
+        let format = match transport {
+            Transport::JaegerCompact => Format::JaegerCompactCall,
+            _ => Format::JaegerBinaryCall,
+        };
+        Self {
+            transport,
+            ..Self::of_topic(receiver, Form::Other(format), headers)
+        }
+    }
+
+    /// For messages of one form.
+    #[must_use]
+    pub fn of_topic(receiver: Receiver, form: Form, headers: HeaderMap) -> Self {
+        Self {
+            receiver,
+            transport: Transport::Kafka,
+            form,
+            headers,
+            warned: Mutex::default(),
+        }
+    }
+
+    /// Takes datagrams in until `tasks` stop, each at most once.
+    ///
+    /// # Errors
+    /// Never; the type is what [`Tasks::spawn`] takes.
+    pub async fn listen(self, socket: UdpSocket, tasks: Tasks) -> Result<(), Infallible> {
+        let (mut buffer, mut taking) = (vec![0; LONGEST_DATAGRAM], FuturesUnordered::new());
+        loop {
+            tokio::select! {
+                () = tasks.stopped() => break,
+                Some(_) = taking.next() => {}
+                received = socket.recv_from(&mut buffer), if taking.len() < AT_ONCE => {
+                    if let Ok((length, from)) = received {
+                        taking.push(self.take(Bytes::copy_from_slice(&buffer[..length]), Peer::new(from.ip(), [])));
+                    }
+                }
+            }
+        }
+        taking.count().await;
+        Ok(())
+    }
+
+    /// Takes messages in until `tasks` stop, each at least once. One that is refused for now waits, and all behind it.
+    ///
+    /// # Errors
+    /// Never; the type is what [`Tasks::spawn`] takes.
+    pub async fn consume(self, mut topic: Subscription, tasks: Tasks) -> Result<(), Infallible> {
+        loop {
+            let messages = tokio::select! {
+                biased;
+                () = tasks.stopped() => break,
+                messages = topic.next() => messages,
+            };
+            let taken = stream::iter(messages).map(|message| self.insist(message, &tasks));
+            if taken
+                .buffer_unordered(AT_ONCE)
+                .all(async |is_done| is_done)
+                .await
+            {
+                topic.done();
+            }
+        }
+        topic.close().await;
+        Ok(())
+    }
+
+    /// False when the process stops before it is taken in, or refused for good.
+    async fn insist(&self, message: Bytes, tasks: &Tasks) -> bool {
+        let (peer, mut pause) = (Peer::new(Ipv4Addr::UNSPECIFIED.into(), []), RETRY_FIRST);
+        while let Err(refusal) = self.take(message.clone(), peer.clone()).await {
+            if !may_pass_later(&refusal) {
+                break;
+            }
+            tokio::select! {
+                () = tasks.stopped() => return false,
+                () = sleep(pause) => pause = (pause * 2).min(RETRY_MOST),
+            }
+        }
+        true
+    }
+
+    async fn take(&self, message: Bytes, peer: Peer) -> Result<(), Refusal> {
+        let (receiver, transport, body) = (&self.receiver, self.transport, Full::new(message));
+        let (mut sent, mut headers) = (Sent::in_body(&body), self.headers.clone());
+        let taken = async {
+            let sender = receiver
+                .enter(&mut headers, &peer, self.form, &mut sent)
+                .await?;
+            let (packed, held) = receiver.read(&sender, body, 0, &mut sent).await?;
+            let arrived = Arrived {
+                transport,
+                sender,
+                encoding: Encoding::Identity,
+                packed,
+                held,
+            };
+            receiver.accept(arrived, &mut sent).await
+        };
+        match taken.await {
+            Ok(accepted) => {
+                accepted.reason.inspect(|why| self.warn(why));
+                Ok(())
+            }
+            Err(refusal) => {
+                // Its spans are not lost, and nobody pays for that.
+                if transport == Transport::Kafka && may_pass_later(&refusal) {
+                    sent = Sent::default();
+                }
+                receiver.refused(transport, &refusal, &sent);
+                self.warn(&refusal);
+                Err(refusal)
+            }
+        }
+    }
+
+    fn warn(&self, why: &dyn std::fmt::Display) {
+        let mut warned = self.warned.lock();
+        if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned = Some(Instant::now());
+            tracing::warn!(transport = self.transport.name(), %why, "spans are refused; `takt_receive_refused_requests_total` counts all");
+        }
+    }
+}
+
+/// Unless the fault is in the message itself.
+pub(crate) fn may_pass_later(refusal: &Refusal) -> bool {
+    let reject = refusal.reject();
+    reject.reason == "TENANT_INVALID"
+        || reject.code != Code::Invalid && reject.reason != "REQUEST_TOO_LARGE"
+}

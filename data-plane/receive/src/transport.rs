@@ -1,0 +1,66 @@
+//! The ways that spans come by, and the forms that they come in.
+
+use takt_formats::Format;
+
+/// A port with its protocol, or a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transport {
+    /// Of OTLP, like the next.
+    Grpc,
+    Http,
+    JaegerGrpc,
+    JaegerHttp,
+    JaegerCompact,
+    JaegerBinary,
+    Zipkin,
+    Kafka,
+}
+
+impl Transport {
+    pub(crate) const COUNT: usize = Self::Kafka as usize + 1;
+
+    /// In metrics and logs.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Grpc => "grpc",
+            Self::Http => "http",
+            Self::JaegerGrpc => "jaeger_grpc",
+            Self::JaegerHttp => "jaeger_thrift_http",
+            Self::JaegerCompact => "jaeger_thrift_compact",
+            Self::JaegerBinary => "jaeger_thrift_binary",
+            Self::Zipkin => "zipkin",
+            Self::Kafka => "kafka",
+        }
+    }
+
+    /// The section of the configuration that it is in.
+    pub(crate) fn receiver(self) -> &'static str {
+        match self {
+            Self::Grpc | Self::Http => "otlp",
+            Self::JaegerGrpc | Self::JaegerHttp | Self::JaegerCompact | Self::JaegerBinary => {
+                "jaeger"
+            }
+            Self::Zipkin | Self::Kafka => self.name(),
+        }
+    }
+
+    /// Then it is served by an [`Inlet`](crate::Inlet).
+    #[must_use]
+    pub fn is_udp(self) -> bool {
+        matches!(self, Self::JaegerCompact | Self::JaegerBinary)
+    }
+
+    pub(crate) fn is_grpc(self) -> bool {
+        matches!(self, Self::Grpc | Self::JaegerGrpc)
+    }
+}
+
+/// How a request is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// Of OTLP, like the next.
+    Protobuf,
+    Json,
+    Other(Format),
+}

@@ -1,0 +1,266 @@
+//! `receivers` but for OTLP, and `forwarders`. Each is off until it is given an address.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+use reqwest::Url;
+use takt_formats::Format;
+use takt_kafka::Connection;
+use takt_model::TenantId;
+use takt_receive::{Destination, Form, Transport};
+use takt_sampling::Selector;
+
+use super::{Tls, kafka, ruler};
+use crate::config::fields::Fields;
+use crate::config::value::words;
+
+const CLIENTS: &str = "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for.";
+
+words!(Encoding, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` or `zipkin_thrift`":
+    Encoding::OtlpProto = "otlp_proto", Encoding::OtlpJson = "otlp_json", Encoding::JaegerProto = "jaeger_proto", Encoding::JaegerJson = "jaeger_json",
+    Encoding::ZipkinProto = "zipkin_proto", Encoding::ZipkinJson = "zipkin_json", Encoding::ZipkinThrift = "zipkin_thrift");
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Encoding {
+    OtlpProto,
+    OtlpJson,
+    JaegerProto,
+    JaegerJson,
+    ZipkinProto,
+    ZipkinJson,
+    ZipkinThrift,
+}
+
+/// The receivers of Jaeger's and Zipkin's clients, and of a topic.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Inlets {
+    /// Each with its field.
+    pub(crate) ports: Vec<(Transport, String, SocketAddr)>,
+    pub(crate) jaeger_tls: Option<Tls>,
+    pub(crate) zipkin_tls: Option<Tls>,
+    pub(crate) parse_string_tags: bool,
+    /// Whose datagrams are.
+    pub(crate) agent: HeaderMap,
+    pub(crate) topic: Option<Topic>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Topic {
+    pub(crate) connection: Connection,
+    pub(crate) name: String,
+    pub(crate) group: String,
+    pub(crate) from_first: bool,
+    pub(crate) form: Form,
+    /// Whose its messages are.
+    pub(crate) headers: HeaderMap,
+}
+
+/// What a sender has to say of itself.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Asked {
+    pub(super) tenant: bool,
+    pub(super) credentials: bool,
+}
+
+impl Inlets {
+    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
+        let mut inlets = Self::default();
+        fields.section("jaeger", "Jaeger's clients and agents; see docs/receivers.md. The bounds of `receivers.otlp` hold here too.", |fields| inlets.jaeger(fields, asked));
+        fields.section("zipkin", "Zipkin's clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
+            let endpoint = endpoint(fields, "Where to listen; the usual port is 9411.");
+            inlets.ports.extend(endpoint.map(|at| (Transport::Zipkin, "receivers.zipkin.endpoint".to_owned(), at)));
+            inlets.parse_string_tags = fields.value("parse_string_tags", "false", "Whether tags that look like numbers or truths become such; all of Zipkin's are texts.");
+            inlets.zipkin_tls = Tls::read(fields, "Encryption on this port.", CLIENTS);
+        });
+        inlets.topic = fields.section(
+            "kafka",
+            "A topic that others write spans into. It has nothing to do with `ingest.kafka`.",
+            |fields| topic(fields, asked),
+        );
+        inlets
+    }
+
+    fn jaeger(&mut self, fields: &mut Fields<'_, '_, '_>, asked: Asked) {
+        self.agent = sender(fields);
+        for (name, transport, doc) in [
+            (
+                "grpc",
+                Transport::JaegerGrpc,
+                "`PostSpans` over gRPC; the usual port is 14250.",
+            ),
+            (
+                "thrift_http",
+                Transport::JaegerHttp,
+                "Thrift at `/api/traces`; the usual port is 14268.",
+            ),
+            (
+                "thrift_compact",
+                Transport::JaegerCompact,
+                "Compact Thrift over UDP, as to an agent; the usual port is 6831.",
+            ),
+            (
+                "thrift_binary",
+                Transport::JaegerBinary,
+                "Binary Thrift over UDP, as to an agent; the usual port is 6832.",
+            ),
+        ] {
+            let endpoint = fields.section(name, doc, |fields| endpoint(fields, "Where to listen."));
+            self.ports.extend(
+                endpoint.map(|at| (transport, format!("receivers.jaeger.{name}.endpoint"), at)),
+            );
+        }
+        if self.ports.iter().any(|(transport, ..)| transport.is_udp()) {
+            check_sender(fields, &self.agent, asked);
+        }
+        self.jaeger_tls = Tls::read(
+            fields,
+            "Encryption of gRPC and HTTP. UDP has none.",
+            CLIENTS,
+        );
+    }
+}
+
+/// In Tempo an empty section turns a receiver on.
+fn endpoint(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<SocketAddr> {
+    if fields.is_bare() {
+        fields.refuse(
+            "endpoint",
+            "has no default: give an address to listen on, or leave the section out",
+        );
+    }
+    fields.optional("endpoint", "off", doc)
+}
+
+fn topic(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Option<Topic> {
+    let brokers: Option<Vec<String>> = fields.optional(
+        "brokers",
+        "off",
+        "Some of them, such as `kafka-1:9092,kafka-2:9092`.",
+    );
+    let name = fields.value("topic", "otlp_spans", "Which one is read.");
+    let form = match fields.value(
+        "encoding",
+        "otlp_proto",
+        "What each message is, by the Collector's names.",
+    ) {
+        Encoding::OtlpProto => Form::Protobuf,
+        Encoding::OtlpJson => Form::Json,
+        Encoding::JaegerProto => Form::Other(Format::JaegerSpanProto),
+        Encoding::JaegerJson => Form::Other(Format::JaegerSpanJson),
+        Encoding::ZipkinProto => Form::Other(Format::ZipkinProto),
+        Encoding::ZipkinJson => Form::Other(Format::ZipkinJson),
+        Encoding::ZipkinThrift => Form::Other(Format::ZipkinV1Thrift),
+    };
+    let group = fields.value(
+        "group_id",
+        "takt-receiver",
+        "The consumer group, in which distributors share the partitions.",
+    );
+    let first: String = fields.value(
+        "initial_offset",
+        "latest",
+        "Or `earliest`: where a group begins that has read nothing.",
+    );
+    if !["latest", "earliest"].contains(&first.as_str()) {
+        fields.refuse("initial_offset", "expected `latest` or `earliest`");
+    }
+    let (headers, client_id) = (sender(fields), kafka::client_id(fields));
+    let connection = kafka::connection(fields, ("brokers", brokers), client_id)?;
+    check_sender(fields, &headers, asked);
+    Some(Topic {
+        connection,
+        name,
+        group,
+        from_first: first == "earliest",
+        form,
+        headers,
+    })
+}
+
+/// The headers of those who cannot send any.
+fn sender(fields: &mut Fields<'_, '_, '_>) -> HeaderMap {
+    let tenant: Option<TenantId> = fields.optional(
+        "tenant",
+        "none",
+        "Whose the spans are that come by UDP or from Kafka, where there are several tenants.",
+    );
+    let tenant = tenant
+        .and_then(|it| it.as_str().parse().ok())
+        .map(|it| (http::HeaderName::from_static("x-scope-orgid"), it));
+    let authorization = ruler::authorization(fields, "authorization").map(|it| (AUTHORIZATION, it));
+    tenant.into_iter().chain(authorization).collect()
+}
+
+fn check_sender(fields: &mut Fields<'_, '_, '_>, headers: &HeaderMap, asked: Asked) {
+    if asked.credentials && !headers.contains_key(AUTHORIZATION) {
+        fields.refuse("authorization", "is what these spans are let in by, since `auth` is `required`: give `Bearer ` and a token with `traces:write`");
+    } else if asked.tenant && !asked.credentials && !headers.contains_key("x-scope-orgid") {
+        fields.refuse(
+            "tenant",
+            "says whose these spans are, since `multitenancy` is on: give it",
+        );
+    }
+}
+
+/// Each with the file of its authorities, which are not read yet.
+pub(crate) type Forwarders = BTreeMap<String, (Destination, Option<PathBuf>)>;
+
+pub(super) fn forwarders(fields: &mut Fields<'_, '_, '_>) -> Forwarders {
+    let doc = "Another endpoint of OTLP, under a name of your choice. It gets copies of the spans of tenants whose override `forwarders` has that name; see docs/receivers.md.";
+    let all = fields.named_sections("forwarders", doc, |_, fields| {
+        let endpoint: Option<Url> = fields.optional("endpoint", "must be given", "Such as `http://collector:4317`, or `https://…`.");
+        let protocol: String = fields.value("protocol", "grpc", "Or `http`.");
+        if !["grpc", "http"].contains(&protocol.as_str()) {
+            fields.refuse("protocol", "expected `grpc` or `http`");
+        }
+        let authorization = ruler::authorization(fields, "authorization");
+        let ca_file = fields.optional("ca_file", "those of the system", "PEM of the authority that signed its certificate.");
+        let only = selector(fields, ("only", "One filter of TraceQL, such as `{ status = error }`: other spans are not sent."), Selector::traceql);
+        let except = selector(fields, ("except", "A condition of OTTL, as in Tempo's `filter.traces.span`: spans for which it holds are not sent."), Selector::ottl);
+        if endpoint.is_none() {
+            fields.refuse("endpoint", "says where copies are sent; give it");
+        }
+        if endpoint.as_ref().is_some_and(|url| url.path().ends_with("/v1/traces")) {
+            fields.refuse("endpoint", "is given without `/v1/traces`; for OTLP over HTTP set `protocol: http`");
+        }
+        let selectors = only.map(|it| (it, true)).into_iter().chain(except.map(|it| (it, false))).collect();
+        let (is_grpc, authorities) = (protocol == "grpc", Vec::new());
+        Some((Destination { endpoint: endpoint?, is_grpc, authorization, authorities, selectors }, ca_file))
+    });
+    all.into_iter()
+        .filter_map(|(name, it)| Some((name, it?)))
+        .collect()
+}
+
+fn selector(
+    fields: &mut Fields<'_, '_, '_>,
+    (name, doc): (&'static str, &'static str),
+    read: fn(&str) -> Result<Selector, String>,
+) -> Option<Arc<Selector>> {
+    let text: String = fields.optional(name, "none", doc)?;
+    read(&text)
+        .map_err(|why| fields.refuse(name, why))
+        .ok()
+        .map(Arc::new)
+}
+
+pub(super) fn check(
+    fields: &mut Fields<'_, '_, '_>,
+    forwarders: &Forwarders,
+    overrides: &takt_model::Limits,
+) {
+    if let Some(name) = overrides
+        .forwarders
+        .iter()
+        .find(|it| !forwarders.contains_key(*it))
+    {
+        fields.refuse(
+            "overrides",
+            format!("name the forwarder `{name}`, which is not in `forwarders`"),
+        );
+    }
+}

@@ -1,0 +1,121 @@
+//! Every way that spans come in by.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result};
+use takt_cells::Cells;
+use takt_follower::ViewHandle;
+use takt_gateway::Gateway;
+use takt_ingest::Distributor;
+use takt_kafka::Subscription;
+use takt_kit::Tasks;
+use takt_receive::{Destination, Forwarders, Inlet, Receiver, Transport};
+use tokio::net::{TcpListener, UdpSocket};
+
+use super::edge::bind;
+use super::{Server, tls, wire};
+use crate::config::{Role, Settings};
+
+/// Bound, and not served yet. A process that is no distributor has none.
+#[derive(Debug, Default)]
+pub(super) struct Sockets {
+    streams: Vec<(Transport, TcpListener)>,
+    datagrams: Vec<(Transport, UdpSocket)>,
+}
+
+impl Sockets {
+    pub(super) async fn bind(settings: &Settings) -> Result<Self> {
+        let mut sockets = Self::default();
+        let ports = settings.receivers.ports();
+        for (transport, field, address) in ports.filter(|_| settings.target.has(Role::Distributor))
+        {
+            if !matches!(transport, Transport::Grpc | Transport::Http) {
+                tracing::info!(receiver = transport.name(), %address, "spans are taken in here too");
+            }
+            if transport.is_udp() {
+                let socket = UdpSocket::bind(address).await;
+                let socket =
+                    socket.with_context(|| format!("cannot listen on {address} (`{field}`)"))?;
+                sockets.datagrams.push((transport, socket));
+            } else {
+                sockets
+                    .streams
+                    .push((transport, bind(field, address).await?));
+            }
+        }
+        Ok(sockets)
+    }
+
+    /// Takes spans in until `tasks` stop.
+    pub(super) fn open(
+        self,
+        receiver: &Receiver,
+        settings: &Settings,
+        tasks: &Tasks,
+    ) -> Result<()> {
+        let inlets = &settings.receivers.inlets;
+        if let Some(topic) = inlets
+            .topic
+            .as_ref()
+            .filter(|_| settings.target.has(Role::Distributor))
+        {
+            let messages = Subscription::new(
+                &topic.connection,
+                &topic.name,
+                &topic.group,
+                topic.from_first,
+            );
+            let messages = messages.context("`receivers.kafka` cannot be used")?;
+            let inlet = Inlet::of_topic(receiver.clone(), topic.form, topic.headers.clone());
+            tasks.spawn("kafka_receiver", inlet.consume(messages, tasks.clone()));
+        }
+        for (transport, listener) in self.streams {
+            let serving = takt_receive::serve(listener, transport, receiver.clone(), tasks.clone());
+            tasks.spawn(transport.name(), serving);
+        }
+        for (transport, socket) in self.datagrams {
+            let inlet = Inlet::of_agent(receiver.clone(), transport, inlets.agent.clone());
+            tasks.spawn(transport.name(), inlet.listen(socket, tasks.clone()));
+        }
+        Ok(())
+    }
+}
+
+impl Server<'_> {
+    pub(super) fn receiver(
+        &mut self,
+        distributor: &Arc<Distributor>,
+        gateway: Gateway,
+        cells: Cells,
+        view: &ViewHandle,
+    ) -> Result<Receiver> {
+        let (receivers, mut settings) = (&self.settings.receivers, wire::receive(self.settings));
+        let read =
+            |tls: &Option<_>, section| tls.as_ref().map(|it| tls::pem(it, section)).transpose();
+        settings.tls = read(&receivers.tls, "receivers.otlp.tls")?;
+        settings.jaeger_tls = read(&receivers.inlets.jaeger_tls, "receivers.jaeger.tls")?;
+        settings.zipkin_tls = read(&receivers.inlets.zipkin_tls, "receivers.zipkin.tls")?;
+        let mut destinations = BTreeMap::new();
+        for (name, (destination, ca_file)) in self.settings.forwarders.clone() {
+            let authorities = tls::authorities(ca_file.as_deref(), &format!("forwarders.{name}"))?;
+            destinations.insert(
+                name,
+                Destination {
+                    authorities,
+                    ..destination
+                },
+            );
+        }
+        // They outlast the receivers, whose last requests they get.
+        let tasks = &self.stages.pipeline.live;
+        let parts = takt_receive::Parts {
+            gateway,
+            distributor: Arc::clone(distributor),
+            cells,
+            forwarders: Forwarders::start(destinations, view.clone(), tasks, &mut self.registry)?,
+            clock: Arc::clone(&self.clock),
+        };
+        Ok(Receiver::new(settings, parts, &mut self.registry)?)
+    }
+}

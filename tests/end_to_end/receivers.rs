@@ -1,0 +1,322 @@
+//! Spans by other ways than OTLP's, and copies of them for others.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::ensure;
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::producer::{FutureProducer, FutureRecord};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use reqwest::header::CONTENT_TYPE;
+use takt_testkit::{Broker, Client, Replay, Server, eventually, free_ports, program};
+use tempfile::TempDir;
+use tokio::net::UdpSocket;
+
+use super::access::{CLOSED, token};
+use super::cluster::finds;
+use super::{UNBOUNDED, ctl, directory, send, shop, start};
+
+const SOON: Duration = Duration::from_secs(60);
+const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/clients.cjs");
+/// What each of those clients sends, and what `jaeger-pay` is.
+const PAY: &str = r#"{ name = "pay" && kind = server && resource.service.name = "checkout" } > { name = "charge" && kind = client && status = error && event:name = "retry" }"#;
+
+fn data(name: &str) -> Vec<u8> {
+    std::fs::read(format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"))).expect("it is there")
+}
+
+async fn restart(server: &mut Server, receivers: String, more: &str) {
+    server.stop().await.expect("it stops");
+    server.receivers = receivers;
+    server
+        .configure(&format!("{UNBOUNDED}{more}"))
+        .expect("it is written");
+    server.run().await.expect("it starts");
+}
+
+async fn has_traces(client: &Client, query: &str, count: usize) {
+    let found = eventually(SOON, || async {
+        let found = client.search(query, 100, 1).await?.len();
+        ensure!(found == count, "{query} finds {found} of {count}");
+        Ok(())
+    });
+    found.await.expect("they are found");
+}
+
+/// A server that asks who sends, the secret of a token, and its ports: gRPC, Thrift over HTTP, compact, binary, Zipkin.
+async fn with_all_ports(dir: &TempDir) -> (Server, String, [u16; 5]) {
+    let mut server = start(dir, CLOSED).await;
+    let secret = token(&server, "own", &["traces:write", "traces:read"], "shop");
+    let ports = free_ports().expect("ports are free");
+    let [grpc, http, compact, binary, zipkin] =
+        ports.map(|port| format!("{{ endpoint: 127.0.0.1:{port} }}"));
+    let jaeger = format!(
+        "authorization: Bearer {secret}, grpc: {grpc}, thrift_http: {http}, thrift_compact: {compact}, thrift_binary: {binary}"
+    );
+    restart(
+        &mut server,
+        format!(", jaeger: {{ {jaeger} }}, zipkin: {zipkin}"),
+        CLOSED,
+    )
+    .await;
+    (server, secret, ports)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_clients_of_jaeger_and_zipkin_are_understood() {
+    let Some(modules) = program("TAKT_TEST_NODE_MODULES") else {
+        return;
+    };
+    let dir = directory();
+    let (server, secret, [_, http, _, binary, zipkin]) = with_all_ports(&dir).await;
+    let ports = [binary, http, zipkin].map(|port| port.to_string());
+    let mut node = Command::new("node");
+    let sent = node
+        .env("NODE_PATH", modules)
+        .arg(CLIENTS)
+        .args(ports)
+        .arg(&secret)
+        .output()
+        .expect("node runs");
+    assert!(sent.status.success(), "{sent:?}");
+    let client = server.client().token(&secret);
+    has_traces(&client, PAY, 4).await;
+    has_traces(&client, r#"{ span.card = "größe" }"#, 4).await;
+    for trace in String::from_utf8_lossy(&sent.stdout).lines() {
+        assert_eq!(
+            client.span_ids(trace).await.expect("an answer").len(),
+            2,
+            "{trace}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_port_takes_its_formats_from_who_may_send_and_says_what_is_wrong() {
+    let dir = directory();
+    let (server, secret, [grpc, http, compact, _, zipkin]) = with_all_ports(&dir).await;
+    let (json, thrift, protobuf) = (
+        "application/json",
+        "application/x-thrift",
+        "application/x-protobuf",
+    );
+    let (v1, v2) = ((zipkin, "/api/v1/spans"), (zipkin, "/api/v2/spans"));
+    let good = r#"{ "traceId": "1", "id": "1", "timestamp": 1 }"#;
+    let bad = r#"{ "traceId": "?", "id": "1" }"#;
+    for ((port, path), kind, body, token, answer) in [
+        (v2, protobuf, data("zipkin-yelp.v2.pb"), &*secret, "202 "),
+        (v1, thrift, data("zipkin-yelp.v1.thrift"), &secret, "202 "),
+        (
+            v2,
+            json,
+            format!("[{good}, {bad}]").into(),
+            &secret,
+            "202 1 span",
+        ),
+        (v2, json, format!("[{bad}]").into(), &secret, "400 1 span"),
+        (v2, json, format!("[{good}]").into(), "none", "401 "),
+        (
+            v2,
+            json,
+            good.into(),
+            &secret,
+            "400 request is not an array of Zipkin's",
+        ),
+        (v2, thrift, Vec::new(), &secret, "415 "),
+        (
+            (http, "/api/traces"),
+            thrift,
+            data("jaeger-pay.post.pb"),
+            &secret,
+            "400 request is not a `Batch`",
+        ),
+        (
+            (http, "/v1/traces"),
+            thrift,
+            Vec::new(),
+            &secret,
+            "404 `/v1/traces` is not served here, spans go to `/api/traces`",
+        ),
+    ] {
+        let request = reqwest::Client::new().post(format!("http://127.0.0.1:{port}{path}"));
+        let got = request
+            .bearer_auth(token)
+            .header(CONTENT_TYPE, kind)
+            .body(body)
+            .send()
+            .await
+            .expect("an answer");
+        let got = format!(
+            "{} {}",
+            got.status().as_u16(),
+            got.text().await.expect("a body")
+        );
+        assert!(got.starts_with(answer), "{got} is not {answer}");
+    }
+    let client = server.client().token(&secret);
+    has_traces(&client, r#"{ span.peer.service = "blt" }"#, 1).await;
+    takes_jaeger_by_grpc_and_udp(&client, &secret, grpc, compact).await;
+}
+
+async fn takes_jaeger_by_grpc_and_udp(client: &Client, secret: &str, grpc: u16, compact: u16) {
+    let message = data("jaeger-pay.post.pb");
+    let frame = [
+        &[0][..],
+        &u32::try_from(message.len())
+            .expect("it is short")
+            .to_be_bytes(),
+        &message,
+    ]
+    .concat();
+    let call = reqwest::Client::builder()
+        .http2_prior_knowledge()
+        .build()
+        .expect("a client");
+    let call = call.post(format!(
+        "http://127.0.0.1:{grpc}/jaeger.api_v2.CollectorService/PostSpans"
+    ));
+    let answer = call
+        .bearer_auth(secret)
+        .header(CONTENT_TYPE, "application/grpc")
+        .body(frame)
+        .send()
+        .await;
+    assert_eq!(
+        answer.expect("an answer").bytes().await.expect("a body")[..],
+        [0; 5]
+    );
+    has_traces(client, PAY, 1).await;
+    // The Thrift sample is the same trace, with times that are not taken through a float.
+    let exact = "{ duration = 1500002us }";
+    has_traces(client, exact, 0).await;
+    let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
+    for datagram in [b"noise".to_vec(), data("jaeger-pay.compact-call.thrift")] {
+        socket
+            .send_to(&datagram, ("127.0.0.1", compact))
+            .await
+            .expect("it is sent");
+    }
+    has_traces(client, exact, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_is_read_whole_past_bad_messages_refusals_and_a_restart() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = Broker::for_test(dir.path(), "")
+        .await
+        .expect("Kafka starts")
+    else {
+        return;
+    };
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", broker.address());
+    let admin: AdminClient<_> = config.create().expect("a client");
+    let topic = NewTopic::new("otlp_spans", 2, TopicReplication::Fixed(1));
+    admin
+        .create_topics([&topic], &AdminOptions::new())
+        .await
+        .expect("it is made");
+    let producer: FutureProducer = config.create().expect("a client");
+    let write = async |requests: std::ops::Range<usize>| {
+        let good = requests.map(|index| corpus.request(index, Replay::default()).to_vec());
+        for value in [b"noise".to_vec()].into_iter().chain(good) {
+            let record = FutureRecord::<(), _>::to("otlp_spans").payload(&value);
+            producer.send(record, SOON).await.expect("it is written");
+        }
+    };
+    let spans =
+        |requests: std::ops::Range<usize>| requests.map(|it| corpus.spans_of(it) as u64).sum();
+    // Before the group has begun.
+    write(5..6).await;
+    let mut server = start(&dir, "").await;
+    let switch =
+        |server: &Server, how: &str| ctl(server, &["overrides", "change", "--defaults", how]);
+    switch(&server, "--set=routing.off=writes");
+    let receivers = format!(", kafka: {{ brokers: \"{}\" }}", broker.address());
+    restart(&mut server, receivers.clone(), "").await;
+    let group: BaseConsumer = config
+        .set("group.id", "takt-receiver")
+        .create()
+        .expect("a client");
+    let begun = eventually(SOON, || async {
+        let mut first = TopicPartitionList::new();
+        first.add_partition("otlp_spans", 0);
+        ensure!(group.committed_offsets(first, SOON)?.elements()[0].offset() != Offset::Invalid);
+        Ok(())
+    });
+    begun.await.expect("it notes where it begins");
+    write(0..3).await;
+    let waits = eventually(SOON, || async {
+        ensure!(server.log().contains("`writes` is switched off"));
+        Ok(())
+    });
+    waits.await.expect("it says why it waits");
+    assert_eq!(
+        server
+            .metric("tempo_discarded_spans")
+            .await
+            .expect("an answer"),
+        0
+    );
+    restart(&mut server, receivers.clone(), "").await;
+    switch(&server, "--clear=routing.off");
+    finds(&server, "", spans(0..3)).await;
+    restart(&mut server, receivers, "").await;
+    write(3..5).await;
+    finds(&server, "", spans(0..5)).await;
+    let accepted = server.metric("tempo_receiver_accepted_spans").await;
+    assert_eq!(
+        accepted.expect("an answer"),
+        spans(3..5),
+        "none is read twice"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_circles() {
+    let (dirs, corpus) = ([directory(), directory(), directory()], shop());
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let [mut first, mut errors, mut rest] = dirs
+        .each_ref()
+        .map(|dir| Server::prepare(binary, dir.path(), UNBOUNDED).expect("ports are free"));
+    let forwarders = format!(
+        "forwarders:
+  errors: {{ endpoint: \"{}\", only: '{{ status = error }}' }}
+  rest: {{ endpoint: \"{}\", protocol: http, except: status.code == STATUS_CODE_ERROR }}
+  circle: {{ endpoint: \"{}\" }}\n",
+        errors.otlp_grpc(),
+        rest.otlp_http(),
+        first.otlp_grpc(),
+    );
+    let config = UNBOUNDED.replace(
+        "defaults: {",
+        "defaults: { forwarders: [errors, rest, circle],",
+    ) + &forwarders;
+    first.configure(&config).expect("it is written");
+    tokio::try_join!(first.run(), errors.run()).expect("they start");
+    send(&first, &corpus, 0..4).await;
+    rest.run().await.expect("it starts");
+    let all: u64 = (0..4).map(|it| corpus.spans_of(it) as u64).sum();
+    let of_errors = first
+        .client()
+        .search("{ status = error }", 1000, 0)
+        .await
+        .expect("an answer");
+    let failed: u64 = of_errors
+        .iter()
+        .filter_map(|it| it["spanSets"][0]["matched"].as_u64())
+        .sum();
+    assert!(failed > 0);
+    finds(&errors, "", failed).await;
+    finds(&rest, "", all - failed).await;
+    assert_eq!(
+        first
+            .metric("tempo_receiver_accepted_spans")
+            .await
+            .expect("an answer"),
+        2 * all
+    );
+    assert!(!first.log().contains("not forwarded"), "{}", first.log());
+}
