@@ -82,6 +82,7 @@ pub(super) fn reference(entries: &[Entry]) -> String {
 #[cfg(test)]
 fn default_words(field: &Field) -> String {
     match &field.default {
+        Default::Value(text) if text.is_empty() => "empty".to_owned(),
         Default::Value(text) => format!("`{text}`"),
         Default::Words(words) => (*words).to_owned(),
     }

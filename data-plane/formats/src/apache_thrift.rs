@@ -45,11 +45,15 @@ pub(crate) fn fields(
     input: &mut Input<'_>,
     mut each: impl FnMut(&mut Input<'_>, (i16, TType)) -> Result<bool, Error>,
 ) -> Result<(), Error> {
+    let mut is_empty = true;
     input.read_struct_begin()?;
     loop {
         let field = input.read_field_begin()?;
-        if field.field_type == TType::Stop {
-            return Ok(input.read_struct_end()?);
+        match (field.field_type, std::mem::take(&mut is_empty)) {
+            // All have required fields, and one byte is too cheap for what each costs.
+            (TType::Stop, true) => return Err(Error::Thrift("a struct has no fields".to_owned())),
+            (TType::Stop, false) => return Ok(input.read_struct_end()?),
+            _ => {}
         }
         if !each(input, (field.id.unwrap_or_default(), field.field_type))? {
             input.skip(field.field_type)?;

@@ -25,9 +25,9 @@ const CORPUS: &str = concat!(
 const DIMENSIONS: &str =
     "http.request.method,http.response.status_code,http.route,k8s.namespace.name";
 /// So often the corpus comes, each time as other traces and a second later.
-const ROUNDS: u32 = 100;
+const ROUNDS: u32 = 20;
 /// The same, with other names for all spans.
-const ROUNDS_OF_NAMES: u32 = 30;
+const ROUNDS_OF_NAMES: u32 = 2;
 const SERIES_BYTES: f64 = 300.0;
 
 fn main() -> Result<ExitCode> {

@@ -277,12 +277,13 @@ impl Receiver {
         sent: &mut Sent,
     ) -> Result<Accepted, Refusal> {
         let (transport, tenant) = (arrived.transport, arrived.sender.seat.tenant().clone());
-        let limit = self.settings().max_decompressed_bytes;
         self.check_rates(&arrived.sender, arrived.packed.len() as u64)?;
         let Sender {
             is_cell, is_copy, ..
         } = arrived.sender;
         let is_other = matches!(arrived.sender.form, Form::Other(_));
+        // A byte of those takes several times as long as one of OTLP.
+        let limit = self.settings().max_decompressed_bytes / if is_other { 4 } else { 1 };
         let options = Options {
             now: self.0.parts.clock.now(),
             parse_string_tags: self.settings().parse_string_tags,

@@ -6,6 +6,8 @@ pub(super) const JAEGER: &str = "/api/traces";
 const THRIFT: &str = "application/x-thrift";
 const JSON: Page = ("/api/v2/spans", "application/json");
 const PROTOBUF: Page = ("/api/v2/spans", "application/x-protobuf");
+/// The shortest struct of Thrift that is taken: one field, a truth, which nobody knows.
+const BARE: [u8; 5] = [2, 0, 99, 0, 0];
 /// Nearly as many as one span may have.
 const PARTS: usize = 60_000;
 
@@ -18,7 +20,15 @@ pub(super) struct Other {
 
 pub(super) fn all() -> Vec<Other> {
     let json = |more: &str| format!(r#"{{"traceId":"1","id":"1"{more}}}"#).into_bytes();
-    let list = |field: u8| [&[15, 0, field][..], &structs(PARTS), &[0; PARTS + 1]].concat();
+    let list = |field: u8| {
+        [
+            &[15, 0, field][..],
+            &structs(PARTS),
+            &BARE.repeat(PARTS),
+            &[0],
+        ]
+        .concat()
+    };
     let embedded = format!(
         r#","annotations":[{{"timestamp":1,"value":"|{{\"a\":[{}0]}}|0"}}]"#,
         "0,".repeat(30_000)
@@ -30,7 +40,7 @@ pub(super) fn all() -> Vec<Other> {
     // 120,000 as a varint.
     let annotations = [&[0x0a, 0xc0, 0xa9, 0x07][..], &[0x52, 0].repeat(PARTS)].concat();
     let all = [
-        ("Jaeger: empty spans", (JAEGER, THRIFT), vec![0]),
+        ("Jaeger: empty spans", (JAEGER, THRIFT), BARE.to_vec()),
         ("Jaeger: empty tags", (JAEGER, THRIFT), list(10)),
         ("Jaeger: empty references", (JAEGER, THRIFT), list(6)),
         ("Zipkin: empty spans", PROTOBUF, vec![0x0a, 0]),
@@ -45,9 +55,9 @@ pub(super) fn all() -> Vec<Other> {
 }
 
 impl Other {
-    /// Of at most `length` bytes.
+    /// Of at most a quarter of `length` bytes, as much as these may have.
     pub(super) fn request(&self, length: usize) -> Vec<u8> {
-        let count = (length - 16) / (self.span.len() + 1);
+        let count = (length / 4 - 16) / (self.span.len() + usize::from(self.page.1 == JSON.1));
         match self.page {
             (JAEGER, _) => [
                 &[15, 0, 2][..],
