@@ -27,7 +27,7 @@ const DIMENSIONS: &str =
 /// So often the corpus comes, each time as other traces and a second later.
 const ROUNDS: u32 = 20;
 /// The same, with other names for all spans.
-const ROUNDS_OF_NAMES: u32 = 2;
+const ROUNDS_OF_NAMES: u32 = 8;
 const SERIES_BYTES: f64 = 300.0;
 
 fn main() -> Result<ExitCode> {
