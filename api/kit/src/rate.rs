@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -175,10 +176,33 @@ impl Bucket {
     }
 }
 
+/// Lets one thing pass in each interval, such as a warning of what goes on failing.
+#[derive(Debug)]
+pub struct Throttle {
+    interval: Duration,
+    passed: Mutex<Option<Instant>>,
+}
+
+impl Throttle {
+    #[must_use]
+    pub fn every(interval: Duration) -> Self {
+        let passed = Mutex::default();
+        Self { interval, passed }
+    }
+
+    /// True the first time, and again when the interval is over.
+    pub fn passes(&self) -> bool {
+        let mut passed = self.passed.lock();
+        let is_due = passed.is_none_or(|at| at.elapsed() >= self.interval);
+        if is_due {
+            *passed = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use takt_model::TenantId;
 
     use super::*;
@@ -191,6 +215,16 @@ mod tests {
 
     fn tenant(name: &str) -> TenantId {
         TenantId::new(name).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_throttle_lets_one_pass_in_each_interval_however_many_ask() {
+        let (throttle, mut passed) = (Throttle::every(Duration::from_secs(3)), Vec::new());
+        for second in 0..8 {
+            passed.extend(throttle.passes().then_some(second));
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(passed, [0, 3, 6]);
     }
 
     #[test]

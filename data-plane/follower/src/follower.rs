@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
+use takt_kit::rate::Throttle;
 use takt_kit::{Clock, Tasks};
 use takt_model::{Limits, Revision, UnixNano};
 use takt_wire::takt::control::v1 as wire;
@@ -272,7 +273,7 @@ impl<S: Source> Follower<S> {
             }
             self.measure();
             self.metrics.reconnects.inc();
-            self.say_away(&lost, &mut away);
+            self.say_away(&lost, &away);
             let all_were_asked = turn + 1 == self.clients.len();
             let wait = away.wait(all_were_asked, self.clock.now());
             tokio::select! {
@@ -430,16 +431,11 @@ impl<S: Source> Follower<S> {
         self.measure();
     }
 
-    fn say_away(&self, lost: &Lost, away: &mut Away) {
-        let now = Instant::now();
-        if away
-            .said_at
-            .is_some_and(|said_at| now < said_at + SAY_AWAY_EVERY)
-        {
+    fn say_away(&self, lost: &Lost, away: &Away) {
+        if !away.warnings.passes() {
             tracing::debug!(error = lost as &dyn std::error::Error, "still away");
             return;
         }
-        away.said_at = Some(now);
         let age = self.status.borrow().age(self.clock.now());
         tracing::warn!(
             error = lost as &dyn std::error::Error,
@@ -458,13 +454,13 @@ impl<S: Source> Follower<S> {
 #[derive(Debug)]
 struct Away {
     backoff: Duration,
-    said_at: Option<Instant>,
+    warnings: Throttle,
 }
 
 impl Default for Away {
     fn default() -> Self {
-        let (backoff, said_at) = (BACKOFF_MIN, None);
-        Self { backoff, said_at }
+        let (backoff, warnings) = (BACKOFF_MIN, Throttle::every(SAY_AWAY_EVERY));
+        Self { backoff, warnings }
     }
 }
 

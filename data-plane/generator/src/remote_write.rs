@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_journal::{Note, Offset, Taken};
 use takt_kit::Tasks;
+use takt_kit::rate::Throttle;
 use takt_model::TenantId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -76,7 +77,8 @@ pub struct Queue {
     /// As the last run left it, and as it was noted last.
     earlier: Progress,
     noted: Progress,
-    warned: Vec<Option<Instant>>,
+    /// For each endpoint.
+    warnings: Vec<Throttle>,
 }
 
 /// The number of an endpoint, and a tenant.
@@ -122,7 +124,10 @@ impl Queue {
             .and_then(|json| serde_json::from_str(json).ok());
         let earlier: Progress = earlier.unwrap_or_default();
         Ok(Self {
-            warned: vec![None; senders.len()],
+            warnings: senders
+                .iter()
+                .map(|_| Throttle::every(WARN_EVERY))
+                .collect(),
             senders,
             max_bytes,
             metrics,
@@ -234,9 +239,7 @@ impl Queue {
         why: Option<String>,
     ) {
         let endpoint = self.senders[*number].endpoint.name.clone();
-        let warned = &mut self.warned[*number];
-        if let Some(why) = why.filter(|_| warned.is_none_or(|at| at.elapsed() >= WARN_EVERY)) {
-            *warned = Some(Instant::now());
+        if let Some(why) = why.filter(|_| self.warnings[*number].passes()) {
             tracing::warn!(endpoint, %tenant, outcome, why, "samples are not delivered; `takt_generator_requests_total` counts all");
         }
         let labels = metrics::Outcome { endpoint, outcome };

@@ -47,24 +47,22 @@ impl Scraped {
             let text = "spans from before the last start are still being counted; try again";
             return Err(Reject::new(Code::Unavailable, "GENERATOR_BEHIND", text));
         }
-        let mut scrapes = self.scrapes.lock();
         let pieces = states
             .iter()
             .flat_map(|state| state.lock().snapshot(tenant));
-        let scrape = Scrape(Arc::new(Mutex::new(Some(Box::new(exposition::text(
-            pieces.collect(),
-            format,
-        ))))));
+        let text = exposition::text(pieces.collect(), format);
+        let scrape = Scrape(Arc::new(Mutex::new(Some(Box::new(text)))));
+        // Only now: the copy of one tenant keeps no other waiting.
+        let mut scrapes = self.scrapes.lock();
         scrapes.retain(|_, all| {
             all.retain(|it| it.strong_count() > 0);
             !all.is_empty()
         });
         let own = scrapes.entry(tenant.clone()).or_default();
         own.push(Arc::downgrade(&scrape.0));
-        if let Some(oldest) = (own.len() > AT_ONCE)
-            .then(|| own.remove(0).upgrade())
-            .flatten()
-        {
+        let oldest = (own.len() > AT_ONCE).then(|| own.remove(0));
+        drop(scrapes);
+        if let Some(oldest) = oldest.and_then(|it| it.upgrade()) {
             *oldest.lock() = None;
         }
         Ok(scrape)

@@ -170,10 +170,16 @@ impl State {
         has_queue: bool,
     ) -> Vec<Append> {
         let (at, mut records) = (milliseconds(now), Vec::new());
+        let mut packer = zstd::bulk::Compressor::new(ZSTD_LEVEL).expect("it is a level");
         self.tenants.retain(|id, entry| {
             if phase.is_none_or(|phase| entry.tenant.is_due(at, phase)) {
                 let out = |piece: Collection| {
-                    records.push(Append::of(id, now, pack(&piece.encode_to_vec()).into()))
+                    let packed = packer.compress(&piece.encode_to_vec());
+                    records.push(Append::of(
+                        id,
+                        now,
+                        packed.expect("any bytes can be packed").into(),
+                    ));
                 };
                 self.has_changed |= entry.tenant.collect(
                     at,
@@ -234,10 +240,6 @@ impl Drop for Entry {
     fn drop(&mut self) {
         self.set_gauges((0, 0));
     }
-}
-
-fn pack(bytes: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(bytes, ZSTD_LEVEL).expect("any bytes can be packed")
 }
 
 fn unreadable(tenant: &TenantId, why: &str) {

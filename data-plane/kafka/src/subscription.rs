@@ -10,7 +10,8 @@ use rdkafka::Message as _;
 use rdkafka::consumer::{CommitMode, Consumer as _, StreamConsumer};
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
-use tokio::time::{Instant, sleep};
+use takt_kit::rate::Throttle;
+use tokio::time::sleep;
 
 use crate::client::{self, ANSWER_WITHIN, Client, Context, apart};
 use crate::{Connection, Error};
@@ -28,7 +29,7 @@ pub struct Subscription {
     topic: String,
     /// By partition, the last message that was given out.
     given: BTreeMap<i32, i64>,
-    warned: Option<Instant>,
+    warnings: Throttle,
     from_first: bool,
     is_subscribed: bool,
 }
@@ -62,7 +63,7 @@ impl Subscription {
             context,
             topic: topic.to_owned(),
             given: BTreeMap::new(),
-            warned: None,
+            warnings: Throttle::every(WARN_EVERY),
             from_first,
             is_subscribed: false,
         })
@@ -123,9 +124,8 @@ impl Subscription {
         let _or_read_again = apart(commit).await;
     }
 
-    fn warn(&mut self, error: &dyn fmt::Display) {
-        if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            self.warned = Some(Instant::now());
+    fn warn(&self, error: &dyn fmt::Display) {
+        if self.warnings.passes() {
             let (topic, last) = (&self.topic, self.context.last_error());
             tracing::warn!(topic, %error, last, "a topic of Kafka cannot be read; it is tried again");
         }

@@ -17,6 +17,7 @@ use http_body_util::{BodyExt as _, Limited};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use reqwest::{Certificate, Client, Url};
 use takt_follower::ViewHandle;
@@ -25,7 +26,8 @@ use takt_model::TenantId;
 use takt_sampling::Selector;
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::scan::scan;
+use takt_trace::scan::{ScannedSpan, room, scan};
+use takt_trace::wire::Malformed;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
@@ -60,16 +62,24 @@ pub struct Destination {
 /// Those of a process, by their names.
 #[derive(Debug, Default)]
 pub struct Forwarders {
-    queues: BTreeMap<String, (Shares, mpsc::Sender<Copy>)>,
+    queues: BTreeMap<String, Queue>,
     view: ViewHandle,
     outcomes: Outcomes,
+}
+
+#[derive(Debug)]
+struct Queue {
+    room: Shares,
+    waiting_bytes: Gauge,
+    copies: mpsc::Sender<Copy>,
 }
 
 #[derive(Debug)]
 struct Copy {
     tenant: TenantId,
     request: Bytes,
-    _held: Share,
+    held: Share,
+    waiting_bytes: Gauge,
 }
 
 struct Forwarder {
@@ -105,6 +115,12 @@ impl Forwarders {
     ) -> reqwest::Result<Self> {
         let (outcomes, mut queues) = (Outcomes::default(), BTreeMap::new());
         registry.register("takt_forwarder_requests", "Copies of requests: `sent`, `failed`, `dropped` for want of room, not made of a `copy`, or for a forwarder that is `unknown`", outcomes.0.clone());
+        let waiting = Family::<[(&str, String); 1], Gauge>::default();
+        registry.register(
+            "takt_forwarder_waiting_bytes",
+            "Bytes of copies that a forwarder has yet to send",
+            waiting.clone(),
+        );
         for (name, destination) in destinations {
             let client = Client::builder()
                 .redirect(reqwest::redirect::Policy::none())
@@ -115,11 +131,13 @@ impl Forwarders {
             } else {
                 client
             };
-            let (queue, copies) = mpsc::channel(WAITING_BYTES / LEAST_BYTES);
-            queues.insert(
-                name.clone(),
-                (Shares::new(WAITING_BYTES, WAITING_BYTES / 4), queue),
-            );
+            let (sender, copies) = mpsc::channel(WAITING_BYTES / LEAST_BYTES);
+            let queue = Queue {
+                room: Shares::new(WAITING_BYTES, WAITING_BYTES / 4),
+                waiting_bytes: waiting.get_or_create_owned(&[("forwarder", name.clone())]),
+                copies: sender,
+            };
+            queues.insert(name.clone(), queue);
             let (turns, outcomes) = (Semaphore::new(UNDER_WAY), outcomes.clone());
             let forwarder = Forwarder {
                 name,
@@ -140,7 +158,7 @@ impl Forwarders {
     /// Hands a request that was taken in to those that its tenant's override names.
     pub(crate) fn forward(&self, tenant: &TenantId, request: &Bytes, is_copy: bool) {
         for name in &self.view.load().limits(tenant).forwarders {
-            let Some((room, queue)) = self.queues.get(name) else {
+            let Some(queue) = self.queues.get(name) else {
                 self.outcomes.fail(
                     "",
                     "unknown",
@@ -153,18 +171,40 @@ impl Forwarders {
                 self.outcomes.count(name, "copy");
                 continue;
             }
-            let mut held = room.enter(tenant.clone(), None).share();
-            let has_room = held.grow(request.len().max(LEAST_BYTES)).is_ok();
-            let copy = Copy {
-                tenant: tenant.clone(),
-                request: request.clone(),
-                _held: held,
-            };
-            if !has_room || queue.try_send(copy).is_err() {
+            if !queue.offer(tenant, request) {
                 self.outcomes
                     .fail(name, "dropped", tenant, "too many wait for it");
             }
         }
+    }
+}
+
+impl Queue {
+    /// Whether there was room.
+    fn offer(&self, tenant: &TenantId, request: &Bytes) -> bool {
+        let mut held = self.room.enter(tenant.clone(), None).share();
+        held.grow(request.len().max(LEAST_BYTES)).is_ok() && {
+            let copy = Copy {
+                tenant: tenant.clone(),
+                request: request.clone(),
+                held,
+                waiting_bytes: self.waiting_bytes.clone(),
+            };
+            copy.waiting_bytes.inc_by(copy.bytes());
+            self.copies.try_send(copy).is_ok()
+        }
+    }
+}
+
+impl Copy {
+    fn bytes(&self) -> i64 {
+        i64::try_from(self.held.bytes()).unwrap_or(i64::MAX)
+    }
+}
+
+impl Drop for Copy {
+    fn drop(&mut self) {
+        self.waiting_bytes.dec_by(self.bytes());
     }
 }
 
@@ -187,8 +227,15 @@ impl Forwarder {
     async fn deliver(&self, copy: Copy) {
         let mut why = "it had no turn within a minute".to_owned();
         let outcome = timeout(RETRY_FOR, async {
-            let (request, mut pause) = (self.select(copy.request.clone()).await?, RETRY_FIRST);
-            while let Err((now, can_help)) = self.attempt(&copy.tenant, &request).await {
+            let request = match self.select(copy.request.clone()).await {
+                Ok(request) => request?,
+                Err(malformed) => {
+                    why = malformed.to_string();
+                    return Some(false);
+                }
+            };
+            let (body, mut pause) = (self.framed(request), RETRY_FIRST);
+            while let Err((now, can_help)) = self.attempt(&copy.tenant, body.clone()).await {
                 why = now;
                 if !can_help {
                     return Some(false);
@@ -207,63 +254,46 @@ impl Forwarder {
         }
     }
 
-    /// The spans that are to be sent, if there are any. Those that were refused here for what they are, are not.
-    async fn select(&self, request: Bytes) -> Option<Bytes> {
-        let (_turn, selectors) = (
-            self.turns.acquire().await,
-            self.destination.selectors.clone(),
-        );
-        takt_kit::blocking(move || {
-            let mut request = part(request, || true)?;
-            for (selector, wanted) in selectors {
-                let (mut columns, limits) = (
-                    SpanColumns::default(),
-                    DecodeLimits {
-                        max_attribute_bytes: 0,
-                    },
-                );
-                Decoder::default()
-                    .append(&mut columns, &request, &limits)
-                    .ok()?;
-                let mut rows = selector.rows(&columns).into_iter();
-                request = part(request, || rows.next() == Some(wanted))?;
-            }
-            Some(request)
-        })
-        .await
+    async fn select(&self, request: Bytes) -> Result<Option<Bytes>, Malformed> {
+        let selectors = self.destination.selectors.clone();
+        let _turn = self.turns.acquire().await;
+        takt_kit::blocking(move || selected(request, &selectors)).await
     }
 
-    async fn attempt(&self, tenant: &TenantId, spans: &Bytes) -> Result<(), Failure> {
-        let (
-            _turn,
-            Destination {
-                endpoint,
-                is_grpc,
-                authorization,
-                ..
-            },
-        ) = (self.turns.acquire().await, &self.destination);
-        let at = |path| {
+    /// A message of gRPC has a flag for compression and its length before it.
+    fn framed(&self, request: Bytes) -> Bytes {
+        if !self.destination.is_grpc {
+            return request;
+        }
+        let length = u32::try_from(request.len()).unwrap_or(u32::MAX);
+        [&[0][..], &length.to_be_bytes(), &request].concat().into()
+    }
+
+    async fn attempt(&self, tenant: &TenantId, body: Bytes) -> Result<(), Failure> {
+        let Destination {
+            endpoint,
+            is_grpc,
+            authorization,
+            ..
+        } = &self.destination;
+        let _turn = self.turns.acquire().await;
+        let base = endpoint.as_str().trim_end_matches('/');
+        let at = |path, kind| {
             self.client
-                .post(format!("{}{path}", endpoint.as_str().trim_end_matches('/')))
+                .post(format!("{base}{path}"))
+                .header(CONTENT_TYPE, kind)
         };
         let mut request = match is_grpc {
-            true => {
-                let length = u32::try_from(spans.len()).unwrap_or(u32::MAX).to_be_bytes();
-                let call = at(crate::grpc::EXPORT).header(TE, "trailers");
-                call.header(CONTENT_TYPE, "application/grpc")
-                    .body([&[0][..], &length, spans].concat())
-            }
-            false => at(crate::http::TRACES)
-                .header(CONTENT_TYPE, "application/x-protobuf")
-                .body(spans.clone()),
+            true => at(crate::grpc::EXPORT, "application/grpc").header(TE, "trailers"),
+            false => at(crate::http::TRACES, "application/x-protobuf"),
         };
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
         let request = request
             .header(crate::tenant::HEADER, tenant.as_str())
-            .header(FORWARDED, "1");
+            .header(FORWARDED, "1")
+            .body(body);
         let answer = request
             .send()
             .await
@@ -303,17 +333,45 @@ impl Forwarder {
     }
 }
 
-/// Of the spans that are well formed, those for which `keep` says so, asked in their order. Nothing if there are none.
-fn part(request: Bytes, mut keep: impl FnMut() -> bool) -> Option<Bytes> {
-    let found = scan(&request, |it| {
-        keep() && it.malformed.is_none() && it.trace_id.is_some() && it.span_id.is_some()
-    })
-    .ok()?;
-    match found.refused {
+/// The spans that are to be sent, if there are any. Those that were refused here for what they are, are not.
+fn selected(
+    request: Bytes,
+    selectors: &[(Arc<Selector>, bool)],
+) -> Result<Option<Bytes>, Malformed> {
+    let is_whole =
+        |it: &ScannedSpan| it.malformed.is_none() && it.trace_id.is_some() && it.span_id.is_some();
+    let request = match part(request, is_whole)? {
+        Some(request) if !selectors.is_empty() => request,
+        all => return Ok(all),
+    };
+    let (mut columns, limits) = (
+        SpanColumns::default(),
+        DecodeLimits {
+            max_attribute_bytes: 0,
+        },
+    );
+    Decoder::default().append_within(&mut columns, &request, &limits, room(WAITING_BYTES))?;
+    let mut verdicts = vec![true; columns.len()];
+    for (selector, wanted) in selectors {
+        for (verdict, holds) in verdicts.iter_mut().zip(selector.rows(&columns)) {
+            *verdict &= holds == *wanted;
+        }
+    }
+    let mut verdicts = verdicts.into_iter();
+    part(request, |_| verdicts.next() == Some(true))
+}
+
+/// The spans for which `keep` says so, asked in their order. Nothing if there are none.
+fn part(
+    request: Bytes,
+    keep: impl FnMut(&ScannedSpan) -> bool,
+) -> Result<Option<Bytes>, Malformed> {
+    let found = scan(&request, keep)?;
+    Ok(match found.refused {
         all if all == found.spans => None,
         0 => Some(request),
         _ => Some(found.reframe(&request).into()),
-    }
+    })
 }
 
 impl Outcomes {

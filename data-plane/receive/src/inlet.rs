@@ -10,13 +10,13 @@ use futures::StreamExt as _;
 use futures::stream::{self, FuturesUnordered};
 use http::HeaderMap;
 use http_body_util::Full;
-use parking_lot::Mutex;
 use takt_formats::Format;
 use takt_http::Peer;
 use takt_kafka::Subscription;
-use takt_kit::{Code, Tasks};
+use takt_kit::Tasks;
+use takt_kit::rate::Throttle;
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::encoding::Encoding;
 use crate::receiver::{Arrived, Receiver, Sent};
@@ -37,7 +37,7 @@ pub struct Inlet {
     transport: Transport,
     form: Form,
     headers: HeaderMap,
-    warned: Mutex<Option<Instant>>,
+    warnings: Throttle,
 }
 
 impl Inlet {
@@ -62,7 +62,7 @@ impl Inlet {
             transport: Transport::Kafka,
             form,
             headers,
-            warned: Mutex::default(),
+            warnings: Throttle::every(WARN_EVERY),
         }
     }
 
@@ -111,11 +111,11 @@ impl Inlet {
         Ok(())
     }
 
-    /// False when the process stops before it is taken in, or refused for good.
+    /// True when it is taken in or refused for good; false when the process stops first.
     async fn insist(&self, message: Bytes, tasks: &Tasks) -> bool {
         let (peer, mut pause) = (Peer::new(Ipv4Addr::UNSPECIFIED.into(), []), RETRY_FIRST);
         while let Err(refusal) = self.take(message.clone(), peer.clone()).await {
-            if !may_pass_later(&refusal) {
+            if !self.transport.keeps(&refusal) {
                 break;
             }
             tokio::select! {
@@ -150,7 +150,7 @@ impl Inlet {
             }
             Err(refusal) => {
                 // Its spans are not lost, and nobody pays for that.
-                if transport == Transport::Kafka && may_pass_later(&refusal) {
+                if transport.keeps(&refusal) {
                     sent = Sent::default();
                 }
                 receiver.refused(transport, &refusal, &sent);
@@ -161,17 +161,8 @@ impl Inlet {
     }
 
     fn warn(&self, why: &dyn std::fmt::Display) {
-        let mut warned = self.warned.lock();
-        if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            *warned = Some(Instant::now());
+        if self.warnings.passes() {
             tracing::warn!(transport = self.transport.name(), %why, "spans are refused; `takt_receive_refused_requests_total` counts all");
         }
     }
-}
-
-/// Unless the fault is in the message itself.
-pub(crate) fn may_pass_later(refusal: &Refusal) -> bool {
-    let reject = refusal.reject();
-    reject.reason == "TENANT_INVALID"
-        || reject.code != Code::Invalid && reject.reason != "REQUEST_TOO_LARGE"
 }

@@ -23,7 +23,6 @@ use tokio::time::Instant;
 
 use crate::encoding::Encoding;
 use crate::forward::{FORWARDED, Forwarders};
-use crate::inlet::may_pass_later;
 use crate::metrics::Metrics;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
@@ -291,8 +290,8 @@ impl Receiver {
         let mut admitted = std::mem::take(&mut arrived.sender.admitted);
         let stamps = std::mem::take(&mut admitted.stamps);
         let unpacked = {
-            let has_no_connection = transport.is_udp() || transport == Transport::Kafka;
-            let _turn = OptionFuture::from(has_no_connection.then(|| self.0.turns.acquire())).await;
+            let turn = (!transport.has_connections()).then(|| self.0.turns.acquire());
+            let _turn = OptionFuture::from(turn).await;
             unpack(arrived, limit, options).await?
         };
         sent.bytes = unpacked.request.len() as u64;
@@ -334,7 +333,7 @@ impl Receiver {
             Err(refused) => {
                 sent.spans = refused.spans + left_out.map_or(0, |left_out| left_out.amount.0);
                 let refusal = Refusal::Rejected(refused.reject);
-                if transport != Transport::Kafka || !may_pass_later(&refusal) {
+                if !transport.keeps(&refusal) {
                     spans(&tenant).refused.inc_by(sent.spans);
                 }
                 Err(refusal)

@@ -1,6 +1,9 @@
 //! The ways that spans come by, and the forms that they come in.
 
 use takt_formats::Format;
+use takt_kit::Code;
+
+use crate::refusal::Refusal;
 
 /// A port with its protocol, or a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +52,20 @@ impl Transport {
     #[must_use]
     pub fn is_udp(self) -> bool {
         matches!(self, Self::JaegerCompact | Self::JaegerBinary)
+    }
+
+    /// Otherwise no bound on connections limits how many requests come at once.
+    pub(crate) fn has_connections(self) -> bool {
+        !self.is_udp() && self != Self::Kafka
+    }
+
+    /// Whether a request that is refused so stays where it is, to be tried again: in a topic, unless the fault is in the message.
+    pub(crate) fn keeps(self, refusal: &Refusal) -> bool {
+        self == Self::Kafka && {
+            let reject = refusal.reject();
+            reject.reason == "TENANT_INVALID"
+                || reject.code != Code::Invalid && reject.reason != "REQUEST_TOO_LARGE"
+        }
     }
 
     pub(crate) fn is_grpc(self) -> bool {

@@ -8,8 +8,9 @@ use axum::extract::State;
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use prost::Message as _;
+use takt_follower::View;
 use takt_journal::{Append, Local, Logs as _, Topic};
-use takt_model::UnixNano;
+use takt_model::{Limits, OverridesPatch, UnixNano};
 use takt_testkit::eventually;
 
 use super::*;
@@ -46,12 +47,14 @@ struct Receiver {
     /// By tenant; all others are taken.
     answers: BTreeMap<&'static str, StatusCode>,
     taken: Vec<(String, Request)>,
+    last_headers: HeaderMap,
 }
 
 struct World {
     dir: tempfile::TempDir,
     receiver: Arc<Mutex<Receiver>>,
     url: Url,
+    view: ViewHandle,
     metrics: Metrics,
 }
 
@@ -66,6 +69,7 @@ async fn receive(
     }
     let request = Request::decode(&*snap::raw::Decoder::new().decompress_vec(&body).unwrap());
     receiver.taken.push((tenant.to_owned(), request.unwrap()));
+    receiver.last_headers = headers;
     let written = http::HeaderName::from_static("x-prometheus-remote-write-samples-written");
     (
         StatusCode::NO_CONTENT,
@@ -81,7 +85,7 @@ impl World {
             .map(|(tenant, it)| (*tenant, StatusCode::from_u16(*it).unwrap()));
         let receiver = Arc::new(Mutex::new(Receiver {
             answers: answers.collect(),
-            taken: Vec::new(),
+            ..Receiver::default()
         }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap())
@@ -95,6 +99,7 @@ impl World {
             dir: tempfile::tempdir().unwrap(),
             receiver,
             url,
+            view: ViewHandle::default(),
             metrics: Metrics::default(),
         }
     }
@@ -138,7 +143,7 @@ impl World {
             name: "e".to_owned(),
             url: self.url.clone(),
             version: Version::Two,
-            authorization: None,
+            authorization: Some(HeaderValue::from_static("Bearer of-all")),
             authorities: Vec::new(),
             timeout: Duration::from_secs(20),
         };
@@ -146,7 +151,7 @@ impl World {
             taken,
             vec![endpoint],
             max_bytes,
-            &ViewHandle::default(),
+            &self.view,
             self.metrics.clone(),
         )
         .unwrap();
@@ -244,4 +249,26 @@ async fn a_full_queue_drops_the_oldest() {
     world.receiver.lock().answers.clear();
     world.run(&[], 1 << 20, &[("delivered", 1)]).await;
     assert_eq!(world.times(), ["a4"]);
+}
+
+#[tokio::test]
+async fn headers_of_an_override_replace_the_endpoints_but_not_the_protocols() {
+    let world = World::new(&[]).await;
+    let seen = || {
+        let headers = &world.receiver.lock().last_headers;
+        ["authorization", "content-encoding"].map(|name| headers[name].clone())
+    };
+    world.run(&[("a", 2)], 1 << 20, &[("delivered", 1)]).await;
+    assert_eq!(seen(), ["Bearer of-all", "snappy"]);
+    let mut patch = OverridesPatch::default();
+    let headers = r#"{ "Authorization": "Bearer own", "Content-Encoding": "gzip" }"#;
+    patch
+        .set("metrics_generator.remote_write_headers", headers)
+        .unwrap();
+    world.view.publish(View {
+        defaults: patch.over(&Limits::default()).into(),
+        ..View::default()
+    });
+    world.run(&[("a", 3)], 1 << 20, &[("delivered", 2)]).await;
+    assert_eq!(seen(), ["Bearer own", "snappy"]);
 }
