@@ -186,18 +186,20 @@ impl Tenant {
             (Values::default(), Values::default(), String::new());
         let (mut spans, mut untimely) = (0, 0);
         for batch in walk::batches(request) {
-            resource.pick(&plan.keys, walk::resource_attributes(batch));
+            resource.clear(&plan.keys);
+            walk::resource_attributes(batch).for_each(|it| resource.offer(&plan.keys, it));
             plan.filters().for_each(|it| it.begin(batch.len()));
             let (mut has_spans, mut is_described) = (false, false);
             for encoded in walk::spans(batch) {
                 spans += 1;
-                let Some(head) = Head::of(encoded).ok().filter(|it| timely.contains(&it.end))
-                else {
+                own.clear(&plan.keys);
+                let head =
+                    Head::with_attributes(encoded, |it| own.offer(&plan.keys, walk::pair(it)));
+                let Some(head) = head.ok().filter(|it| timely.contains(&it.end)) else {
                     untimely += 1;
                     continue;
                 };
                 has_spans = true;
-                own.pick(&plan.keys, walk::span_attributes(encoded));
                 let name = labels::value(head.name);
                 let span = Span {
                     head: &head,

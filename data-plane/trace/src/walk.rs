@@ -19,12 +19,6 @@ pub fn resource_attributes(batch: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])>
     members(header(batch).unwrap_or_default().0)
 }
 
-/// The same of a span.
-#[inline]
-pub fn span_attributes(span: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    repeated(span, 9).map(pair)
-}
-
 /// The same of a [`AnyValue::Map`].
 pub fn members(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     repeated(map, 1).map(pair)
@@ -87,6 +81,18 @@ impl<'a> Head<'a> {
     /// When the bytes are no `Span`.
     #[inline]
     pub fn of(span: &'a [u8]) -> Result<Self, Malformed> {
+        Self::with_attributes(span, |_| {})
+    }
+
+    /// On the same walk, `each` is shown the attributes, each an encoded [`pair`].
+    ///
+    /// # Errors
+    /// As [`of`](Self::of).
+    #[inline]
+    pub fn with_attributes(
+        span: &'a [u8],
+        mut each: impl FnMut(&'a [u8]),
+    ) -> Result<Self, Malformed> {
         let mut head = Self::default();
         let mut fields = Fields::new(span);
         while let Some((number, value)) = fields.next()? {
@@ -99,6 +105,7 @@ impl<'a> Head<'a> {
                 6 => head.kind = u8::try_from(value.varint(number)?).unwrap_or(0),
                 7 => head.start = value.fixed64(number)?,
                 8 => head.end = value.fixed64(number)?,
+                9 => each(value.bytes(number)?),
                 15 => head.status(value.bytes(number)?)?,
                 _ => {}
             }
@@ -145,9 +152,23 @@ fn repeated(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Of a `KeyValue`.
+/// The key and the encoded `AnyValue` of a `KeyValue`.
+#[must_use]
 #[inline]
-fn pair(message: &[u8]) -> (&[u8], &[u8]) {
+pub fn pair(message: &[u8]) -> (&[u8], &[u8]) {
+    // Nearly all are a key and then a value, each with a length of one byte.
+    if let [0x0a, length @ 0..0x80, rest @ ..] = message
+        && let Some((key, [0x12, length @ 0..0x80, value @ ..])) =
+            rest.split_at_checked((*length).into())
+        && value.len() == usize::from(*length)
+    {
+        return (key, value);
+    }
+    any_pair(message)
+}
+
+#[cold]
+fn any_pair(message: &[u8]) -> (&[u8], &[u8]) {
     let (mut pair, mut fields) = (<(&[u8], &[u8])>::default(), Fields::new(message));
     while let Ok(Some(field)) = fields.next() {
         match field {
@@ -157,4 +178,26 @@ fn pair(message: &[u8]) -> (&[u8], &[u8]) {
         }
     }
     pair
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_short_way_through_a_pair_finds_what_the_long_one_does(
+            key in prop::collection::vec(any::<u8>(), 0..140),
+            value in prop::collection::vec(any::<u8>(), 0..140),
+            more in prop::sample::select(vec![&[][..], &[0x0a, 1, b'k'], &[0x12, 0], &[0xff]]),
+        ) {
+            let mut message = Vec::new();
+            crate::wire::put_bytes(&mut message, 1, &key);
+            crate::wire::put_bytes(&mut message, 2, &value);
+            message.extend(more);
+            prop_assert_eq!(pair(&message), any_pair(&message));
+        }
+    }
 }

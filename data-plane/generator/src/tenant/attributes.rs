@@ -17,8 +17,8 @@ const MAX_DEPTH: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     names: Dict,
-    /// A bit for each of their lengths, modulo 64: most attributes are passed over without a hash.
-    lengths: u64,
+    /// The [`bit`] of each: most attributes are passed over without a hash.
+    bits: u128,
 }
 
 /// One of them.
@@ -60,7 +60,7 @@ pub(super) struct Span<'s, 'a> {
 
 impl Keys {
     pub(super) fn key(&mut self, name: &str) -> Key {
-        self.lengths |= 1 << (name.len() % 64);
+        self.bits |= bit(name.as_bytes());
         Key(self.names.intern(name.as_bytes()) as usize)
     }
 
@@ -70,21 +70,20 @@ impl Keys {
 }
 
 impl<'a> Values<'a> {
-    /// Forgets what it had. Of two attributes with one key the first stands.
-    pub(super) fn pick(
-        &mut self,
-        keys: &Keys,
-        attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-    ) {
-        self.0.clear();
-        self.0.resize_with(keys.names.len(), || None);
-        for (name, encoded) in attributes {
-            if keys.lengths >> (name.len() % 64) & 1 == 1
-                && let Some(code) = keys.names.find(name)
-                && let none @ None = &mut self.0[code as usize]
-            {
-                *none = Value::of(encoded);
-            }
+    /// Forgets what it had.
+    pub(super) fn clear(&mut self, keys: &Keys) {
+        self.0.fill(None);
+        self.0.resize(keys.names.len(), None);
+    }
+
+    /// Keeps an attribute if it is asked for. Of two with one key the first stands.
+    #[inline]
+    pub(super) fn offer(&mut self, keys: &Keys, (name, encoded): (&[u8], &'a [u8])) {
+        if keys.bits & bit(name) != 0
+            && let Some(code) = keys.names.find(name)
+            && let none @ None = &mut self.0[code as usize]
+        {
+            *none = Value::of(encoded);
         }
     }
 
@@ -154,6 +153,12 @@ impl<'s> Span<'s, '_> {
             _ => "STATUS_CODE_UNSET",
         }
     }
+}
+
+/// One of 128, by the length and the last byte: names of one convention begin alike.
+#[inline]
+fn bit(name: &[u8]) -> u128 {
+    1 << ((name.len() * 23 + usize::from(name.last().copied().unwrap_or_default())) % 128)
 }
 
 /// Between two times in nanoseconds; none if the second is the earlier.
