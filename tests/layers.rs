@@ -259,6 +259,38 @@ fn only_the_binary_reads_arguments_environment_and_signals() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+#[test]
+fn a_crate_with_debug_assertions_has_them_on_in_tests_and_off_in_make_run() {
+    let workspace = workspace();
+    let read = |file: &Path| fs::read_to_string(file).expect("it is a text");
+    let manifest = read(workspace.workspace_root.join("Cargo.toml").as_ref());
+    let (dev, quick) = manifest.split_once("[profile.quick]").expect("it is there");
+    for package in workspace.workspace_packages() {
+        let asserts = |file: &PathBuf| {
+            let (text, signs) = (
+                read(file),
+                ["debug_assert!", "debug_assert_", "debug_assertions"],
+            );
+            signs.iter().any(|sign| text.contains(sign))
+        };
+        let source = package.manifest_path.with_file_name("src");
+        let needs = sources(source.as_ref()).iter().any(asserts);
+        let says = |profile: &str, value: bool| {
+            let mut own = profile
+                .lines()
+                .filter(|it| it.starts_with(&format!("{} = ", package.name)));
+            own.any(|it| it.contains(&format!("debug-assertions = {value}")))
+        };
+        let has = (says(dev, true), says(quick, false));
+        assert_eq!(
+            has,
+            (needs, needs),
+            "the profiles of {} in Cargo.toml",
+            package.name
+        );
+    }
+}
+
 fn sources(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).expect("a source directory can be listed") {

@@ -66,7 +66,11 @@ impl Bucket {
     /// # Errors
     /// As [`Self::start`].
     pub async fn before(server: &str, fails: usize) -> std::io::Result<Self> {
-        Self::serve(fails, Some((reqwest::Client::new(), server.to_owned()))).await
+        Self::serve(
+            fails,
+            Some((crate::client::plain_http(), server.to_owned())),
+        )
+        .await
     }
 
     async fn serve(

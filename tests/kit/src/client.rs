@@ -49,7 +49,7 @@ impl Client {
     pub fn new(base: &str) -> Self {
         Self {
             base: base.trim_end_matches('/').to_owned(),
-            http: reqwest::Client::new(),
+            http: plain_http(),
             tenant: None,
             token: None,
         }
@@ -142,6 +142,12 @@ impl Client {
         }
         Ok(ids)
     }
+}
+
+/// A client that trusts no certificate: reading those of the machine takes longer than most requests.
+pub(crate) fn plain_http() -> reqwest::Client {
+    let client = reqwest::Client::builder().tls_certs_only([]).build();
+    client.expect("nothing is read")
 }
 
 /// Asks again until `check` holds, at most for `budget`; then fails with what it said last.

@@ -59,7 +59,8 @@ impl Broker {
                  auto.create.topics.enable=false\nmin.insync.replicas={in_sync}\noffsets.topic.num.partitions=1\n\
                  broker.heartbeat.interval.ms=500\nbroker.session.timeout.ms=5000\nreplica.lag.time.max.ms=5000\n\
                  leader.imbalance.check.interval.seconds=5\nlog.cleaner.dedupe.buffer.size=2097152\n\
-                 transaction.state.log.min.isr={in_sync}\ntransaction.state.log.num.partitions=1\n"
+                 transaction.state.log.min.isr={in_sync}\ntransaction.state.log.num.partitions=1\n\
+                 group.initial.rebalance.delay.ms=0\n"
             );
             for of in ["default", "offsets.topic", "transaction.state.log"] {
                 writeln!(properties, "{of}.replication.factor={count}")?;
@@ -306,7 +307,7 @@ impl Deployment {
     /// When it does not.
     pub async fn ring(server: &Server) -> anyhow::Result<Vec<serde_json::Value>> {
         let request =
-            reqwest::Client::new().get(format!("{}/partition/ring", server.client().base()));
+            crate::client::plain_http().get(format!("{}/partition/ring", server.client().base()));
         let mut ring: serde_json::Value = request
             .header("accept", "application/json")
             .send()

@@ -80,8 +80,13 @@ fn without_instants(event: &[u8]) -> Vec<u8> {
     let mut rest = event;
     let mut kept = Vec::with_capacity(event.len());
     while !rest.is_empty() {
-        let may_begin = |byte: &u8| *byte == b't' || byte.is_ascii_digit();
-        let plain = rest.iter().position(may_begin).unwrap_or(rest.len());
+        let mut plain = 0;
+        while !matches!(
+            rest[plain..],
+            [] | [b't', b'v', ..] | [b'0'..=b'9', _, b':', ..]
+        ) {
+            plain += 1;
+        }
         kept.extend_from_slice(&rest[..plain]);
         rest = &rest[plain..];
         let skipped = instant(rest);
