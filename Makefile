@@ -2,10 +2,13 @@
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/takt/target
 TOOLS ?= $(HOME)/.cache/takt/tools
-PYTHON := $(TOOLS)/python/.installed
-NODE_BIN := $(TOOLS)/node_modules/.bin
+# Tools outlast a checkout, so they are known by what their files say, not by when those were written.
+installed = .installed-$(firstword $(shell cd tests/services && cat $1 | cksum))
+PYTHON := $(TOOLS)/python/$(call installed,python.py requirements.txt)
+NODE := $(TOOLS)/node_modules/$(call installed,package.json package-lock.json)
+COLLECTOR := $(TOOLS)/collector/$(call installed,collector/*)
 VERSITYGW := $(TOOLS)/bin/versitygw
-KAFKA := $(TOOLS)/kafka/.installed
+KAFKA := $(TOOLS)/kafka/$(call installed,pom.xml)
 BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64/x64/)/bin/buf
 # The console is part of the binary. Without npm it is left out, and `/console/` says so.
 MODULES := web-admin/node_modules/.package-lock.json
@@ -24,15 +27,15 @@ QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached prometheus native
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
 console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
 
-test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and a browser
-	tests/services/run $(TOOLS) cargo test --workspace --locked
+test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, Prometheus, OpenTelemetry's SDK and Collector, and a browser
+	tests/services/run $(TOOLS) cargo test --workspace --locked --tests
 	$(MAKE) test-console
 
 test-console: $(CHROMIUM) ## the console in a browser, against the server that the tests have built
@@ -42,11 +45,11 @@ budgets: $(CHROMIUM) $(CONSOLE) ## what pages of the console cost, on a quiet ma
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(PYTHON) $(NODE_BIN)/azurite-blob $(CONSOLE) ## everything a machine can check without running the server; changes nothing
+verify: $(PYTHON) $(NODE) $(CONSOLE) ## everything a machine can check without running the server; changes nothing
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
-	cargo build --quiet --locked --workspace --bin codegen
+	cargo build --quiet --locked --workspace --bin codegen $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/codegen --check
 	cargo test --workspace --locked --test layers
 	cargo test --workspace --locked --bin takt config::tests::every_field_has_a_reason_and_the_reference_page_is_current
@@ -57,7 +60,7 @@ verify: $(PYTHON) $(NODE_BIN)/azurite-blob $(CONSOLE) ## everything a machine ca
 	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
 	$(TOOLS)/python/bin/typos
 
-fix: $(PYTHON) $(NODE_BIN)/azurite-blob $(MODULES) ## writes what verify checks, where a machine can
+fix: $(PYTHON) $(NODE) $(MODULES) ## writes what verify checks, where a machine can
 	cargo build --quiet --locked --workspace --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen
 	cd web-admin && $(BUF) generate && npx biome check --write
@@ -110,21 +113,20 @@ roles: $(CONSOLE) $(KAFKA) ## every role apart on loopback, over ./takt-roles: a
 	cargo build --locked --profile quick
 	deploy/roles/run $(CARGO_TARGET_DIR)/quick/takt $(dir $(KAFKA))
 
-scale-test: ## 3 to 6 to 2 processes under load, with KILLS kills, pauses, cuts, and a bucket that is away for AWAY_SECONDS
+chaos:
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+
+scale-test: chaos ## 3 to 6 to 2 processes under load, with KILLS kills, pauses, cuts, and a bucket that is away for AWAY_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
 
-crash-test: ## kills the server at random moments and counts what is left; CRASH_SECONDS bounds it
-	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+crash-test: chaos ## kills the server at random moments and counts what is left; CRASH_SECONDS bounds it
 	$(CARGO_TARGET_DIR)/debug/takt-chaos server --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(CRASH_SECONDS) $(if $(SEED),--seed $(SEED))
 
-cluster-test: $(KAFKA) ## the control plane's cluster under CLUSTER_SECONDS of faults, then roles over three brokers with KILLS kills; SEED=n makes the same faults come again
-	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECONDS of faults, then roles over three brokers with KILLS kills; SEED=n makes the same faults come again
 	$(CARGO_TARGET_DIR)/debug/takt-chaos cluster --takt $(CARGO_TARGET_DIR)/debug/takt --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(if $(SEED),--seed $(SEED))
 	$(CARGO_TARGET_DIR)/debug/takt-chaos kafka --takt $(CARGO_TARGET_DIR)/debug/takt --jars $(dir $(KAFKA)) --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
-outage-test: ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
-	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+outage-test: chaos ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)
 
 store-test: ## 50,000 spans a second while the object store is away for OUTAGE_SECONDS
@@ -160,7 +162,7 @@ explore: ## every random test from a seed of the day, where the others take the 
 	$(MAKE) crash-test cluster-test scale-test fuzz differential SEED=$(DAY)
 	$(MAKE) sim sim-journal FIRST=$(DAY)
 
-release-contract: $(NODE_BIN)/azurite-blob ## with each release: what later versions of the contract are held against
+release-contract: $(NODE) ## with each release: what later versions of the contract are held against
 	cd api/proto && $(BUF) build -o released.binpb
 
 $(MODULES): web-admin/package.json web-admin/package-lock.json
@@ -179,13 +181,13 @@ native:
 
 run verify test scale roles: native
 
-$(KAFKA): tests/services/pom.xml
+$(KAFKA):
 	command -v mvn >/dev/null || { $(INSTALL) maven default-jre-headless; }
 	rm -rf $(@D)
-	mvn --quiet --batch-mode --file $< dependency:copy-dependencies -DoutputDirectory=$(@D)
+	mvn --quiet --batch-mode --file tests/services/pom.xml dependency:copy-dependencies -DoutputDirectory=$(@D)
 	touch $@
 
-tools: $(PYTHON) $(NODE_BIN)/azurite-blob $(VERSITYGW) $(KAFKA) memcached prometheus
+tools: $(PYTHON) $(NODE) $(VERSITYGW) $(KAFKA) $(COLLECTOR) memcached prometheus
 
 # Debian's, unpacked: installed, they would be started as services.
 memcached prometheus:
@@ -197,24 +199,32 @@ memcached prometheus:
 # A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day. Its installer
 # has crashed once, and goes on where it was.
 $(PYTHON): AS_OF := 2026-12-01
-$(PYTHON): tests/services/python.py tests/services/requirements.txt
+$(PYTHON):
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
 	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15
-	for try in 1 2 3; do $(TOOLS)/installer/bin/python $< $(AS_OF) $(TOOLS)/python && break; done
-	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement $(word 2,$^)
+	for try in 1 2 3; do $(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python && break; done
+	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement tests/services/requirements.txt
 	rm -rf $(TOOLS)/installer
 	touch $@
 
-$(NODE_BIN)/azurite-blob: tests/services/package.json tests/services/package-lock.json
+$(NODE):
 	mkdir -p $(TOOLS)
-	cp $^ $(TOOLS)/
+	cp tests/services/package*.json $(TOOLS)/
 	npm ci --prefix $(TOOLS) --no-audit --no-fund --loglevel=error
 	touch $@
 
+GO := GOPATH=$(TOOLS)/build GOCACHE=$(TOOLS)/build/cache GOFLAGS=-modcacherw GOTOOLCHAIN=local $(TOOLS)/python/bin/go
+
 # A gateway that speaks S3 over a directory.
 $(VERSITYGW): | $(PYTHON)
-	GOBIN=$(@D) GOPATH=$(TOOLS)/build GOCACHE=$(TOOLS)/build/cache GOFLAGS=-modcacherw GOTOOLCHAIN=local \
-		$(TOOLS)/python/bin/go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
+	GOBIN=$(@D) $(GO) install github.com/versity/versitygw/cmd/versitygw@v1.8.0
+	rm -rf $(TOOLS)/build
+	touch $@
+
+# It sends a few hundred spans, and so is not optimised.
+$(COLLECTOR): | $(PYTHON)
+	rm -rf $(@D)
+	CGO_ENABLED=0 $(GO) build -C tests/services/collector -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o $(abspath $(@D))/collector
 	rm -rf $(TOOLS)/build
 	touch $@

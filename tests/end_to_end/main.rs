@@ -4,6 +4,7 @@ mod access;
 mod ask;
 mod billing;
 mod cluster;
+mod collector;
 mod focus;
 mod generator;
 mod golden;

@@ -23,11 +23,11 @@ const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/cli
 /// What each of those clients sends, and what `jaeger-pay` is.
 const PAY: &str = r#"{ name = "pay" && kind = server && resource.service.name = "checkout" } > { name = "charge" && kind = client && status = error && event:name = "retry" }"#;
 
-fn data(name: &str) -> Vec<u8> {
+pub(super) fn data(name: &str) -> Vec<u8> {
     std::fs::read(format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"))).expect("it is there")
 }
 
-async fn restart(server: &mut Server, receivers: String, more: &str) {
+pub(super) async fn restart(server: &mut Server, receivers: String, more: &str) {
     server.stop().await.expect("it stops");
     server.receivers = receivers;
     server
@@ -297,6 +297,13 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
     first.configure(&config).expect("it is written");
     tokio::try_join!(first.run(), errors.run()).expect("they start");
     send(&first, &corpus, 0..4).await;
+    let waiting = async || {
+        first
+            .metric("takt_forwarder_waiting_bytes")
+            .await
+            .expect("an answer")
+    };
+    assert!(waiting().await > 0);
     rest.run().await.expect("it starts");
     let all: u64 = (0..4).map(|it| corpus.spans_of(it) as u64).sum();
     let of_errors = first
@@ -318,5 +325,10 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
             .expect("an answer"),
         2 * all
     );
+    let emptied = eventually(SOON, || async {
+        ensure!(waiting().await == 0);
+        Ok(())
+    });
+    emptied.await.expect("nothing waits any more");
     assert!(!first.log().contains("not forwarded"), "{}", first.log());
 }

@@ -1,8 +1,8 @@
 //! Jaeger's spans.
 //!
 //! The process is the resource, tags are attributes but for those that stand for a field of OTLP, and logs are events named by their
-//! `event` or `message`. The parent is the first `CHILD_OF` reference into the same trace, or else the first `FOLLOWS_FROM`; the other
-//! references are links.
+//! `event` or `message`. The parent is the first `CHILD_OF` reference into the same trace, or else the first `FOLLOWS_FROM`. All
+//! references are links but the `CHILD_OF` of the parent.
 
 pub(crate) mod json;
 pub(crate) mod proto;
@@ -77,13 +77,14 @@ impl Span {
         request.add(self.process.map(Process::attributes), scoped)
     }
 
-    /// It is no reference any more.
+    /// A `FOLLOWS_FROM` stays a reference: it says more than who the parent is, and exporters write a link to the parent so.
     fn take_parent(&mut self) -> Vec<u8> {
         let is_said = self.parent.iter().any(|byte| *byte != 0);
         let candidates = self.references.iter().enumerate();
         let candidates = candidates
             .filter(|(_, it)| it.trace == self.trace && (!is_said || it.span == self.parent));
         match candidates.min_by_key(|(_, it)| it.follows_from) {
+            Some((_, it)) if it.follows_from => it.span.clone(),
             Some((at, _)) => self.references.remove(at).span,
             None if is_said => std::mem::take(&mut self.parent),
             None => Vec::new(),
