@@ -222,8 +222,8 @@ $(VERSITYGW): | $(PYTHON)
 	rm -rf $(TOOLS)/build
 	touch $@
 
-# It sends a few hundred spans, and so is not optimised.
-$(COLLECTOR): | $(PYTHON)
+# It sends a few hundred spans, and so is not optimised. After the gateway: each removes what both are built in.
+$(COLLECTOR): | $(PYTHON) $(VERSITYGW)
 	rm -rf $(@D)
 	CGO_ENABLED=0 $(GO) build -C tests/services/collector -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o $(abspath $(@D))/collector
 	rm -rf $(TOOLS)/build

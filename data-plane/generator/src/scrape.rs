@@ -52,7 +52,7 @@ impl Scraped {
             .flat_map(|state| state.lock().snapshot(tenant));
         let text = exposition::text(pieces.collect(), format);
         let scrape = Scrape(Arc::new(Mutex::new(Some(Box::new(text)))));
-        // Only now: the copy of one tenant keeps no other waiting.
+        // Not while series are copied: this lock is of all generators.
         let mut scrapes = self.scrapes.lock();
         scrapes.retain(|_, all| {
             all.retain(|it| it.strong_count() > 0);

@@ -224,10 +224,11 @@ impl Forwarder {
     }
 
     /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
-    async fn deliver(&self, copy: Copy) {
+    async fn deliver(&self, mut copy: Copy) {
         let mut why = "it had no turn within a minute".to_owned();
         let outcome = timeout(RETRY_FOR, async {
-            let request = match self.select(copy.request.clone()).await {
+            // Its share is for one of the two: as it came, or as it is sent.
+            let request = match self.select(std::mem::take(&mut copy.request)).await {
                 Ok(request) => request?,
                 Err(malformed) => {
                     why = malformed.to_string();
