@@ -15,9 +15,8 @@ use std::process::{Child, Command, Stdio};
 fn the_same_seed_twice_gives_the_same_trace_byte_for_byte_and_another_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let mut before = Vec::new();
-    // Half of all events are of frames of HTTP/2, and those take longest to write down.
-    for (seed, filter) in [(0, "trace,h2=off"), (1, "trace,h2=off"), (7, "trace")] {
-        let runs = ["one", "other"].map(|name| start(seed, filter, &dir.path().join(name)));
+    for seed in [0, 1, 7] {
+        let runs = ["one", "other"].map(|name| start(seed, &dir.path().join(name)));
         let [one, other] = runs.map(Run::trace);
         assert!(one.len() > 100_000, "seed {seed} traces little");
         assert!(one == other, "seed {seed} gave two traces");
@@ -39,9 +38,9 @@ impl Run {
     }
 }
 
-fn start(seed: u64, filter: &str, to: &Path) -> Run {
+fn start(seed: u64, to: &Path) -> Run {
     let process = Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(["--seed", &seed.to_string(), "--filter", filter, "--trace"])
+        .args(["--seed", &seed.to_string(), "--trace"])
         .arg(to)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
