@@ -21,13 +21,14 @@ OUTAGE_SECONDS ?= 600
 CLUSTER_SECONDS ?= 60
 KILLS ?= 100
 AWAY_SECONDS ?= 300
+LAG_SECONDS ?= 600
 CASES ?= 1000000
 DAY ?= $(shell date +%Y%m%d)
 QUICK := cargo run --locked --profile quick --
 SEEDS ?= 50
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached prometheus native
+.PHONY: run console test test-console budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test outage-test store-test week-test fuzz worst-request differential explore sim release-contract tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -126,6 +127,10 @@ cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECOND
 	$(CARGO_TARGET_DIR)/debug/takt-chaos cluster --takt $(CARGO_TARGET_DIR)/debug/takt --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(if $(SEED),--seed $(SEED))
 	$(CARGO_TARGET_DIR)/debug/takt-chaos kafka --takt $(CARGO_TARGET_DIR)/debug/takt --jars $(dir $(KAFKA)) --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
+sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers with KILLS kills and a pause: over Kafka with a lag of LAG_SECONDS, then over a bucket
+	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) --jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS)
+	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED))
+
 outage-test: chaos ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)
 
@@ -159,7 +164,7 @@ sim-journal: ## the journal in a bucket under faults: SEEDS of them from FIRST o
 explore: ## every random test from a seed of the day, where the others take the same one each time; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
 	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
-	$(MAKE) crash-test cluster-test scale-test fuzz differential SEED=$(DAY)
+	$(MAKE) crash-test cluster-test scale-test sampling-test fuzz differential SEED=$(DAY)
 	$(MAKE) sim sim-journal FIRST=$(DAY)
 
 release-contract: $(NODE) ## with each release: what later versions of the contract are held against

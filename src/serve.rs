@@ -432,6 +432,8 @@ impl<'a> Server<'a> {
             &self.stages.pipeline.sample,
         );
         tasks.spawn("reviver", frontend.clone().revive(tasks.clone()));
+        let every = self.settings.storage.blocklist_poll;
+        tasks.spawn("mender", frontend.clone().mend(every, tasks.clone()));
         Ok(frontend)
     }
 

@@ -38,6 +38,7 @@ impl World {
             dir: self.dir.path(),
             bucket: &self.bucket,
             fields,
+            storage: "",
             more: &self.more,
         }
     }

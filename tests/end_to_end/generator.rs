@@ -352,6 +352,7 @@ async fn who_takes_a_journal_over_finishes_its_counts() {
         dir: dir.path(),
         bucket: &Bucket::start(0).await.expect("a port is free"),
         fields: ", interval: 20ms",
+        storage: "",
         more: &config(&prometheus, "1s", ""),
     };
     let [mut server] = cluster.start(["a"]).await.expect("it starts");

@@ -21,7 +21,6 @@ mod self_tracing;
 mod terminal;
 
 use std::path::Path;
-use std::process::Command;
 
 use takt_testkit::{Corpus, Replay, Server};
 use tempfile::TempDir;
@@ -49,9 +48,8 @@ async fn start(dir: &TempDir, options: &str) -> Server {
 }
 
 fn try_ctl(server: &Server, arguments: &[&str]) -> std::process::Output {
-    Command::new(env!("CARGO_BIN_EXE_takt"))
-        .args(["ctl", "--endpoint", server.client().base(), "--token-file"])
-        .arg(server.data("control/admin.token"))
+    server
+        .ctl()
         .args(arguments)
         .output()
         .expect("the binary runs")

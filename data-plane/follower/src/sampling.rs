@@ -30,6 +30,11 @@ impl Sampling {
         self.tail.get(tenant)
     }
 
+    /// Those whose traces are sampled, or were.
+    pub fn tenants(&self) -> impl Iterator<Item = &TenantId> {
+        self.tail.keys().chain(self.emptied.keys())
+    }
+
     /// Whether any tenant has such policies.
     #[must_use]
     pub fn is_used(&self) -> bool {

@@ -9,6 +9,7 @@
 
 mod allowance;
 mod arrivals;
+mod checkpoints;
 mod copy;
 mod learned;
 mod metrics;
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 
 use allowance::Allowances;
 pub use arrivals::Arrivals;
+use checkpoints::{Checkpoints, Recalled};
 use copy::{Copier, Copies, ahead_of};
 pub use metrics::Metrics;
 
@@ -87,6 +89,7 @@ pub struct Sampler {
     /// How far the arrivals were read, and so counted, when the meter last wrote that down.
     metered: Offset,
     allowances: Arc<Mutex<Allowances>>,
+    checkpoints: Arc<Mutex<Checkpoints>>,
 }
 
 /// Why a sampler gave up.
@@ -119,6 +122,9 @@ impl Sampler {
             turned: watch::Sender::new(Instant::now()),
             metered: from,
             allowances: Arc::default(),
+            checkpoints: Arc::new(Mutex::new(Checkpoints::new(
+                parts.decisions.intake.max_record_bytes(),
+            ))),
             parts,
         };
         let arrivals = Arrivals {
@@ -157,9 +163,11 @@ impl Sampler {
                     self.window.lock().pass(self.parts.clock.now());
                 }
             }
-            if !self.write_decisions(&tasks).await
-                || !append(&*self.parts.spans.intake, ahead, &tasks).await
-                || !self.copy(&tasks).await?
+            if !self.write_decisions(&tasks).await? {
+                // Policies have learned from traces that the next run decides anew.
+                return Ok(());
+            }
+            if !append(&*self.parts.spans.intake, ahead, &tasks).await || !self.copy(&tasks).await?
             {
                 break;
             }
@@ -175,6 +183,8 @@ impl Sampler {
             }
         }
         self.save().await;
+        self.write(&tasks, |all, window| all.last(window.learned()))
+            .await?;
         Ok(())
     }
 
@@ -188,20 +198,27 @@ impl Sampler {
         }
     }
 
-    /// Remembers what earlier runs decided.
+    /// Remembers what earlier runs decided and learned, here or elsewhere.
     async fn recall(&mut self) -> Result<(), SampleError> {
         let Taken { log, cuts, .. } = &self.parts.decisions;
-        let (mut next, end) = (cuts.mark(), *log.watch().borrow());
+        let (mut next, end, mut recalled) =
+            (cuts.mark(), *log.watch().borrow(), Recalled::default());
         while next < end {
             let batch = log.read(next, BATCH_BYTES).await?;
             let window = Arc::clone(&self.window);
             next = batch.next;
-            takt_kit::spawn_blocking(move || {
+            recalled = takt_kit::spawn_blocking(move || {
                 let mut window = window.lock();
                 for record in batch.records {
+                    let (decisions, checkpoint) = takt_sampling::decode(&record.body);
                     window.forget(record.received, record.offset.0);
-                    window.recall(&record.tenant, takt_sampling::decode(&record.body));
+                    window.recall(&record.tenant, &decisions);
+                    recalled.note(&record.tenant, checkpoint);
                 }
+                if next >= end {
+                    recalled.restore(window.learned());
+                }
+                recalled
             })
             .await?;
         }
@@ -242,17 +259,31 @@ impl Sampler {
         }
     }
 
-    /// Writes down what was decided. False when the process stops before that.
-    async fn write_decisions(&self, tasks: &Tasks) -> bool {
+    /// Writes down what was decided, with what was learned from it. False when the process stops before that.
+    async fn write_decisions(&self, tasks: &Tasks) -> Result<bool, SampleError> {
         let made = self.window.lock().take_made();
-        let now = self.parts.clock.now();
-        let records = made.iter().map(|(tenant, decisions)| Append {
-            tenant: tenant.clone(),
-            received: now,
-            origin: None,
-            body: takt_sampling::encode(decisions).into(),
-        });
-        append(&*self.parts.decisions.intake, records.collect(), tasks).await
+        if made.is_empty() {
+            return Ok(true);
+        }
+        self.write(tasks, |all, window| all.with(made, window.learned()))
+            .await
+    }
+
+    async fn write(
+        &self,
+        tasks: &Tasks,
+        bodies: impl FnOnce(&mut Checkpoints, &mut Window) -> Vec<(TenantId, Vec<u8>)> + Send + 'static,
+    ) -> Result<bool, SampleError> {
+        let (checkpoints, window) = (Arc::clone(&self.checkpoints), Arc::clone(&self.window));
+        let bodies = move || bodies(&mut checkpoints.lock(), &mut window.lock());
+        let (bodies, now) = (
+            takt_kit::spawn_blocking(bodies).await?,
+            self.parts.clock.now(),
+        );
+        let records = bodies
+            .into_iter()
+            .map(|(tenant, body)| Append::of(&tenant, now, body.into()));
+        Ok(append(&*self.parts.decisions.intake, records.collect(), tasks).await)
     }
 
     /// Copies what is kept of the arrivals that are settled. False when the process stops before that.

@@ -46,6 +46,7 @@ pub struct Metrics {
     pub(crate) mcp_calls: Family<ToolLabel, Counter>,
     pub(crate) memory: Gauge,
     pub(crate) behind: Counter,
+    pub(crate) mended: Counter,
     pub(crate) job_cache_hits: Counter,
     pub(crate) job_cache_misses: Counter,
     pub(crate) job_retries: Counter,
@@ -67,6 +68,7 @@ impl Metrics {
             mcp_calls: Family::default(),
             memory: Gauge::default(),
             behind: Counter::default(),
+            mended: Counter::default(),
             job_cache_hits: Counter::default(),
             job_cache_misses: Counter::default(),
             job_retries: Counter::default(),
@@ -119,6 +121,11 @@ impl Metrics {
             metrics.memory.clone(),
         );
         own.register("behind", "Queries that went on before the live store had read everything acknowledged before them", metrics.behind.clone());
+        own.register(
+            "traces_mended",
+            "Traces that sampling had kept in part, and whose other spans were brought back",
+            metrics.mended.clone(),
+        );
         metrics.register_jobs(own);
         metrics
     }

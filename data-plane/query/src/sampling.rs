@@ -2,6 +2,7 @@
 
 mod explain;
 pub(crate) mod head;
+mod mend;
 mod recommend;
 mod restore;
 mod simulate;

@@ -220,12 +220,16 @@ pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
     out
 }
 
-/// What [`encode`] wrote; what is behind the last whole decision is passed over.
-pub fn decode(mut bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '_ {
+/// Stands behind decisions where something else follows. It is no decision, so builds that know of nothing else stop here.
+pub const END_OF_DECISIONS: [u8; BYTES] = [0xff; BYTES];
+
+/// What [`encode`] wrote, and what follows [`END_OF_DECISIONS`].
+#[must_use]
+pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, Decision)>, &[u8]) {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         bytes.split_off(..N)?.try_into().ok()
     }
-    std::iter::from_fn(move || {
+    let decisions = std::iter::from_fn(|| {
         let trace = TraceId(take(&mut bytes)?);
         let bits = u64::from_le_bytes(take(&mut bytes)?);
         let by = u32::from_le_bytes(take(&mut bytes)?);
@@ -255,7 +259,8 @@ pub fn decode(mut bytes: &[u8]) -> impl Iterator<Item = (TraceId, Decision)> + '
             from,
         };
         Some((trace, decision))
-    })
+    });
+    (decisions.collect(), bytes)
 }
 
 #[cfg(test)]
@@ -291,9 +296,11 @@ mod tests {
         ];
         let mut bytes = encode(&all);
         bytes.push(7);
-        assert_eq!(decode(&bytes).collect::<Vec<_>>(), all);
+        assert_eq!(decode(&bytes).0, all);
+        let followed = [&encode(&all)[..], &END_OF_DECISIONS, b"more"].concat();
+        assert_eq!(decode(&followed), (all.to_vec(), &b"more"[..]));
         let short = [&[1; 16][..], &(KEPT | 1 << 55).to_le_bytes(), &[3, 0, 0, 0]].concat();
-        assert_eq!(decode(&short.repeat(2)).collect::<Vec<_>>(), [all[0]; 2]);
+        assert_eq!(decode(&short.repeat(2)).0, [all[0]; 2]);
     }
 
     #[test]

@@ -24,7 +24,7 @@ mod traffic;
 mod window;
 
 pub use backtest::{Backtest, Outcome};
-pub use decision::{Decision, Effect, Stamp, Timing, Weight, decode, encode};
+pub use decision::{Decision, END_OF_DECISIONS, Effect, Stamp, Timing, Weight, decode, encode};
 pub use policies::{Hindered, Opinion, Policies, check};
 pub use selector::Selector;
 pub use traffic::Traffic;

@@ -106,6 +106,40 @@ impl Traffic {
         self.others = u32::try_from(samplers.saturating_sub(1)).unwrap_or_default();
     }
 
+    /// The last second that was decided.
+    #[must_use]
+    pub fn second(&self) -> u64 {
+        self.second
+    }
+
+    /// Whether it knows what is usual for operations, which takes far more room than all the rest.
+    #[must_use]
+    pub fn has_baselines(&self) -> bool {
+        !self.baselines.is_empty()
+    }
+
+    #[must_use]
+    pub fn without_baselines(&self) -> Self {
+        Self {
+            second: self.second,
+            budgets: self.budgets.clone(),
+            rates: self.rates.clone(),
+            kinds: self.kinds.clone(),
+            days: self.days.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Goes on from a checkpoint, unless that is older. One without baselines leaves them as they are.
+    pub fn advance_to(&mut self, checkpoint: Self) {
+        if checkpoint.second >= self.second {
+            let before = std::mem::replace(self, checkpoint);
+            if !self.has_baselines() {
+                (self.baselines, self.operations) = (before.baselines, before.operations);
+            }
+        }
+    }
+
     /// The traces of this second are next, and these rules are all that there are.
     pub(crate) fn turn_to(&mut self, second: u64, slots: &BTreeSet<Slot>) {
         self.budgets.retain(|slot, _| slots.contains(slot));

@@ -205,14 +205,10 @@ impl Window {
                 .is_decided
                 .then(|| self.memory.renew(tenant, trace.id))
                 .flatten();
-            if early.is_none() {
-                made.push((trace.id, Decision { from, ..decision }));
-            }
-            early
-                .unwrap_or(decision)
-                .effect()
-                .into_iter()
-                .for_each(&mut count);
+            // An early one is written a second time: that tells the next run that policies have learned from its trace.
+            let stands = early.unwrap_or(Decision { from, ..decision });
+            made.push((trace.id, stands));
+            stands.effect().into_iter().for_each(&mut count);
             day.traces += 1;
             day.kept += u64::from(decision.is_kept);
         }
@@ -321,11 +317,7 @@ impl Window {
     }
 
     /// Remembers what an earlier run decided.
-    pub fn recall(
-        &mut self,
-        tenant: &TenantId,
-        decisions: impl IntoIterator<Item = (TraceId, Decision)>,
-    ) {
+    pub fn recall(&mut self, tenant: &TenantId, decisions: &[(TraceId, Decision)]) {
         self.memory.recall(tenant, decisions);
     }
 

@@ -75,7 +75,7 @@ impl Storage {
             let blocklist_poll = fields.value(
                 "blocklist_poll",
                 "5m",
-                "How often blocks written by others are looked for; own blocks are known at once.",
+                "How often blocks written by others are looked for; own blocks are known at once. So often, too, traces that sampling has kept in part are made whole.",
             );
             let cache_bytes = fields.value_or(
                 "cache_bytes",

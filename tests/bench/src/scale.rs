@@ -158,6 +158,7 @@ impl Processes {
             dir: dir.path(),
             bucket: &bucket,
             fields: "",
+            storage: "",
             more: &more,
         };
         let servers = match setup {

@@ -13,8 +13,9 @@ pub struct Cluster<'a> {
     /// Each has a directory of its own in here.
     pub dir: &'a Path,
     pub bucket: &'a Bucket,
-    /// Fields of the section `cluster`, each with a comma before it.
+    /// Fields of the sections `cluster` and `storage`, each with a comma before it.
     pub fields: &'a str,
+    pub storage: &'a str,
     /// Further sections, as for [`Server::start`].
     pub more: &'a str,
 }
@@ -30,11 +31,12 @@ impl Cluster<'_> {
         let config = format!(
             "{}\n\
              cluster: {{ enabled: true{} }}\n\
-             storage: {{ backend: s3, s3: {{ bucket: traces, prefix: blocks, endpoint: \"{}\", access_key: a, secret_key: b, insecure: true, forcepathstyle: true }} }}\n\
+             storage: {{ backend: s3, s3: {{ bucket: traces, prefix: blocks, endpoint: \"{}\", access_key: a, secret_key: b, insecure: true, forcepathstyle: true }}{} }}\n\
              control: {{ node: {node}, listen_address: \"127.0.0.1:{port}\", advertise_address: \"127.0.0.1:{}\", waits: {{ lost_after: 9s }}, election_timeout: 1s }}\n",
             self.more,
             self.fields,
             self.bucket.address(),
+            self.storage,
             through.unwrap_or(port),
         );
         Ok((Server::prepare(self.binary, &dir, &config)?, port))

@@ -172,9 +172,10 @@ pub struct Deployment {
     brokers: String,
     /// The port for nodes of the one that has the control plane.
     control: u16,
-    /// Fields of the sections `ingest` and `ingest.kafka`, each with a comma before it.
+    /// Fields of the sections `ingest`, `ingest.kafka` and `storage`, each with a comma before it.
     pub ingest: String,
     pub kafka: String,
+    pub storage: String,
     /// Further sections, as for [`Server::start`].
     pub more: String,
 }
@@ -191,6 +192,7 @@ impl Deployment {
             control,
             ingest: String::new(),
             kafka: String::new(),
+            storage: String::new(),
             more: more.to_owned(),
         })
     }
@@ -210,6 +212,7 @@ impl Deployment {
             control,
             ingest,
             kafka,
+            storage,
             more,
             ..
         } = self;
@@ -221,7 +224,7 @@ impl Deployment {
         let config = format!(
             "{more}\ntarget: [{target}]\ncluster: {{ enabled: true, interval: 50ms }}\n\
              ingest: {{ kafka: {{ address: \"{brokers}\"{kafka} }}{ingest} }}\n\
-             storage: {{ local: {{ path: {} }} }}\n\
+             storage: {{ local: {{ path: {} }}{storage} }}\n\
              control: {{ node: {node}, zone: {zone}, listen_address: \"127.0.0.1:{port}\", addresses: \"127.0.0.1:{control}\", waits: {{ lost_after: 9s }} }}\n",
             self.blocks().display(),
         );
@@ -259,24 +262,15 @@ impl Deployment {
     /// # Errors
     /// When the control plane refuses.
     pub fn scale(&self, control: &Server, partitions: Option<u32>) -> anyhow::Result<()> {
-        let told = Command::new(&self.binary)
-            .args(["ctl", "--endpoint", control.client().base(), "--token-file"])
-            .arg(control.data("control/admin.token"))
-            .args([
-                "ring",
-                "update",
-                "--ring=ingest",
-                "--min-wait-milliseconds=1000",
-                "--lookback-milliseconds=3000",
-            ])
-            .args(partitions.map(|count| format!("--partitions={count}")))
-            .output()?;
-        ensure!(
-            told.status.success(),
-            "{}",
-            String::from_utf8_lossy(&told.stderr)
-        );
-        Ok(())
+        let count = partitions.map(|count| format!("--partitions={count}"));
+        let update =
+            "ring update --ring=ingest --min-wait-milliseconds=1000 --lookback-milliseconds=3000";
+        control.tell(
+            &update
+                .split(' ')
+                .chain(count.as_deref())
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// Waits until the ring has so many partitions, all active, each with so many live stores and nobody taking over.

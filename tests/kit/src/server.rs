@@ -293,6 +293,26 @@ impl Server {
         self.dir.join("data").join(path)
     }
 
+    /// `takt ctl` with the token of its administrator.
+    #[must_use]
+    pub fn ctl(&self) -> Command {
+        let mut ctl = Command::new(&self.binary);
+        ctl.args(["ctl", "--endpoint", self.client().base(), "--token-file"])
+            .arg(self.data("control/admin.token"));
+        ctl
+    }
+
+    /// Runs [`ctl`](Self::ctl).
+    ///
+    /// # Errors
+    /// With what it says when it fails.
+    pub fn tell(&self, arguments: &[&str]) -> anyhow::Result<()> {
+        let told = self.ctl().args(arguments).output()?;
+        let error = String::from_utf8_lossy(&told.stderr);
+        ensure!(told.status.success(), "{arguments:?}: {error}");
+        Ok(())
+    }
+
     /// Everything it logged.
     #[must_use]
     pub fn log(&self) -> String {

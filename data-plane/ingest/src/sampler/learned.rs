@@ -1,4 +1,4 @@
-//! What policies have learned of their tenants' traffic, between two runs. Without it they learn again, and no trace is lost.
+//! What policies have learned of their tenants' traffic, between two runs that may each have a log of their own. Without it they learn again, and no trace is lost.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};

@@ -1,5 +1,6 @@
-//! Dropped traces brought back: because somebody asks, or because a late span has revived them.
+//! Dropped traces brought back: because somebody asks, a late span has revived them, or another part of them is kept.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -10,11 +11,13 @@ use takt_ingest::sampler::Arrivals;
 use takt_kit::Tasks;
 use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
+use takt_policy::sampling::{PolicyId, Threshold};
 use takt_policy::trace_state::{Back, Told};
 use takt_sampling::Decision;
 use takt_trace::dict::Dict;
 use takt_trace::{SpanColumns, reorder};
 
+use super::told;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 
@@ -27,8 +30,17 @@ const BLOCK_BYTES: usize = 16 << 20;
 /// What was brought back.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Restored {
-    traces: usize,
+    pub(super) traces: usize,
     spans: usize,
+}
+
+/// Why spans are brought back.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Cause {
+    Asked,
+    Revived(Decision),
+    /// Others of their trace are kept.
+    Split,
 }
 
 impl Frontend {
@@ -41,9 +53,8 @@ impl Frontend {
         tenants: &[TenantId],
         ids: &[TraceId],
     ) -> Result<Restored, Failure> {
-        let mut traces: Vec<_> = ids.iter().map(|id| (*id, None)).collect();
-        traces.sort_by_key(|(id, _)| *id);
-        traces.dedup();
+        let traces = BTreeSet::from_iter(ids).into_iter();
+        let traces = traces.map(|id| (*id, Cause::Asked)).collect();
         let tenant = self.one(tenants)?;
         let _alone = self.lanes().restoring(tenant).lock_owned().await;
         let restored = self.bring_back(tenant, traces).await?;
@@ -89,7 +100,7 @@ impl Frontend {
         };
         let wanted: Vec<_> = traces
             .iter()
-            .map(|(id, decision)| (*id, Some(*decision)))
+            .map(|(id, decision)| (*id, Cause::Revived(*decision)))
             .collect();
         // Nothing is written for one who is being purged.
         let is_there = self.view().admit(&tenant).is_ok();
@@ -100,20 +111,19 @@ impl Frontend {
         }
     }
 
-    /// Each trace with the decision that has revived it, if one has.
-    async fn bring_back(
+    /// For who holds [`restoring`](takt_ingest::Lanes::restoring).
+    pub(super) async fn bring_back(
         &self,
         tenant: &TenantId,
-        traces: Vec<(TraceId, Option<Decision>)>,
+        traces: Vec<(TraceId, Cause)>,
     ) -> Result<Restored, Failure> {
         let running = self.begin(std::slice::from_ref(tenant));
         let mut held = running.context().lease();
         let (mut restored, mut parts, mut bytes) = (Restored::default(), Vec::new(), 0);
-        for (id, revived) in traces {
-            let Some(mut spans) = self.not_kept(tenant, id).await? else {
+        for (id, cause) in traces {
+            let Some(spans) = self.not_kept(tenant, id, cause).await? else {
                 continue;
             };
-            mark(&mut spans, revived);
             restored.traces += 1;
             restored.spans += spans.len();
             bytes += spans.memory();
@@ -130,11 +140,12 @@ impl Frontend {
         Ok(restored)
     }
 
-    /// The dropped spans of a trace that are not among the kept ones.
+    /// The dropped spans of a trace that are not among the kept ones, saying why they come back.
     async fn not_kept(
         &self,
         tenant: &TenantId,
         id: TraceId,
+        cause: Cause,
     ) -> Result<Option<SpanColumns>, Failure> {
         let Some(place) = self.dropped() else {
             return Ok(None);
@@ -143,13 +154,39 @@ impl Frontend {
         let Some(dropped) = place.spans_of(tenant, id).await?.whole()? else {
             return Ok(None);
         };
-        let Some(kept) = self.spans_of(tenant, id).await?.spans else {
-            return Ok(Some(dropped));
+        let kept = self.spans_of(tenant, id).await?;
+        let (back, by, kept) = match cause {
+            Cause::Asked => (Back::Asked, None, kept.spans),
+            Cause::Revived(it) => (it.back(), Some((it.by, it.version)), kept.spans),
+            Cause::Split => {
+                let Some(kept) = kept.whole()? else {
+                    return Ok(None);
+                };
+                let first = told(&kept, 0).min_by_key(|told| told.at);
+                match first.and_then(|told| told.back) {
+                    Some(Back::Asked) => (Back::Asked, None, Some(kept)),
+                    _ if told(&dropped, 0).any(|told| is_vetoed(&told)) => return Ok(None),
+                    _ => {
+                        let by = first.map_or((None, 0), |told| (told.by, told.version));
+                        (Back::Revived, Some(by), Some(kept))
+                    }
+                }
+            }
         };
-        let there = kept.len();
-        let both = reorder::each_once(reorder::join(&[kept, dropped]));
-        let rows: Vec<u32> = (0..).take(both.len()).skip(there).collect();
-        Ok((!rows.is_empty()).then(|| reorder::pick(&both, &rows)))
+        let mut spans = match kept {
+            None => dropped,
+            Some(kept) => {
+                let there = kept.len();
+                let both = reorder::each_once(reorder::join(&[kept, dropped]));
+                let rows: Vec<u32> = (0..).take(both.len()).skip(there).collect();
+                if rows.is_empty() {
+                    return Ok(None);
+                }
+                reorder::pick(&both, &rows)
+            }
+        };
+        mark(&mut spans, back, by);
+        Ok(Some(spans))
     }
 
     async fn put(&self, tenant: &TenantId, parts: Vec<SpanColumns>) -> Result<(), Failure> {
@@ -167,21 +204,24 @@ impl Frontend {
     }
 }
 
-fn mark(spans: &mut SpanColumns, revived: Option<Decision>) {
+/// Whether a policy dropped it, rather than none kept it.
+fn is_vetoed(told: &Told) -> bool {
+    told.by.is_some() && told.threshold == Threshold::NEVER
+}
+
+/// `by` is the policy that keeps them now, with the version of its set.
+fn mark(spans: &mut SpanColumns, back: Back, by: Option<(Option<PolicyId>, u64)>) {
     let mut states = Dict::default();
     for code in (0..).take(spans.trace_states.len()) {
         let state = spans.trace_states.text(code);
-        let marked = Told::of(state).map(|told| match revived {
-            Some(decision @ Decision { by, version, .. }) => Told {
-                back: Some(decision.back()),
+        let marked = Told::of(state).map(|told| {
+            let (by, version) = by.unwrap_or((told.by, told.version));
+            Told {
+                back: Some(back),
                 by,
                 version,
                 ..told
-            },
-            None => Told {
-                back: Some(Back::Asked),
-                ..told
-            },
+            }
         });
         states.push(
             marked

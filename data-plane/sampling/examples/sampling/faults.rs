@@ -16,7 +16,7 @@ use prost::Message as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Deserialize;
-use takt_model::TraceId;
+use takt_model::{TenantId, TraceId};
 use takt_sampling::Policies;
 use takt_trace::SpanColumns;
 
@@ -103,11 +103,9 @@ fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize>
         arrive(&mut window, set, &[whole], columns);
     }
     finish(&mut window, stream.last().unwrap().0);
-    let decisions = window.take_made().into_values().flatten();
-    decisions
-        .filter(|(_, decision)| decision.is_kept)
-        .map(|(id, _)| sent[&id])
-        .collect()
+    let decided = window.decided(&TenantId::single());
+    sent.retain(|id, _| decided.of(*id).unwrap().is_kept);
+    sent.into_values().collect()
 }
 
 /// Of traces, faults and patterns: the percentage that is kept, and how many there are.

@@ -1,7 +1,6 @@
 //! How long a server takes to say what became of a trace.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use rand::SeedableRng as _;
@@ -29,17 +28,9 @@ pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
         "tenant create single-tenant",
         "policy apply-recommendation single-tenant --recommendation start-2000ms",
     ] {
-        let mut ctl = Command::new(takt);
-        ctl.arg("ctl")
-            .args(command.split(' '))
-            .env("TAKT_ENDPOINT", server.client().base());
-        assert!(
-            ctl.env("TAKT_TOKEN_FILE", server.data("control/admin.token"))
-                .output()
-                .unwrap()
-                .status
-                .success()
-        );
+        server
+            .tell(&command.split(' ').collect::<Vec<_>>())
+            .unwrap();
     }
     let (mut sender, mut ids) = (server.sender().await.unwrap(), Vec::new());
     for salt in 1..=ROUNDS {

@@ -150,6 +150,20 @@ fn one_of_four_samplers_has_a_quarter_of_a_budget() {
 }
 
 #[test]
+fn one_of_four_samplers_keeps_a_quarter_of_the_examples_and_at_least_one() {
+    for (per_window, expected) in [(8, 2.0), (1, 1.0)] {
+        let mut tenant = Tenant::with(&[policy(Stored::Diversity(DiversityRule {
+            window_ns: HOUR * SECOND,
+            per_window,
+            ..DiversityRule::default()
+        }))]);
+        tenant.traffic.share(4);
+        let [kept] = tenant.send(0..10, [(&calls(&["a"]), 10)]);
+        about(kept.traces, expected, 0.0);
+    }
+}
+
+#[test]
 fn a_budget_that_is_smaller_than_a_trace_holds_on_average() {
     let [kept] = Tenant::with(&[limited(5)]).send(0..10_000, [(&calls(&["a"; 20]), 3)]);
     about(20.0 * kept.traces, 50_000.0, 0.06);

@@ -112,8 +112,17 @@ impl Window {
             let place = if let Some(place) = waiting.places.get(&trace) {
                 *place
             } else if let Some(decision) = self.memory.renew(tenant, trace) {
-                decided.push((row, decision));
-                continue;
+                match spans.current() {
+                    Some((policies, _)) if self.memory.take_unfinished(tenant, trace) => {
+                        let place = waiting.begin(trace, second, policies);
+                        waiting.get(place).2.is_decided = true;
+                        place
+                    }
+                    _ => {
+                        decided.push((row, decision));
+                        continue;
+                    }
+                }
             } else if let Some((policies, _)) = spans.current() {
                 waiting.begin(trace, second, policies)
             } else {

@@ -1,6 +1,6 @@
 //! Decisions, for the spans that are copied or come later. There are two generations, of which the older is forgotten as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
@@ -23,6 +23,8 @@ pub(super) struct Memory {
     pub(super) made: Made,
     pub(super) reviving: BTreeMap<TenantId, BTreeMap<TraceId, Decision>>,
     pub(super) not_revived: u64,
+    /// Traces that an earlier run has kept early, and whose second it has not decided.
+    unfinished: BTreeMap<TenantId, BTreeSet<TraceId>>,
 }
 
 #[derive(Debug, Default)]
@@ -80,22 +82,37 @@ impl Memory {
         if decisions.is_empty() {
             return;
         }
-        self.recall(tenant, decisions.iter().copied());
+        self.remember(tenant, &decisions);
         self.made
             .entry(tenant.clone())
             .or_default()
             .extend(decisions);
     }
 
-    pub(super) fn recall(
-        &mut self,
-        tenant: &TenantId,
-        decisions: impl IntoIterator<Item = (TraceId, Decision)>,
-    ) {
+    pub(super) fn recall(&mut self, tenant: &TenantId, decisions: &[(TraceId, Decision)]) {
+        let mut unfinished = self.unfinished.remove(tenant).unwrap_or_default();
+        for (trace, _) in decisions.iter().filter(|it| it.1.timing == Timing::Early) {
+            if !unfinished.remove(trace) && self.decided(tenant).of(*trace).is_none() {
+                unfinished.insert(*trace);
+            }
+        }
+        if !unfinished.is_empty() {
+            self.unfinished.insert(tenant.clone(), unfinished);
+        }
+        self.remember(tenant, decisions);
+    }
+
+    /// Whether a trace that is decided has to wait all the same, for policies to learn from it. True once.
+    pub(super) fn take_unfinished(&mut self, tenant: &TenantId, trace: TraceId) -> bool {
+        let unfinished = self.unfinished.get_mut(tenant);
+        unfinished.is_some_and(|traces| traces.remove(&trace))
+    }
+
+    fn remember(&mut self, tenant: &TenantId, decisions: &[(TraceId, Decision)]) {
         let known = self.recent.tenants.entry(tenant.clone()).or_default();
         let before = known.len();
         let mut reviving = self.reviving.remove(tenant).unwrap_or_default();
-        for (trace, decision) in decisions {
+        for &(trace, decision) in decisions {
             known.insert(trace, decision);
             match decision.timing {
                 Timing::Reviving => reviving.insert(trace, decision),
@@ -120,6 +137,7 @@ impl Memory {
             read,
             ..Generation::default()
         };
+        self.unfinished.clear();
         let earlier = std::mem::replace(&mut self.recent, newer);
         let gone = std::mem::replace(&mut self.earlier, earlier);
         let mut gone: Vec<_> = gone.tenants.into_iter().collect();

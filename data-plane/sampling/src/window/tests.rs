@@ -3,6 +3,8 @@ use proptest::prelude::*;
 
 use std::sync::Arc;
 
+use takt_stored::policy_rule::Rule;
+use takt_stored::{DiversityRule, RateLimitingRule};
 use takt_trace::SpanColumns;
 use takt_trace::pick::Choice;
 
@@ -35,6 +37,7 @@ struct Run {
     window: Window,
     read: usize,
     written: Vec<(TraceId, Decision)>,
+    checkpoint: Learned,
     /// The traces that were kept of each record.
     copied: Vec<Vec<TraceId>>,
     /// The records that have something to go ahead, and what has.
@@ -66,10 +69,26 @@ impl Run {
             window: Window::new(settings(most_traces), Learned::new()),
             read: 0,
             written: Vec::new(),
+            checkpoint: Learned::new(),
             copied: Vec::new(),
             to_go_ahead: Vec::new(),
             ahead: BTreeMap::new(),
         }
+    }
+
+    /// With policies that go by other traces, too.
+    fn following_traffic(self) -> Self {
+        let budget = Rule::RateLimiting(RateLimitingRule {
+            spans_per_second: 4,
+            burst_capacity: None,
+        });
+        let first = Rule::Diversity(DiversityRule {
+            window_ns: 5_000_000_000,
+            per_window: 1,
+            ..DiversityRule::default()
+        });
+        let policies = Arc::new(policies(&[errors(), share(30), budget, first].map(policy)));
+        Self { policies, ..self }
     }
 
     /// Reads a record, or nothing more but the clock once there is none.
@@ -94,6 +113,7 @@ impl Run {
     fn write(&mut self) {
         self.written
             .extend(self.window.take_made().into_values().flatten());
+        self.checkpoint.clone_from(&self.window.learned);
     }
 
     fn picked(&self, offset: u64, pass: fn(&Decision, Stamp<'_>) -> Choice) -> Vec<TraceId> {
@@ -148,9 +168,8 @@ impl Run {
     fn restart(&mut self) {
         let ahead = self.ahead.last_key_value().map_or(0, |(last, _)| last + 1);
         self.to_go_ahead.clear();
-        self.window = Window::new(self.window.settings, Learned::new()).ahead_from(ahead);
-        self.window
-            .recall(&TenantId::single(), self.written.clone());
+        self.window = Window::new(self.window.settings, self.checkpoint.clone()).ahead_from(ahead);
+        self.window.recall(&TenantId::single(), &self.written);
         self.read = self.copied.len();
     }
 
@@ -202,17 +221,17 @@ proptest! {
     /// Whenever it is killed, a trace is kept or dropped as if it had not been, and as a whole.
     #[test]
     fn a_restart_changes_nothing(stream in stream(), kills in prop::collection::vec((1..40_usize, 0..4_u8), 0..8)) {
-        let expected = Run::new(&stream, 1000).finish();
-        let mut run = Run::new(&stream, 1000);
+        let expected = Run::new(&stream, 1000).following_traffic().finish();
+        let mut run = Run::new(&stream, 1000).following_traffic();
         for (records, when) in kills {
             (0..records).for_each(|_| run.read());
             if when > 0 {
                 run.write();
             }
             if when > 1 {
-run.go_ahead();
-}
-if when > 2 {
+                run.go_ahead();
+            }
+            if when > 2 {
                 run.copy();
             }
             run.restart();

@@ -2,13 +2,15 @@
 //!
 //! `server` is about one process and the spans it acknowledged, `outage` about a data plane that is left alone, `store`
 //! about an object store that is away, `cluster` about the several nodes of a control plane and the commands they acknowledged,
-//! `scale` about many processes over one bucket and the spans they acknowledged, `kafka` about roles apart and their brokers.
+//! `scale` about many processes over one bucket and the spans they acknowledged, `kafka` about roles apart and their brokers,
+//! `sampling` about several samplers and the traces they keep.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
 mod kafka;
 mod outage;
 mod random;
+mod sampling;
 mod scale;
 mod server;
 mod store;
@@ -29,6 +31,8 @@ enum Program {
     Scale(scale::Arguments),
     /// Runs roles apart over three brokers while both die and sleep, and partitions come and go.
     Kafka(kafka::Arguments),
+    /// Runs two samplers, then five, then two, while they die, sleep and lag.
+    Sampling(sampling::Arguments),
 }
 
 #[tokio::main]
@@ -39,6 +43,7 @@ async fn main() -> anyhow::Result<()> {
         Program::Store(arguments) => store::run(arguments).await,
         Program::Scale(arguments) => scale::run(arguments).await,
         Program::Kafka(arguments) => kafka::run(arguments).await,
+        Program::Sampling(arguments) => sampling::run(arguments).await,
         Program::Cluster(arguments) => cluster::run(arguments).await,
     }
 }

@@ -61,6 +61,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
             dir: dir.path(),
             bucket: &bucket,
             fields: ", interval: 100ms",
+            storage: "",
             more: BUSY,
         },
         servers: Vec::new(),

@@ -110,6 +110,10 @@ pub(crate) fn request(number: Number, spans: Range<u64>, ballast: usize) -> Byte
             spans.clone().map(numbered)
         })
         .collect();
+    request_of(spans)
+}
+
+pub(crate) fn request_of(spans: Vec<Span>) -> Bytes {
     let resource = Resource {
         attributes: vec![attribute(
             "service.name",
@@ -163,7 +167,7 @@ fn numbered(number: Number, trace: u64, span: u64, ballast: usize) -> Span {
     }
 }
 
-fn attribute(key: &str, value: Value) -> KeyValue {
+pub(crate) fn attribute(key: &str, value: Value) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue { value: Some(value) }),

@@ -1,0 +1,236 @@
+//! What policies have learned, in the log of decisions: it outlasts a crash, and moves with a partition (ADR 62).
+//!
+//! A checkpoint stands in one record with the decisions that led to it, so the log has both or neither.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use takt_model::TenantId;
+use takt_sampling::{END_OF_DECISIONS, Learned, Made, Traffic};
+
+/// The first byte of a checkpoint says how much it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    Whole = 1,
+    WithoutBaselines = 2,
+}
+
+impl Extent {
+    /// The larger first.
+    const ALL: [Self; 2] = [Self::Whole, Self::WithoutBaselines];
+
+    /// What such checkpoints may take of the log for each second, for all tenants together, beside as much as their decisions take.
+    fn spare_bytes(self) -> usize {
+        match self {
+            Self::Whole => 1 << 10,
+            Self::WithoutBaselines => 8 << 10,
+        }
+    }
+}
+
+/// Writes small ones with every second, and larger ones as often as they can be afforded.
+#[derive(Debug)]
+pub(super) struct Checkpoints {
+    max_record_bytes: usize,
+    accounts: BTreeMap<TenantId, Account>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    /// The last one that was decided.
+    second: u64,
+    /// For each of [`Extent::ALL`], the bytes of the last checkpoint that are not earned yet.
+    debts: [usize; 2],
+}
+
+impl Checkpoints {
+    pub(super) fn new(max_record_bytes: usize) -> Self {
+        Self {
+            max_record_bytes,
+            accounts: BTreeMap::new(),
+        }
+    }
+
+    /// The bodies of records with these decisions.
+    pub(super) fn with(&mut self, made: Made, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
+        if self.accounts.len() > learned.len() {
+            self.accounts
+                .retain(|tenant, _| learned.contains_key(tenant));
+        }
+        let bodies = made.into_iter().map(|(tenant, decisions)| {
+            let mut body = takt_sampling::encode(&decisions);
+            if let Some(traffic) = learned.get(&tenant) {
+                self.add_if_due(&mut body, &tenant, traffic, learned.len());
+            }
+            (tenant, body)
+        });
+        bodies.collect()
+    }
+
+    /// The bodies of records with everything, for whoever goes on.
+    pub(super) fn last(&self, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
+        let bodies = learned.iter().filter_map(|(tenant, traffic)| {
+            let mut all = Extent::ALL
+                .into_iter()
+                .map(|extent| encode(traffic, extent));
+            Some((
+                tenant.clone(),
+                all.find(|it| it.len() <= self.max_record_bytes)?,
+            ))
+        });
+        bodies.collect()
+    }
+
+    fn add_if_due(
+        &mut self,
+        body: &mut Vec<u8>,
+        tenant: &TenantId,
+        traffic: &Traffic,
+        tenants: usize,
+    ) {
+        let account = self.accounts.entry(tenant.clone()).or_default();
+        if std::mem::replace(&mut account.second, traffic.second()) == traffic.second() {
+            return;
+        }
+        for (extent, debt) in Extent::ALL.into_iter().zip(&mut account.debts) {
+            *debt = debt.saturating_sub(body.len() + extent.spare_bytes() / tenants);
+        }
+        for (extent, debt) in Extent::ALL.into_iter().zip(&mut account.debts) {
+            if *debt > 0 || extent == Extent::Whole && !traffic.has_baselines() {
+                continue;
+            }
+            let checkpoint = encode(traffic, extent);
+            *debt = checkpoint.len();
+            if body.len() + checkpoint.len() <= self.max_record_bytes {
+                return body.extend(checkpoint);
+            }
+            tracing::warn!(%tenant, bytes = *debt, "what sampling policies have learned is more than a record of the journal holds; another process would learn it anew");
+        }
+    }
+}
+
+fn encode(traffic: &Traffic, extent: Extent) -> Vec<u8> {
+    let json = match extent {
+        Extent::Whole => serde_json::to_vec(traffic),
+        Extent::WithoutBaselines => serde_json::to_vec(&traffic.without_baselines()),
+    };
+    let packed = zstd::bulk::compress(&json.expect("numbers and texts serialise"), 1);
+    [
+        &END_OF_DECISIONS[..],
+        &[extent as u8],
+        &packed.expect("memory is written to"),
+    ]
+    .concat()
+}
+
+fn decode(packed: &[u8]) -> io::Result<Traffic> {
+    Ok(serde_json::from_slice(&zstd::decode_all(packed)?)?)
+}
+
+/// The last checkpoints of a log. Only those are unpacked.
+#[derive(Debug, Default)]
+pub(super) struct Recalled(BTreeMap<(TenantId, Extent), Vec<u8>>);
+
+impl Recalled {
+    /// `rest` is what stands behind the decisions of a record.
+    pub(super) fn note(&mut self, tenant: &TenantId, rest: &[u8]) {
+        for extent in Extent::ALL {
+            if let Some(packed) = rest.strip_prefix(&[extent as u8]) {
+                self.0.insert((tenant.clone(), extent), packed.to_vec());
+            }
+        }
+    }
+
+    pub(super) fn restore(&self, learned: &mut Learned) {
+        for ((tenant, _), packed) in &self.0 {
+            match decode(packed) {
+                Ok(traffic) => learned
+                    .entry(tenant.clone())
+                    .or_default()
+                    .advance_to(traffic),
+                Err(error) => {
+                    tracing::warn!(%tenant, %error, "sampling policies go on from what they knew before their last checkpoint")
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use takt_model::TraceId;
+    use takt_sampling::Decision;
+
+    use super::*;
+
+    /// With so many kinds for diversity, and so many patterns among its baselines.
+    fn traffic(second: u64, kinds: u64, patterns: u64) -> Learned {
+        let each = |count: u64, value: Value| -> serde_json::Map<_, _> {
+            let keys = (0..count).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
+            keys.map(|key| (key, value.clone())).collect()
+        };
+        let patterns = each(patterns, json!({ "seen": second, "new_until": 0 }));
+        let traffic = json!({
+            "second": second, "budgets": {}, "rates": {}, "operations": {},
+            "kinds": { "1": { "window": 0, "taken": each(kinds, json!(1)) } },
+            "baselines": { "2": { "series": {}, "patterns": patterns, "began": 1, "found": [] } },
+        });
+        [(
+            TenantId::single(),
+            serde_json::from_str(&traffic.to_string()).unwrap(),
+        )]
+        .into()
+    }
+
+    fn recalled(log: &[(TenantId, Vec<u8>)], mut from_file: Learned) -> Value {
+        let mut recalled = Recalled::default();
+        for (tenant, body) in log {
+            recalled.note(tenant, takt_sampling::decode(body).1);
+        }
+        recalled.restore(&mut from_file);
+        serde_json::to_value(&from_file[&TenantId::single()]).unwrap()
+    }
+
+    fn written(checkpoints: &mut Checkpoints, seconds: u64) -> Vec<(TenantId, Vec<u8>)> {
+        let made = Made::from([(
+            TenantId::single(),
+            vec![(TraceId([1; 16]), Decision::UNTOUCHED)],
+        )]);
+        let each = (1..=seconds)
+            .map(|second| checkpoints.with(made.clone(), &traffic(second, second, 1000)));
+        each.flatten().collect()
+    }
+
+    #[test]
+    fn counts_are_in_every_record_and_baselines_as_often_as_they_can_be_afforded() {
+        let mut checkpoints = Checkpoints::new(1 << 20);
+        let mut log = written(&mut checkpoints, 30);
+        assert!(
+            log.iter()
+                .all(|(_, body)| takt_sampling::decode(body).0.len() == 1)
+        );
+        let whole = log.iter().filter(|(_, body)| body.len() > 5000).count();
+        assert!((2..=4).contains(&whole), "{whole}");
+        let seen = |known: &Value| known["baselines"]["2"]["patterns"]["0"]["seen"].as_u64();
+        let known = recalled(&log, Learned::new());
+        assert_eq!(known["kinds"]["1"]["taken"].as_object().unwrap().len(), 30);
+        assert!(seen(&known).is_some_and(|second| (15..30).contains(&second)));
+        assert_eq!(
+            seen(&recalled(&log, traffic(40, 1, 1))),
+            Some(40),
+            "a newer file counts"
+        );
+        log.extend(checkpoints.last(&traffic(30, 30, 1000)));
+        assert_eq!(seen(&recalled(&log, traffic(3, 1, 1))), Some(30));
+    }
+
+    #[test]
+    fn no_record_is_longer_than_the_log_takes() {
+        let mut checkpoints = Checkpoints::new(1000);
+        let mut log = written(&mut checkpoints, 3);
+        log.extend(checkpoints.last(&traffic(4, 4, 1000)));
+        assert!(log.iter().all(|(_, body)| body.len() <= 1000));
+        assert_eq!(recalled(&log, Learned::new())["second"], 4);
+    }
+}

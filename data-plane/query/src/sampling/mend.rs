@@ -1,0 +1,167 @@
+//! What is kept is kept whole (ADR 62). A trace that is under way when its home changes is judged in two parts; where one is kept and
+//! the other dropped, that is brought back. The metas of blocks tell which traces are in both places, so looking reads no block.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use takt_block::Meta;
+use takt_follower::Role;
+use takt_kit::Tasks;
+use takt_model::{BlockId, TenantId};
+use takt_peers::Seat;
+
+use super::restore::Cause;
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+
+/// Parts of a trace are looked for in the blocks of so long a time. Samplers remember their decisions no longer.
+const LOOK_BACK: Duration = Duration::from_secs(2 * 3600);
+const TENANTS_AT_ONCE: usize = 4;
+/// So many traces are brought back before others who want that have their turn.
+const TRACES_AT_ONCE: usize = 500;
+
+/// Blocks of a tenant, kept or dropped, that were held against each other.
+type Compared = BTreeSet<BlockId>;
+
+/// A block of either place.
+#[derive(Debug)]
+struct Listed {
+    meta: Arc<Meta>,
+    is_kept: bool,
+    is_new: bool,
+}
+
+impl Frontend {
+    /// Looks so often, for the tenants that are this process's, until stopped.
+    ///
+    /// # Errors
+    /// Never: what fails is tried again.
+    pub async fn mend(self, every: Duration, tasks: Tasks) -> Result<(), Infallible> {
+        let mut all = BTreeMap::<TenantId, Compared>::new();
+        loop {
+            let round = async {
+                tokio::time::sleep(every.max(Duration::from_secs(1))).await;
+                let view = self.view();
+                let own = view.sampling.tenants().filter(|tenant| {
+                    let key = tenant.as_str().as_bytes();
+                    let owner = self.peers().map(|it| it.owner_of(Role::QueryFrontend, key));
+                    view.admit(tenant).is_ok() && !matches!(owner, Some(Seat::At(..)))
+                });
+                let own = own.map(|tenant| {
+                    let compared = all.remove(tenant).unwrap_or_default();
+                    self.turn_of(tenant.clone(), compared)
+                });
+                let own = futures::stream::iter(own.collect::<Vec<_>>());
+                own.buffer_unordered(TENANTS_AT_ONCE).collect().await
+            };
+            all = tokio::select! {
+                () = tasks.stopped() => return Ok(()),
+                compared = round => compared,
+            };
+        }
+    }
+
+    async fn turn_of(&self, tenant: TenantId, before: Compared) -> (TenantId, Compared) {
+        let compared = self.mend_of(&tenant, &before).await.unwrap_or_else(|error| {
+            tracing::warn!(%tenant, %error, "nobody has looked for traces that are kept in part; it is tried again");
+            before
+        });
+        (tenant, compared)
+    }
+
+    async fn mend_of(&self, tenant: &TenantId, before: &Compared) -> Result<Compared, Failure> {
+        let Some(dropped) = self.dropped() else {
+            return Ok(Compared::new());
+        };
+        let (since, mut blocks) = (self.now().minus(LOOK_BACK), Vec::new());
+        for (place, is_kept) in [(&dropped, false), (self, true)] {
+            let all = place.catalogue().refresh(tenant).await?;
+            let recent = all.metas.iter().filter(|meta| {
+                let arrived = meta.takt.arrived.map(|arrived| arrived.end);
+                arrived.unwrap_or_else(|| takt_store::catalogue::cut(meta.block)) >= since
+            });
+            blocks.extend(recent.map(|meta| Listed {
+                meta: Arc::clone(meta),
+                is_kept,
+                is_new: is_new(meta, before),
+            }));
+            if blocks.is_empty() {
+                return Ok(Compared::new());
+            }
+        }
+        let mut compared: Compared = blocks.iter().map(|it| it.meta.block).collect();
+        for (meta, numbers) in takt_kit::blocking(move || in_both(&blocks)).await {
+            if let Err(error) = self.mend_from(&dropped, &meta, &numbers).await {
+                tracing::warn!(%tenant, block = %meta.block, %error, "traces are kept in part; it is tried again");
+                compared.remove(&meta.block);
+            }
+        }
+        Ok(compared)
+    }
+
+    async fn mend_from(&self, dropped: &Self, meta: &Meta, numbers: &[u64]) -> Result<(), Failure> {
+        let traces = dropped.store().opened(meta).await?.numbered(numbers);
+        for traces in traces.chunks(TRACES_AT_ONCE) {
+            let _alone = self.lanes().restoring(&meta.tenant).lock_owned().await;
+            // Nothing is written for one who is being purged.
+            if self.view().admit(&meta.tenant).is_ok() {
+                let traces = traces.iter().map(|(id, _)| (*id, Cause::Split));
+                let restored = self.bring_back(&meta.tenant, traces.collect()).await?;
+                self.metrics().mended.inc_by(restored.traces as u64);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Merging blocks brings no new trace.
+fn is_new(meta: &Meta, compared: &Compared) -> bool {
+    let replaces = &meta.takt.replaces;
+    let is_merged = !replaces.is_empty() && replaces.iter().all(|it| compared.contains(it));
+    !is_merged && !compared.contains(&meta.block)
+}
+
+/// Dropped blocks, each with the sorted [numbers](takt_block::TraceFilter::number) of its traces that are in a kept one too, where one of
+/// the two is new.
+fn in_both(blocks: &[Listed]) -> Vec<(Arc<Meta>, Vec<u64>)> {
+    if !blocks.iter().any(|it| it.is_new) {
+        return Vec::new();
+    }
+    let filters = blocks.iter().map(|it| it.meta.takt.filter.iter());
+    let filters =
+        filters.map(|filter| filter.flat_map(takt_block::TraceFilter::numbers).peekable());
+    let (mut filters, mut found) = (
+        filters.collect::<Vec<_>>(),
+        BTreeMap::<usize, Vec<u64>>::new(),
+    );
+    // Numbers have 40 bits. A 256th of them at a time takes little memory.
+    for range in 0..256 {
+        let mut numbers = Vec::new();
+        for (at, filter) in filters.iter_mut().enumerate() {
+            let within = std::iter::from_fn(|| filter.next_if(|number| number >> 32 == range));
+            numbers.extend(within.map(|number| (number, at)));
+        }
+        numbers.sort_unstable();
+        for places in numbers.chunk_by(|one, next| one.0 == next.0) {
+            let kept = places
+                .iter()
+                .map(|(_, at)| &blocks[*at])
+                .filter(|it| it.is_kept);
+            let Some(is_newly_kept) = kept.map(|it| it.is_new).max() else {
+                continue;
+            };
+            for &(number, at) in places {
+                if !blocks[at].is_kept && (is_newly_kept || blocks[at].is_new) {
+                    found.entry(at).or_default().push(number);
+                }
+            }
+        }
+    }
+    let found = found.into_iter();
+    found
+        .map(|(at, numbers)| (Arc::clone(&blocks[at].meta), numbers))
+        .collect()
+}

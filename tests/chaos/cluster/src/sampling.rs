@@ -1,0 +1,206 @@
+//! Two samplers, then five, then two, while they are killed and paused: over Kafka, where they also lag and the ring grows, or as a
+//! cluster with nothing but a bucket.
+//!
+//! After each fault every trace is kept, dropped, refused or waiting. At the end the traces are kept that would have been without
+//! faults, each with all its spans, and each span counts once.
+
+mod traffic;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use takt_testkit::{Broker, Bucket, Cluster, Deployment, Server, Signal, eventually};
+use tokio::time::sleep;
+
+use crate::random::Random;
+use traffic::{POLICIES, Traffic};
+
+const MORE: &str = "  max_memory: 512MiB
+compaction: { enabled: false }
+query: { journal_wait: 2s, search: { max_result_limit: 0 } }
+";
+const INGEST: &str = "decision_wait: 3s, max_block_age: 5s, trace_idle: 200ms";
+const STORAGE: &str = ", blocklist_poll: 3s";
+const PARTITIONS: u32 = 6;
+/// Longer than every lease: a node is lost after nine seconds here.
+const PAUSE: Duration = Duration::from_secs(14);
+const SOON: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// The server's binary.
+    #[arg(long)]
+    takt: PathBuf,
+    /// The directory with the jars of Kafka's broker; without it, the journal is in a bucket.
+    #[arg(long)]
+    jars: Option<PathBuf>,
+    /// How often a sampler is killed.
+    #[arg(long, default_value_t = 50)]
+    kills: u32,
+    /// For how long no sampler runs, over Kafka.
+    #[arg(long, default_value_t = 600)]
+    lag_seconds: u64,
+    /// Decides who is harmed when.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    println!("seed {}", arguments.seed);
+    let dir = tempfile::tempdir()?;
+    let ended = match &arguments.jars {
+        Some(jars) => Box::pin(over_kafka(jars, dir.path(), &arguments)).await,
+        None => Box::pin(over_bucket(dir.path(), &arguments)).await,
+    };
+    ended
+        .with_context(|| format!("the logs are in {}", dir.path().display()))
+        .inspect_err(|_| drop(dir.keep()))
+}
+
+async fn over_kafka(jars: &Path, dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
+    let brokers = Broker::start(jars, dir, 1, "").await?;
+    let mut deployment = Deployment::new(&arguments.takt, dir, &brokers, MORE)?;
+    (deployment.ingest, deployment.storage) = (format!(", {INGEST}"), STORAGE.to_owned());
+    let roles = "control-plane, gateway, live-store, block-builder";
+    let [door] = deployment
+        .start(Some(PARTITIONS), [("door", roles)])
+        .await?;
+    Deployment::settled(&door, PARTITIONS as usize, 1).await?;
+    let traffic = Traffic::over(PARTITIONS);
+    let spawn = |node: &str| deployment.spawn(node, "sampler");
+    let mut trial = Trial::begin(&door, &traffic, &spawn, 0, arguments).await?;
+    let faults = async {
+        trial.harm(arguments.kills).await?;
+        trial
+            .lag(Duration::from_secs(arguments.lag_seconds))
+            .await?;
+        traffic.leave_out_kinds().await;
+        deployment.scale(&door, Some(2 * PARTITIONS))?;
+        Deployment::settled(&door, 2 * PARTITIONS as usize, 1).await?;
+        trial.account("twice the partitions").await
+    };
+    traffic.during(&door, faults).await
+}
+
+/// The door is a sampler too, and is spared.
+async fn over_bucket(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
+    let cluster = Cluster {
+        binary: &arguments.takt,
+        dir,
+        bucket: &Bucket::start(0).await?,
+        fields: ", interval: 100ms",
+        storage: STORAGE,
+        more: &format!("{MORE}ingest: {{ {INGEST} }}"),
+    };
+    let ([door], traffic) = (cluster.start(["door"]).await?, Traffic::default());
+    let spawn = |node: &str| {
+        let (mut server, _) = cluster.prepare(node, None)?;
+        server.spawn().map(|()| server)
+    };
+    let mut trial = Trial::begin(&door, &traffic, &spawn, 1, arguments).await?;
+    traffic.during(&door, trial.harm(arguments.kills)).await
+}
+
+struct Trial<'a> {
+    door: &'a Server,
+    traffic: &'a Traffic,
+    spawn: &'a dyn Fn(&str) -> anyhow::Result<Server>,
+    /// So many are not among the `samplers`.
+    spared: usize,
+    samplers: Vec<Server>,
+    random: Random,
+}
+
+impl<'a> Trial<'a> {
+    async fn begin(
+        door: &'a Server,
+        traffic: &'a Traffic,
+        spawn: &'a dyn Fn(&str) -> anyhow::Result<Server>,
+        spared: usize,
+        arguments: &Arguments,
+    ) -> anyhow::Result<Self> {
+        door.tell(&["tenant", "create", "single-tenant"])?;
+        for (name, rule) in POLICIES {
+            door.tell(&[
+                "policy",
+                "create",
+                "single-tenant",
+                "--name",
+                name,
+                "--rule",
+                rule,
+            ])?;
+        }
+        let mut trial = Self {
+            door,
+            traffic,
+            spawn,
+            spared,
+            samplers: Vec::new(),
+            random: Random::new(arguments.seed),
+        };
+        trial.scale(2).await?;
+        Ok(trial)
+    }
+
+    async fn harm(&mut self, kills: u32) -> anyhow::Result<()> {
+        self.kill(kills / 2).await?;
+        self.scale(5).await?;
+        self.account("five samplers").await?;
+        self.kill(kills - kills / 2).await?;
+        self.samplers[0].signal(Signal::Stop)?;
+        sleep(PAUSE).await;
+        self.samplers[0].signal(Signal::Continue)?;
+        self.account("a pause").await?;
+        self.scale(2).await?;
+        self.account("two samplers").await
+    }
+
+    async fn scale(&mut self, to: usize) -> anyhow::Result<()> {
+        for number in self.samplers.len()..to - self.spared {
+            self.samplers
+                .push((self.spawn)(&format!("sampler{number}"))?);
+        }
+        for mut sampler in self.samplers.split_off(to - self.spared) {
+            sampler.stop().await?;
+        }
+        for sampler in &mut self.samplers {
+            sampler.ready().await?;
+        }
+        Ok(())
+    }
+
+    async fn kill(&mut self, times: u32) -> anyhow::Result<()> {
+        for left in (0..times).rev() {
+            sleep(self.random.between(Duration::ZERO, Duration::from_secs(4))).await;
+            let victim = usize::try_from(self.random.below(self.samplers.len() as u64))?;
+            self.samplers[victim].kill()?;
+            self.samplers[victim].run().await?;
+            if left % 5 == 0 {
+                self.account("kills").await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn lag(&mut self, long: Duration) -> anyhow::Result<()> {
+        self.samplers.iter_mut().try_for_each(Server::kill)?;
+        sleep(long).await;
+        let last = self.traffic.explain_last(&self.door.client()).await?;
+        ensure!(
+            last["missing"].is_array(),
+            "nothing says that no sampler runs: {last}"
+        );
+        self.samplers.iter_mut().try_for_each(Server::spawn)?;
+        self.account(&format!("a lag of {long:?}")).await
+    }
+
+    async fn account(&self, after: &str) -> anyhow::Result<()> {
+        let client = self.door.client();
+        let sum = eventually(SOON, || self.traffic.account(&client)).await;
+        println!("{after}: {}", sum.context(after.to_owned())?);
+        Ok(())
+    }
+}

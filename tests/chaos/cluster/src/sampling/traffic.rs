@@ -1,0 +1,249 @@
+//! Traces that take two seconds to come, so that some are under way at every moment, and what is to become of each.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
+use serde_json::Value;
+use takt_model::TraceId;
+use takt_policy::shards::{partition_of, shard_of_trace};
+use takt_testkit::{Client, Server, eventually};
+use tokio::time::sleep;
+
+use super::SOON;
+use crate::random::Random;
+use crate::server::writer::{attribute, request_of};
+
+pub(super) const POLICIES: [(&str, &str); 3] = [
+    ("errors", "{status_code: {status_codes: [ERROR]}}"),
+    ("quarter", "{probabilistic: {share: 25%}}"),
+    ("first", "{and: {policies: [{numeric_attribute: {key: kind, min_value: 1}},
+        {diversity: {fingerprint: ATTRIBUTES, attributes: [kind], per_window: 1, window_ns: 2678400000000000}}]}}"),
+];
+/// A request goes out with each tick, in which so many traces begin. Each has so many spans, so many ticks apart.
+const TICK: Duration = Duration::from_millis(250);
+const TRACES: u64 = 10;
+const SPANS: u64 = 3;
+const APART: u64 = 4;
+/// Seconds since the Unix epoch.
+const START: u64 = 1_700_000_000;
+/// So many traces in a row are of one kind.
+const OF_A_KIND: u64 = 300;
+
+#[derive(Debug, Default)]
+pub(super) struct Traffic {
+    /// Requests that were acknowledged.
+    ticks: Cell<u64>,
+    /// Traces from this number on are not sent.
+    end: Cell<Option<u64>>,
+    /// Each of these has a sampler of its own, which keeps the first trace of each kind. Traces from some number on have no kind.
+    partitions: Vec<u32>,
+    with_kind: Cell<u64>,
+}
+
+fn id(number: u64) -> TraceId {
+    TraceId((u128::from(number + 1) << 64 | u128::from(Random::new(number).next())).to_be_bytes())
+}
+
+/// Its spans have no ids.
+fn is_refused(number: u64) -> bool {
+    number % 50 == 49
+}
+
+/// The span that fails, in every other trace.
+fn failing(number: u64) -> Option<u64> {
+    number.is_multiple_of(2).then_some(number % SPANS)
+}
+
+impl Traffic {
+    pub(super) fn over(partitions: u32) -> Self {
+        Self {
+            partitions: (0..partitions).collect(),
+            with_kind: u64::MAX.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Which trace is the first in its partition cannot be foretold while those change.
+    pub(super) async fn leave_out_kinds(&self) {
+        self.with_kind.set((self.ticks.get() + 1) * TRACES);
+        while self.whole() < self.with_kind.get() {
+            sleep(TICK).await;
+        }
+    }
+
+    /// So many traces are sent with all their spans.
+    fn whole(&self) -> u64 {
+        self.ticks.get().saturating_sub((SPANS - 1) * APART) * TRACES
+    }
+
+    fn span(&self, number: u64, span: u64) -> Span {
+        let span_id = |span: u64| (number * SPANS + span + 1).to_be_bytes().to_vec();
+        let kind = Any::IntValue((1 + number / OF_A_KIND).cast_signed());
+        let start = (START + 1) * 1_000_000_000 + number * 1_000_000;
+        Span {
+            trace_id: id(number).0.to_vec(),
+            span_id: if is_refused(number) {
+                Vec::new()
+            } else {
+                span_id(span)
+            },
+            parent_span_id: if span == 0 { Vec::new() } else { span_id(0) },
+            name: "work".to_owned(),
+            start_time_unix_nano: start,
+            end_time_unix_nano: start + 1000,
+            attributes: Vec::from_iter(
+                (number < self.with_kind.get()).then(|| attribute("kind", kind)),
+            ),
+            status: (failing(number) == Some(span)).then(|| Status {
+                code: 2,
+                ..Status::default()
+            }),
+            ..Span::default()
+        }
+    }
+
+    /// Sends while `faults` last, then holds what is there against what was to be kept.
+    pub(super) async fn during(
+        &self,
+        door: &Server,
+        faults: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
+        let faults = async {
+            faults.await?;
+            self.end.set(Some((self.ticks.get() + 1) * TRACES));
+            Ok(())
+        };
+        futures::try_join!(self.send(door), faults)?;
+        let client = door.client();
+        println!("{}", eventually(SOON, || self.check(&client)).await?);
+        Ok(())
+    }
+
+    async fn send(&self, door: &Server) -> anyhow::Result<()> {
+        let sender = door.sender().await?;
+        while self.end.get().is_none_or(|end| self.whole() < end) {
+            let tick = self.ticks.get();
+            let spans = (0..SPANS).flat_map(|span| {
+                let began = tick.checked_sub(span * APART).into_iter();
+                let numbers = began.flat_map(|tick| tick * TRACES..(tick + 1) * TRACES);
+                let numbers =
+                    numbers.filter(|number| self.end.get().is_none_or(|end| *number < end));
+                numbers.map(move |number| self.span(number, span))
+            });
+            let request = request_of(spans.collect());
+            eventually(SOON, || async {
+                Ok(sender.clone().send(request.clone()).await?)
+            })
+            .await?;
+            self.ticks.set(tick + 1);
+            sleep(TICK).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn explain_last(&self, client: &Client) -> anyhow::Result<Value> {
+        explain(client, self.whole() - 2).await
+    }
+
+    /// Finds every trace that was sent so far. The last one that was refused stands for all of those: only so many are remembered.
+    pub(super) async fn account(&self, client: &Client) -> anyhow::Result<String> {
+        sleep(TICK).await;
+        let sent = self.whole();
+        let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
+        let mut sums = BTreeMap::<String, u64>::new();
+        for number in 0..sent {
+            let outcome = match id(number) {
+                id if kept.contains_key(&id) => "kept".into(),
+                id if dropped.contains_key(&id) => "dropped".into(),
+                _ if is_refused(number) && number + 50 < sent => "refused".into(),
+                _ => explain(client, number).await?["outcome"].take(),
+            };
+            let outcome = outcome.as_str().unwrap_or("unknown");
+            ensure!(
+                outcome != "unknown" && is_refused(number) == (outcome == "refused"),
+                "trace {} is {outcome}",
+                id(number)
+            );
+            *sums.entry(outcome.to_owned()).or_default() += 1;
+        }
+        Ok(format!("{sent} traces are {sums:?}"))
+    }
+
+    async fn check(&self, client: &Client) -> anyhow::Result<String> {
+        sleep(4 * TICK).await;
+        let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
+        let (mut taken, mut firsts, mut mended) = (BTreeSet::new(), 0, 0);
+        for number in (0..self.whole()).filter(|number| !is_refused(*number)) {
+            let id = id(number);
+            let home = partition_of(shard_of_trace(&id), &self.partitions);
+            let is_first =
+                number < self.with_kind.get() && taken.insert((number / OF_A_KIND, home));
+            let is_kept_anyway = failing(number).is_some() || id.0[9] >= 0xc0;
+            let spans = [&kept, &dropped].map(|place| place.get(&id).copied().unwrap_or(0));
+            let is_right = match is_first || is_kept_anyway {
+                true => spans[0] == SPANS,
+                false => spans == [0, SPANS],
+            };
+            ensure!(
+                is_right,
+                "of trace {id}, {spans:?} spans are kept and dropped; the first of its kind: {is_first}"
+            );
+            firsts += u64::from(is_first && !is_kept_anyway);
+            mended += u64::from(!spans.contains(&0));
+        }
+        let count = [
+            ("q", "{ } | count_over_time() with (extrapolate=false)"),
+            ("start", &START.to_string()),
+            ("end", &(START + 3600).to_string()),
+        ];
+        let count = client
+            .get_with("/api/metrics/query", &count)
+            .await?
+            .json()?;
+        let (counted, spans) = (
+            count["series"][0]["value"].as_f64(),
+            SPANS * kept.len() as u64,
+        );
+        ensure!(
+            counted == Some(spans as f64),
+            "{spans} spans count as {counted:?}"
+        );
+        ensure!(
+            mended > 0,
+            "no trace was judged in two parts, so this has shown too little"
+        );
+        Ok(format!(
+            "{} of {} traces are kept, as without faults, each whole and once: {firsts} as the first of their kind, {mended} after a part was dropped",
+            kept.len(),
+            self.whole()
+        ))
+    }
+}
+
+async fn explain(client: &Client, number: u64) -> anyhow::Result<Value> {
+    client
+        .get(&format!("/api/sampling/explain/{}", id(number)))
+        .await?
+        .json()
+}
+
+/// How many spans each trace has in one of the two places.
+async fn found(client: &Client, dropped: bool) -> anyhow::Result<BTreeMap<TraceId, u64>> {
+    let traces = client
+        .search(&format!("{{ }} with (dropped={dropped})"), 1_000_000, 1)
+        .await?;
+    let traces = traces.iter().map(|trace| {
+        let id = TraceId::parse(trace["traceID"].as_str().context("an id")?)?;
+        Ok((
+            id,
+            trace["serviceStats"]["chaos"]["spanCount"]
+                .as_u64()
+                .context("a count")?,
+        ))
+    });
+    traces.collect()
+}
