@@ -7,6 +7,7 @@ installed = .installed-$(firstword $(shell cd tests/services && cat $1 | cksum))
 PYTHON := $(TOOLS)/python/$(call installed,python.py requirements.txt)
 NODE := $(TOOLS)/node_modules/$(call installed,package.json package-lock.json)
 COLLECTOR := $(TOOLS)/collector/$(call installed,collector/*)
+TAIL_SAMPLING := $(TOOLS)/bin/tail-sampling
 VERSITYGW := $(TOOLS)/bin/versitygw
 KAFKA := $(TOOLS)/kafka/$(call installed,pom.xml)
 BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64/x64/)/bin/buf
@@ -87,9 +88,9 @@ bench-control: ## the control plane's figures: long histories, large logs, a clu
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
 
-bench-sampling: ## what deciding and explaining cost; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
+bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## what deciding and explaining cost; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
 	cargo build --locked --release --workspace --bin takt --example sampling
-	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(NEZHA)
+	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(if $(NEZHA),$(NEZHA) $(TAIL_SAMPLING))
 
 bench-generator: ## what metrics from spans cost, for a span and for a series
 	cargo run --locked --release --package takt-generator --example generator
@@ -233,3 +234,7 @@ $(COLLECTOR): | $(PYTHON) $(VERSITYGW)
 	CGO_ENABLED=0 $(GO) build -C tests/services/collector -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o $(abspath $(@D))/collector
 	rm -rf $(TOOLS)/build
 	touch $@
+
+$(TAIL_SAMPLING): $(wildcard data-plane/sampling/examples/sampling/collector/*) | $(PYTHON)
+	CGO_ENABLED=0 $(GO) build -C $(<D) -buildvcs=false -o $(abspath $@)
+	rm -rf $(TOOLS)/build

@@ -12,7 +12,7 @@ use takt_ingest::Refusals;
 use takt_model::{TenantId, TraceId};
 use takt_policy::trace_state::Told;
 use takt_store::Catalogue;
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::{Projection, SpanColumns, reorder};
 use takt_traceql::Static;
 
 use crate::failure::Failure;
@@ -80,7 +80,12 @@ impl Frontend {
     }
 
     /// The spans of a trace that this process can read.
-    async fn spans_of(&self, tenant: &TenantId, id: TraceId) -> Result<Read, Failure> {
+    async fn spans_of(
+        &self,
+        tenant: &TenantId,
+        id: TraceId,
+        projection: &Projection,
+    ) -> Result<Read, Failure> {
         let request = TraceById {
             id,
             window: Window::Everything,
@@ -89,7 +94,7 @@ impl Frontend {
         let window = request.window.range();
         let (sources, running) = self.sources(tenants, window, Some(id)).await?;
         let (fragments, _) = self
-            .fragments(&request, &sources, running.context())
+            .fragments(&request, &sources, projection, running.context())
             .await?;
         let parts = fragments.iter().filter_map(|part| {
             let trace = part.columns.traces.find(id)?;

@@ -253,7 +253,10 @@ async fn stored_trace(
     id: TraceId,
     context: &QueryContext,
 ) -> Result<Option<Part>, Failure> {
-    let Some(fragment) = frontend.stored_fragment(meta, id, context).await? else {
+    let Some(fragment) = frontend
+        .stored_fragment(meta, id, &Projection::All, context)
+        .await?
+    else {
         return Ok(None);
     };
     frontend.inspected(std::slice::from_ref(&meta.tenant), fragment.bytes_read);

@@ -105,7 +105,7 @@ impl Frontend {
         let window = request.window.range();
         let sources = self.sources(&places.here, window, Some(request.id));
         let (sources, running) = others.beside(sources).await?;
-        let fragments = self.fragments(request, &sources, running.context());
+        let fragments = self.fragments(request, &sources, &Projection::All, running.context());
         let (mut fragments, is_complete) = others.beside(fragments).await?;
         let mut missing = running.missing()?;
         let more = self.fragments_elsewhere(request.id, others, &mut missing, running.context());
@@ -177,11 +177,12 @@ impl Frontend {
         began + step.mul_f64(steps)
     }
 
-    /// All parts of a trace. False when blocks outside the window are left that may hold more.
+    /// All parts of a trace, with at least the columns of `projection`. False when blocks outside the window are left that may hold more.
     pub(crate) async fn fragments(
         &self,
         request: &TraceById,
         sources: &Sources,
+        projection: &Projection,
         context: &QueryContext,
     ) -> Result<(Vec<Fragment>, bool), Failure> {
         let (id, window) = (request.id, request.window.range());
@@ -197,7 +198,7 @@ impl Frontend {
         let may_hold = sources.blocks.iter().filter(|meta| meta.may_hold(id));
         let (opened, left): (Vec<_>, Vec<_>) = may_hold.partition(is_opened);
         let stored = opened.into_iter().map(|meta| {
-            let fragment = self.stored_fragment(meta, id, context);
+            let fragment = self.stored_fragment(meta, id, projection, context);
             context.on_block(meta.block, fragment)
         });
         let stored = stored.collect();
@@ -241,6 +242,7 @@ impl Frontend {
         &self,
         meta: &Arc<Meta>,
         id: TraceId,
+        projection: &Projection,
         context: &QueryContext,
     ) -> Result<Option<Fragment>, Failure> {
         let opened = self.store().opened(meta).await?;
@@ -248,7 +250,7 @@ impl Frontend {
             return Ok(None);
         };
         let bytes_read: u64 = opened
-            .ranges(place.group, &Projection::All, Some(place.rows.clone()))?
+            .ranges(place.group, projection, Some(place.rows.clone()))?
             .iter()
             .map(|range| range.end - range.start)
             .sum();
@@ -258,7 +260,7 @@ impl Frontend {
         let (part, turn) = (Some(place.rows), self.workers().turn(context));
         let columns = self
             .store()
-            .columns(&opened, place.group, &Projection::All, part, turn)
+            .columns(&opened, place.group, projection, part, turn)
             .await?;
         let Some(trace) = columns.traces.find(id) else {
             return Err(Failure::Unreadable(format!(

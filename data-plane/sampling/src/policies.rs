@@ -7,11 +7,12 @@ use takt_policy::carried_out;
 use takt_policy::sampling::{PolicyId, Threshold, Verdict, Vote};
 use takt_policy::schedule::Schedule;
 use takt_stored::{PolicySpec, PolicyStage};
-use takt_trace::SpanColumns;
+use takt_trace::{Column, Projection, SpanColumns};
 
 use crate::decision::{Decision, Timing, Weight};
 use crate::features::{Features, Probes};
 use crate::rule::{Ballot, Reader, Rule};
+use crate::span::SpanTest;
 use crate::traffic::{Slot, Traffic};
 
 /// A policy that is not carried out, so that the whole set is not: nothing is dropped because of a set that is known in part.
@@ -157,6 +158,21 @@ impl Policies {
         policies
             .find(|policy| policy.id == id)
             .map(|policy| policy.name.as_str())
+    }
+
+    /// The columns that [`opinions`](Self::opinions) go by: all but the attributes that no policy asks for.
+    #[must_use]
+    pub fn reads(&self) -> Projection {
+        use Column::{
+            Duration, Events, Kind, Links, Name, Parent, ParentId, Resource, Rest, Scope, SpanId,
+            Start, Status,
+        };
+        let fields = [
+            SpanId, ParentId, Parent, Start, Duration, Name, Kind, Status, Resource, Scope, Events,
+            Links, Rest,
+        ];
+        let asked = self.probes.tests.iter().map(SpanTest::reads);
+        asked.fold(Projection::only(fields), Projection::union)
     }
 
     /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep. Worthless once `still` says no.

@@ -5,7 +5,7 @@ use takt_engine::Scope;
 use takt_model::{KINDS, TimeRange};
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
-use takt_trace::{SpanColumns, Status, ValueRef};
+use takt_trace::{Column, Projection, SpanColumns, Status, ValueRef};
 use takt_traceql::Filter;
 
 use crate::matching::{Compare, as_float, number};
@@ -81,6 +81,17 @@ impl SpanTest {
             .map(|row| still().then(|| holds(row)));
         let rows: Vec<bool> = rows.collect::<Option<_>>()?;
         Some(Box::new(move |row| rows[row as usize]))
+    }
+
+    /// What it reads beside the fields that every span has.
+    pub(crate) fn reads(&self) -> Projection {
+        match self {
+            Self::Status(_) | Self::TraceState { .. } | Self::Sampled | Self::Root => {
+                Projection::only([])
+            }
+            Self::Attribute { key, .. } => Projection::only([Column::Attr(key.clone())]),
+            Self::Compare(_) | Self::Ottl(_) | Self::Filter(_) | Self::All(_) => Projection::All,
+        }
     }
 
     fn prepare<'a>(

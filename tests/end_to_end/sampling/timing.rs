@@ -1,6 +1,7 @@
 //! Traces that are decided before they are due, and after.
 
 use bytes::Bytes;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use prost::Message as _;
 use takt_journal::{Append, Local, Logs as _, Topic};
@@ -163,6 +164,89 @@ async fn a_trace_that_was_brought_back_is_billed_and_followed_by_its_late_spans(
         told["restored"] == true && told["revived"].is_null(),
         "{told}"
     );
+}
+
+/// Here the first policy comes between the parts; `make sampling-test` has homes change.
+#[tokio::test]
+async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vetoed() {
+    let dir = directory();
+    let server = start(&dir, &format!("{QUICK}storage: {{ blocklist_poll: 1s }}\n")).await;
+    let of_vetoed = |span| Span {
+        trace_id: vec![2; 16],
+        ..span
+    };
+    send_spans(
+        &server,
+        "single-tenant",
+        vec![span(1, false), of_vetoed(span(1, false))],
+    )
+    .await;
+    let policies = [
+        ("half", "{probabilistic: {share: 50%}}"),
+        (
+            "veto",
+            "{drop: {policies: [{status_code: {status_codes: [ERROR]}}]}}",
+        ),
+    ];
+    sample_by(&server, &policies).await;
+    let value = Some(any_value::Value::BoolValue(true));
+    let attributes = vec![KeyValue {
+        key: "late".to_owned(),
+        value: Some(AnyValue { value }),
+        ..KeyValue::default()
+    }];
+    let second = Span {
+        attributes,
+        ..span(2, false)
+    };
+    send_spans(
+        &server,
+        "single-tenant",
+        vec![second, of_vetoed(span(2, true))],
+    )
+    .await;
+    becomes(&server, "kept", 2).await;
+    // Two more looks.
+    tokio::time::sleep(Duration::from_millis(2500)).await;
+    assert_eq!(
+        server.stored(3, SOON).await.expect("three are kept").spans,
+        3
+    );
+    let count = get(
+        &server,
+        "/api/metrics/query?start=1699999000&end=1700001000&q={}|count_over_time()",
+    )
+    .await;
+    assert_eq!(
+        count["series"][0]["value"].as_f64(),
+        Some(2.0),
+        "others stand for what had a chance: {count}"
+    );
+
+    let create = [
+        "policy",
+        "create",
+        "single-tenant",
+        "--name",
+        "late",
+        "--rule",
+    ];
+    ctl(
+        &server,
+        &[
+            &create[..],
+            &["{boolean_attribute: {key: late, value: true}}"],
+        ]
+        .concat(),
+    );
+    let is_asked = eventually(SOON, || async {
+        let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+        ensure!(told["policies"][2]["effect"] == "keep", "{told}");
+        Ok(())
+    });
+    is_asked
+        .await
+        .expect("attributes that policies ask for are read from blocks");
 }
 
 /// A sampler that went by its own clock would decide each of these on its first span, or wait for all that it reads in one go.

@@ -7,7 +7,7 @@ use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold, Vote};
 use takt_policy::trace_state::Back;
 use takt_sampling::{Anomaly, Policies};
-use takt_trace::SpanColumns;
+use takt_trace::{Projection, SpanColumns};
 
 use super::told;
 use crate::failure::Failure;
@@ -148,12 +148,13 @@ impl Frontend {
             Some(Standing::Waiting) => explained.outcome = Outcome::Waiting,
             None => {}
         }
+        let projection = policies.map_or(Projection::All, Policies::reads);
         for (place, outcome) in [
             (Some(self.clone()), Outcome::Kept),
             (self.dropped(), Outcome::Dropped),
         ] {
             let Some(place) = place else { continue };
-            let read = place.spans_of(tenant, id).await?;
+            let read = place.spans_of(tenant, id, &projection).await?;
             explained.missing.extend(read.missing);
             let Some(spans) = read.spans else { continue };
             explained.found(outcome, &spans, policies);

@@ -15,7 +15,7 @@ use takt_policy::sampling::{PolicyId, Threshold};
 use takt_policy::trace_state::{Back, Told};
 use takt_sampling::Decision;
 use takt_trace::dict::Dict;
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::told;
 use crate::failure::Failure;
@@ -151,10 +151,14 @@ impl Frontend {
             return Ok(None);
         };
         // In this order: a span that goes to both places is kept first.
-        let Some(dropped) = place.spans_of(tenant, id).await?.whole()? else {
+        let Some(dropped) = place
+            .spans_of(tenant, id, &Projection::All)
+            .await?
+            .whole()?
+        else {
             return Ok(None);
         };
-        let kept = self.spans_of(tenant, id).await?;
+        let kept = self.spans_of(tenant, id, &Projection::All).await?;
         let (back, by, kept) = match cause {
             Cause::Asked => (Back::Asked, None, kept.spans),
             Cause::Revived(it) => (it.back(), Some((it.by, it.version)), kept.spans),

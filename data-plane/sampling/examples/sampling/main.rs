@@ -15,6 +15,7 @@ mod sets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +55,7 @@ async fn main() -> ExitCode {
     for (name, set) in [
         ("slow ones and a share", sets::slow_and_share(1000, 0.05)),
         ("50 conditions, each with a budget", sets::conditions(50)),
-        ("diversity, anomalies and a share", sets::unusual(0.05)),
+        ("diversity, anomalies and a share", sets::unusual(0.05, 1)),
     ] {
         let (rate, bytes) = cost(&corpus, &set);
         println!("| {name} | {rate:.0} | {bytes:.1} |");
@@ -63,13 +64,14 @@ async fn main() -> ExitCode {
         }
     }
     seem_complete(&corpus);
-    if let Some(directory) = std::env::args_os().nth(2)
-        && !faults::compare(directory.as_ref())
+    let arguments: Vec<PathBuf> = std::env::args_os().skip(1).map(Into::into).collect();
+    if let [_, directory, collector] = &arguments[..]
+        && !faults::compare(directory, collector)
     {
         exit = ExitCode::FAILURE;
     }
-    if let Some(takt) = std::env::args_os().nth(1)
-        && index::explain(takt.as_ref(), &corpus).await > Duration::from_millis(5)
+    if let Some(takt) = arguments.first()
+        && index::explain(takt, &corpus).await > Duration::from_millis(5)
     {
         exit = ExitCode::FAILURE;
     }

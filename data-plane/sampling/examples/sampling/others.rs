@@ -1,21 +1,64 @@
-//! Other samplers, by what their documentation says that they do. Both return what they keep of a stream.
+//! Other samplers. Both return what they keep of a stream.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use serde_json::json;
+use takt_model::TraceId;
+use takt_trace::encode::trace_proto;
 
 use crate::faults::{Stream, Trace};
 
-/// The Collector's `tail_sampling` with the policies `latency` and `probabilistic`.
-pub(crate) fn collector(traces: &[Trace], stream: &Stream, millis: u64, share: f64) -> Vec<usize> {
-    let mut random = StdRng::seed_from_u64(1);
-    let all = stream.iter().map(|(_, at)| *at);
-    all.filter(|at| random.random_bool(share) || traces[*at].nanos > millis * 1_000_000)
+/// The Collector's `tail_sampling` with the policies `latency` and `probabilistic`, in the `program` of the directory `collector`.
+pub(crate) fn collector(
+    program: &Path,
+    traces: &mut [Trace],
+    stream: &Stream,
+    millis: u64,
+    percent: u32,
+) -> Vec<usize> {
+    let config = json!({ "decision_wait": "1s", "num_traces": stream.len(), "policies": [
+        { "name": "slow", "type": "latency", "latency": { "threshold_ms": millis } },
+        { "name": "rest", "type": "probabilistic", "probabilistic": { "sampling_percentage": percent } },
+    ] });
+    let (told, mut command) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        Command::new(program),
+    );
+    command
+        .arg(config.to_string())
+        .stdin(Stdio::piped())
+        .stdout(told.reopen().unwrap());
+    let (mut process, mut random, mut sent) = (
+        command.spawn().unwrap(),
+        StdRng::seed_from_u64(1),
+        BTreeMap::new(),
+    );
+    for (_, at) in stream {
+        let columns = &mut traces[*at].columns;
+        columns.traces.id[0] = TraceId(random.random());
+        sent.insert(columns.traces.id[0], *at);
+        let request = trace_proto(columns, &columns.rows_of(0).collect::<Vec<_>>());
+        let length = u32::try_from(request.len()).unwrap().to_be_bytes();
+        process
+            .stdin
+            .as_mut()
+            .unwrap()
+            .write_all(&[&length[..], &request].concat())
+            .unwrap();
+    }
+    assert!(process.wait().unwrap().success());
+    let kept = std::fs::read_to_string(told).unwrap();
+    kept.lines()
+        .map(|id| sent[&TraceId::parse(id).unwrap()])
         .collect()
 }
 
-/// Refinery's `DynamicSampler` with service and span name as its fields. Every 30 seconds the goal is divided among the keys by the logarithms
+/// Refinery's `DynamicSampler` as it is documented, with service and span name as its fields. Every 30 seconds the goal is divided among the keys by the logarithms
 /// of their spans, and what one does not need goes to the others; a key that is new is kept.
 pub(crate) fn refinery(traces: &[Trace], stream: &Stream, one_in: f64) -> Vec<usize> {
     let (mut random, mut kept) = (StdRng::seed_from_u64(1), Vec::new());

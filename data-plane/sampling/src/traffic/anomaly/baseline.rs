@@ -297,17 +297,44 @@ impl Count {
 }
 
 impl Histogram {
-    fn add(&mut self, micros: u32) {
-        let below_third_bit = u32::MAX.unbounded_shr(micros.leading_zeros() + 3);
-        *self.0.entry(micros | below_third_bit).or_default() += 1.0;
+    /// The bits in which the values of a bucket differ.
+    fn low_bits(micros: u32) -> u32 {
+        u32::MAX.unbounded_shr(micros.leading_zeros() + 3)
     }
 
+    fn add(&mut self, micros: u32) {
+        *self.0.entry(micros | Self::low_bits(micros)).or_default() += 1.0;
+    }
+
+    /// As if values were spread evenly over their bucket. Its bound may be a quarter too high, and much that is slow lies in between.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "within a bucket"
+    )]
     fn quantile(&self, quantile: f64) -> u64 {
         let mut above = self.0.values().sum::<f64>() * (1.0 - quantile);
-        let bucket = self.0.iter().rfind(|(_, count)| {
-            above -= **count;
-            above < 0.0
-        });
-        bucket.map_or(0, |(bound, _)| u64::from(*bound))
+        for (bound, count) in self.0.iter().rev() {
+            if above < *count {
+                let below_bound = f64::from(Self::low_bits(*bound)) * above / count;
+                return u64::from(*bound) - below_bound as u64;
+            }
+            above -= count;
+        }
+        0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantiles_are_finer_than_buckets() {
+        let mut histogram = Histogram::default();
+        (0..1280).for_each(|at| histogram.add(at * 1024));
+        for (quantile, expected) in [(0.5, 640 * 1024), (0.85, 1088 * 1024)] {
+            assert!(histogram.quantile(quantile).abs_diff(expected) < 1024);
+        }
     }
 }
