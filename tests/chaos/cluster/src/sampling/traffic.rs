@@ -28,6 +28,8 @@ const TICK: Duration = Duration::from_millis(250);
 const TRACES: u64 = 10;
 const SPANS: u64 = 3;
 const APART: u64 = 4;
+/// Traces that are not found are asked about one by one, once they are no more than so many.
+const MOST_WAITING: u64 = 400;
 /// Seconds since the Unix epoch.
 const START: u64 = 1_700_000_000;
 /// So many traces in a row are of one kind.
@@ -154,6 +156,11 @@ impl Traffic {
         sleep(TICK).await;
         let sent = self.whole();
         let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
+        let found = (kept.len() + dropped.len()) as u64;
+        ensure!(
+            found + sent / 50 + MOST_WAITING > sent,
+            "{found} of {sent} traces are found"
+        );
         let mut sums = BTreeMap::<String, u64>::new();
         for number in 0..sent {
             let outcome = match id(number) {
