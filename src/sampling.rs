@@ -129,7 +129,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
                 spans += number(&answer.body, "spans");
             }
             match restored {
-                0 => "nothing to bring back: no such trace is among the dropped ones alone\n"
+                0 => "nothing to bring back: it is kept already, or not among the dropped ones; `takt sampling explain` tells which\n"
                     .to_owned(),
                 1 => format!("1 trace brought back, with {spans} spans\n"),
                 _ => format!("{restored} traces brought back, with {spans} spans\n"),

@@ -167,6 +167,11 @@ pub(super) fn simulated(body: &Value) -> String {
         let (kept, alone) = (number(policy, "kept"), number(policy, "alone"));
         let name = text(policy, "name");
         let _infallible = match (kept, number(policy, "dropped")) {
+            _ if policy["isHead"] == true => writeln!(out, "  {name}: is for SDKs, and not tried"),
+            _ if policy["would"].is_number() => {
+                let would = number(policy, "would");
+                writeln!(out, "  {name}: is a shadow, and would decide {would}")
+            }
             (_, 0) => writeln!(out, "  {name}: keeps {kept}, {alone} of them alone"),
             (0, dropped) => writeln!(out, "  {name}: drops {dropped}"),
             (_, dropped) => writeln!(out, "  {name}: keeps {kept}, drops {dropped}"),

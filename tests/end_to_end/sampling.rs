@@ -378,6 +378,16 @@ async fn dropped_traces_stay_for_a_while() {
         traces.expect("a number")
     });
     assert_eq!(rows, [kept; 2], "{told}");
+    let shadow = "{policies: [{spec: {name: all, shadow: true, rule: {always_sample: {}}}}]}";
+    std::fs::write(file, shadow).expect("a file");
+    let told = ctl_sampling(&server, &["simulate", file, "--since", "87600h"]);
+    assert!(
+        told.contains(&format!(
+            "all: is a shadow, and would decide {}\n",
+            sent.len()
+        )),
+        "{told}"
+    );
     let rest = ctl_sampling(&server, &["restore", "--query", "{ }", "--since", "87600h"]);
     assert!(
         rest.ends_with(&format!(" {} spans\n", all_dropped - of.spans)),

@@ -206,7 +206,7 @@ impl<S: Source> Worker<S> {
         }
     }
 
-    /// Meanwhile no dropped trace is brought back.
+    /// Meanwhile this process brings no dropped trace back.
     async fn hold_restores(&self, tenant: &TenantId) -> tokio::sync::OwnedMutexGuard<()> {
         self.parts.lanes.restoring(tenant).lock_owned().await
     }

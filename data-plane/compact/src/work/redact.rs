@@ -70,7 +70,8 @@ impl<S: Source> Worker<S> {
             Arc::new(found)
         };
         let mut ended = Ok(());
-        for place in &places {
+        // The dropped first: another process that brings them back meanwhile looks afterwards whether they are still there.
+        for place in places.iter().rev() {
             ended = ended.and(if job.dry_run {
                 place.ensure_all_were_read(tenant, &result, "found").await
             } else {

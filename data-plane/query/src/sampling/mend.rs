@@ -12,6 +12,7 @@ use takt_follower::Role;
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId};
 use takt_peers::Seat;
+use tokio::time::Instant;
 
 use super::restore::Cause;
 use crate::failure::Failure;
@@ -20,6 +21,8 @@ use crate::frontend::Frontend;
 /// Parts of a trace are looked for in the blocks of so long a time. Samplers remember their decisions no longer.
 const LOOK_BACK: Duration = Duration::from_secs(2 * 3600);
 const TENANTS_AT_ONCE: usize = 4;
+/// After so long no further block of a tenant is begun until the next look.
+const LONGEST_TURN: Duration = Duration::from_secs(60);
 /// So many traces are brought back before others who want that have their turn.
 const TRACES_AT_ONCE: usize = 500;
 
@@ -93,19 +96,35 @@ impl Frontend {
             }
         }
         let mut compared: Compared = blocks.iter().map(|it| it.meta.block).collect();
-        for (meta, numbers) in takt_kit::blocking(move || in_both(&blocks)).await {
-            if let Err(error) = self.mend_from(&dropped, &meta, &numbers).await {
+        let found = takt_kit::blocking(move || in_both(&blocks)).await;
+        let ends = Instant::now() + LONGEST_TURN;
+        for (meta, numbers) in found {
+            let mended = match Instant::now() < ends {
+                true => self.mend_from(&dropped, &meta, &numbers).await,
+                false => Ok(false),
+            };
+            if !mended.unwrap_or_else(|error| {
                 tracing::warn!(%tenant, block = %meta.block, %error, "traces are kept in part; it is tried again");
+                false
+            }) {
                 compared.remove(&meta.block);
             }
         }
         Ok(compared)
     }
 
-    async fn mend_from(&self, dropped: &Self, meta: &Meta, numbers: &[u64]) -> Result<(), Failure> {
+    /// False if it is not done: nobody else is to wait for a redaction.
+    async fn mend_from(
+        &self,
+        dropped: &Self,
+        meta: &Meta,
+        numbers: &[u64],
+    ) -> Result<bool, Failure> {
         let traces = dropped.store().opened(meta).await?.numbered(numbers);
         for traces in traces.chunks(TRACES_AT_ONCE) {
-            let _alone = self.lanes().restoring(&meta.tenant).lock_owned().await;
+            let Ok(_alone) = self.lanes().restoring(&meta.tenant).try_lock_owned() else {
+                return Ok(false);
+            };
             // Nothing is written for one who is being purged.
             if self.view().admit(&meta.tenant).is_ok() {
                 let traces = traces.iter().map(|(id, _)| (*id, Cause::Split));
@@ -113,7 +132,7 @@ impl Frontend {
                 self.metrics().mended.inc_by(restored.traces as u64);
             }
         }
-        Ok(())
+        Ok(true)
     }
 }
 

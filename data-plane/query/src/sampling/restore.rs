@@ -12,7 +12,7 @@ use takt_kit::Tasks;
 use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold};
-use takt_policy::trace_state::{Back, Told};
+use takt_policy::trace_state::{self, Back, Told};
 use takt_sampling::Decision;
 use takt_trace::dict::Dict;
 use takt_trace::{Projection, SpanColumns, reorder};
@@ -159,21 +159,14 @@ impl Frontend {
             return Ok(None);
         };
         let kept = self.spans_of(tenant, id, &Projection::All).await?;
-        let (back, by, kept) = match cause {
-            Cause::Asked => (Back::Asked, None, kept.spans),
-            Cause::Revived(it) => (it.back(), Some((it.by, it.version)), kept.spans),
+        let (why, kept) = match cause {
+            Cause::Asked => (Why::ASKED, kept.spans),
+            Cause::Revived(decision) => (Why::revived(&decision), kept.spans),
             Cause::Split => {
-                let Some(kept) = kept.whole()? else {
-                    return Ok(None);
-                };
-                let first = told(&kept, 0).min_by_key(|told| told.at);
-                match first.and_then(|told| told.back) {
-                    Some(Back::Asked) => (Back::Asked, None, Some(kept)),
-                    _ if told(&dropped, 0).any(|told| is_vetoed(&told)) => return Ok(None),
-                    _ => {
-                        let by = first.map_or((None, 0), |told| (told.by, told.version));
-                        (Back::Revived, Some(by), Some(kept))
-                    }
+                let kept = kept.whole()?;
+                match kept.as_ref().and_then(|kept| Why::split(kept, &dropped)) {
+                    Some(why) => (why, kept),
+                    None => return Ok(None),
                 }
             }
         };
@@ -189,49 +182,153 @@ impl Frontend {
                 reorder::pick(&both, &rows)
             }
         };
-        mark(&mut spans, back, by);
+        why.mark(&mut spans);
         Ok(Some(spans))
     }
 
+    /// Writes a block, and takes it back if what it was made from has been taken out meanwhile, by another process. That one takes
+    /// the dropped spans first: so either it finds this block afterwards, or this finds them gone.
     async fn put(&self, tenant: &TenantId, parts: Vec<SpanColumns>) -> Result<(), Failure> {
         let bytes = parts.iter().flat_map(|part| &part.traces.bytes).sum();
-        let spec = Spec::new(takt_kit::ids::block(&**self.clock()), tenant.clone());
+        let ids: Vec<_> = parts
+            .iter()
+            .flat_map(|part| &part.traces.id)
+            .copied()
+            .collect();
+        let block = takt_kit::ids::block(&**self.clock());
+        let spec = Spec::new(block, tenant.clone());
         let encoded =
             takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
         let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
         self.store().put_block(&encoded).await?;
+        if let Err(failure) = self.ensure_still_dropped(tenant, &ids).await {
+            // Others may have listed it. Of a tenant who is being purged nobody reads, and nothing is to be written.
+            if self.view().admit(tenant).is_ok()
+                && let Err(error) = self.catalogue().replace(tenant, None, vec![block]).await
+            {
+                tracing::warn!(%tenant, %block, %error, "it is not noted that a block is taken back");
+            }
+            self.store().delete_block(tenant, block).await?;
+            return Err(failure);
+        }
         self.catalogue().add(encoded.meta);
         if let Some(bill) = self.bill(std::slice::from_ref(tenant)) {
             bill.add(Dimension::KeptBytes, bytes);
         }
         Ok(())
     }
-}
 
-/// Whether a policy dropped it, rather than none kept it.
-fn is_vetoed(told: &Told) -> bool {
-    told.by.is_some() && told.threshold == Threshold::NEVER
-}
-
-/// `by` is the policy that keeps them now, with the version of its set.
-fn mark(spans: &mut SpanColumns, back: Back, by: Option<(Option<PolicyId>, u64)>) {
-    let mut states = Dict::default();
-    for code in (0..).take(spans.trace_states.len()) {
-        let state = spans.trace_states.text(code);
-        let marked = Told::of(state).map(|told| {
-            let (by, version) = by.unwrap_or((told.by, told.version));
-            Told {
-                back: Some(back),
-                by,
-                version,
-                ..told
+    async fn ensure_still_dropped(
+        &self,
+        tenant: &TenantId,
+        ids: &[TraceId],
+    ) -> Result<(), Failure> {
+        let Some(place) = self.dropped() else {
+            return Ok(());
+        };
+        let stored = place.catalogue().refresh(tenant).await?;
+        for id in ids {
+            if !stored.metas.iter().any(|meta| meta.may_hold(*id))
+                && place
+                    .spans_of(tenant, *id, &Projection::All)
+                    .await?
+                    .spans
+                    .is_none()
+            {
+                return Err(Failure::Unreadable(format!(
+                    "trace {id} was deleted while it was being brought back; ask again for the others"
+                )));
             }
-        });
-        states.push(
-            marked
-                .map_or_else(|| state.to_owned(), |told| told.within(state))
-                .as_bytes(),
-        );
+        }
+        Ok(())
     }
-    spans.trace_states = states;
+}
+
+/// What spans say of why they are back.
+#[derive(Debug)]
+struct Why {
+    back: Back,
+    /// The policy that keeps them now, and the version of its set.
+    by: Option<(Option<PolicyId>, u64)>,
+    /// The chance by which they are here, if they had none of their own.
+    threshold: Threshold,
+}
+
+impl Why {
+    const ASKED: Self = Self {
+        back: Back::Asked,
+        by: None,
+        threshold: Threshold::ALWAYS,
+    };
+
+    fn revived(decision: &Decision) -> Self {
+        Self {
+            back: decision.back(),
+            by: Some((decision.by, decision.version)),
+            ..Self::ASKED
+        }
+    }
+
+    /// They follow the part that is kept, unless a policy has dropped them.
+    fn split(kept: &SpanColumns, dropped: &SpanColumns) -> Option<Self> {
+        let first = told(kept, 0).min_by_key(|told| told.at);
+        if first.is_some_and(|told| told.back == Some(Back::Asked)) {
+            return Some(Self::ASKED);
+        }
+        let is_vetoed = |told: Told| told.by.is_some() && told.threshold == Threshold::NEVER;
+        let by_chance = first.filter(|told| told.back.is_none());
+        (!told(dropped, 0).any(is_vetoed)).then(|| Self {
+            back: Back::Revived,
+            by: Some(first.map_or((None, 0), |told| (told.by, told.version))),
+            threshold: by_chance.map_or(Threshold::ALWAYS, |told| told.threshold),
+        })
+    }
+
+    fn mark(&self, spans: &mut SpanColumns) {
+        let mut states = Dict::default();
+        for code in (0..).take(spans.trace_states.len()) {
+            states.push(self.marked(spans.trace_states.text(code)).as_bytes());
+        }
+        spans.trace_states = states;
+    }
+
+    fn marked(&self, state: &str) -> String {
+        let Some(told) = Told::of(state) else {
+            return state.to_owned();
+        };
+        let (by, version) = self.by.unwrap_or((told.by, told.version));
+        let told = Told {
+            back: Some(self.back),
+            by,
+            version,
+            ..told
+        };
+        if told.is_weightless()
+            || self.threshold <= trace_state::threshold(state).unwrap_or(Threshold::ALWAYS)
+        {
+            return told.within(state);
+        }
+        told.within(&trace_state::with_threshold(state, Some(self.threshold)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spans_that_had_no_chance_of_their_own_weigh_as_the_part_that_was_kept() {
+        let why = Why {
+            back: Back::Revived,
+            by: Some((Some(PolicyId(2)), 3)),
+            threshold: Threshold::parse("c").unwrap(),
+        };
+        for (dropped, back) in [
+            ("takt=at:1", "takt=at:1;p:2;v:3;back:late,ot=th:c"),
+            ("takt=at:1,ot=th:e", "takt=at:1;p:2;v:3;back:late,ot=th:e"),
+            ("takt=at:1;th:f", "takt=at:1;th:f;p:2;v:3;back:late"),
+        ] {
+            assert_eq!(why.marked(dropped), back);
+        }
+    }
 }

@@ -12,6 +12,7 @@ use takt_policy::sampling::PolicyId;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
 use takt_sampling::{Decision, Policies};
 use takt_wire::takt::admin::v1::{PolicySet, TraceCounts};
+use takt_wire::takt::control::log::v1::PolicyStage;
 
 use super::trial::{Trace, counts, scaled};
 use crate::failure::Failure;
@@ -49,9 +50,15 @@ struct Kind {
     part: Part,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct OfPolicy {
     name: String,
+    /// It is for SDKs, and not tried.
+    is_head: bool,
+    /// Of a shadow: how many it would keep or drop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    would: Option<u64>,
     kept: u64,
     /// Of those, what no other keeps.
     alone: u64,
@@ -88,20 +95,20 @@ impl Frontend {
         set: Bytes,
     ) -> Result<Simulated, Failure> {
         let tenant = self.one(tenants)?;
-        let (tried, names) = takt_kit::blocking(move || read(&set)).await?;
+        let (tried, policies) = takt_kit::blocking(move || read(&set)).await?;
         let now = self.view().sampling.of(tenant).cloned().unwrap_or_default();
         self.trial(
             tenant,
             window,
             vec![Arc::new(tried), now],
-            |traces, share| Simulated::of(traces, names, share),
+            |traces, share| Simulated::of(traces, policies, share),
         )
         .await
     }
 }
 
-/// The policies of an encoded set, and their names. Those that are not there yet have no number, so their place is one.
-fn read(set: &[u8]) -> Result<(Policies, Vec<String>), Invalid> {
+/// The policies of an encoded set, and each with nothing counted yet. Those that are not there yet have no number, so their place is one.
+fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
     let too_large = || {
         Invalid::rule(format!(
             "a set has at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
@@ -128,11 +135,17 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<String>), Invalid> {
     }
     let policies = Policies::for_backtest((1..).map(PolicyId).zip(specs()));
     let policies = policies.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
-    Ok((policies, specs().map(|spec| spec.name.clone()).collect()))
+    let each = specs().map(|spec| OfPolicy {
+        name: spec.name.clone(),
+        is_head: spec.stage() == PolicyStage::Head,
+        would: spec.shadow.then_some(0),
+        ..OfPolicy::default()
+    });
+    Ok((policies, each.collect()))
 }
 
 impl Simulated {
-    fn of(traces: &[Trace], names: Vec<String>, share: f64) -> Self {
+    fn of(traces: &[Trace], policies: Vec<OfPolicy>, share: f64) -> Self {
         let all = |part| scaled(part, 1.0 / share);
         let amount = |of: TraceCounts| Amount {
             traces: all(of.traces),
@@ -153,7 +166,10 @@ impl Simulated {
             .iter()
             .map(|trace| trace.outcomes[0].decision)
             .filter(Decision::is_vetoed);
-        let policies = (1..).map(PolicyId).zip(names).map(|(id, name)| {
+        let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {
+            let would = traces
+                .iter()
+                .filter(|it| it.outcomes[0].shadows.contains(&id));
             let own = kept_by(0)
                 .map(|trace| &trace.outcomes[0].kept_by)
                 .filter(|policies| policies.contains(&id));
@@ -161,13 +177,14 @@ impl Simulated {
                 (kept + 1, alone + u64::from(policies.len() == 1))
             });
             OfPolicy {
-                name,
+                would: policy.would.map(|_| all(would.count() as u64)),
                 kept: all(kept),
                 alone: all(alone),
                 dropped: all(vetoes
                     .clone()
                     .filter(|decision| decision.by == Some(id))
                     .count() as u64),
+                ..policy
             }
         });
         let kinds = kinds(traces)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use takt_block::Meta;
 use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_policy::trace_state::{self, Told};
 use takt_sampling::{Backtest, Outcome, Policies};
 use takt_trace::SpanColumns;
 use takt_wire::takt::admin::v1::TraceCounts;
@@ -162,6 +163,28 @@ fn spans_within(meta: &Meta, start: UnixNano, end: UnixNano) -> u64 {
     )
 }
 
+/// Without what a sampler has written into trace states.
+fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
+    let codes = columns
+        .rows_of(trace)
+        .filter_map(|row| columns.trace_state.get(row));
+    let written = codes.map(|code| {
+        let state = columns.trace_states.text(code);
+        let Some(told) = Told::of(state) else {
+            return 0;
+        };
+        let is_own = trace_state::threshold(state) == Some(told.threshold);
+        let own =
+            |member: &&str| member.starts_with("takt=") || is_own && member.starts_with("ot=th:");
+        state
+            .split(',')
+            .filter(own)
+            .map(|member| member.len() as u64 + 1)
+            .sum()
+    });
+    columns.traces.bytes[trace as usize].saturating_sub(written.sum())
+}
+
 impl Trial {
     fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Self {
         let mut within = Vec::new();
@@ -180,7 +203,7 @@ impl Trial {
             let summary = columns.summary(ordinal);
             let trace = self.traces.entry(summary.id).or_default();
             trace.spans += u64::from(columns.traces.spans[ordinal as usize]);
-            trace.bytes += columns.traces.bytes[ordinal as usize];
+            trace.bytes += bytes_as_sent(columns, ordinal);
             trace.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
             if summary.root_start.is_some() {
                 self.names_bytes += summary.root_service.len() + summary.root_name.len();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use takt_model::TraceId;
 use takt_testkit::{Corpus, Replay, Server};
 use tokio::time::{Instant, sleep};
 
@@ -20,7 +21,7 @@ overrides: { defaults: { ingestion: { rate_limit_bytes: 1GB, burst_size_bytes: 1
 ";
 const ASKED: usize = 2000;
 
-/// Prints what it measures after a restart, when nothing is cached, and returns the 99th percentile.
+/// Prints what it measures after a restart, when nothing is cached, and returns the 99th percentile. One id in ten was never sent.
 pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(takt, dir.path(), CONFIG).await.unwrap();
@@ -49,7 +50,13 @@ pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
     ids.dedup();
     ids.shuffle(&mut StdRng::seed_from_u64(1));
     let (client, mut times) = (server.client(), Vec::new());
-    for id in &ids[..ASKED] {
+    for (at, id) in ids[..ASKED].iter().enumerate() {
+        let was_sent = at % 10 > 0;
+        let id = if was_sent {
+            *id
+        } else {
+            TraceId(id.0.map(|byte| !byte))
+        };
         let began = Instant::now();
         let told = client
             .get(&format!("/api/sampling/explain/{id}"))
@@ -58,7 +65,7 @@ pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
             .json()
             .unwrap();
         times.push(began.elapsed());
-        assert!(told["trace"].is_object(), "{told}");
+        assert_eq!(told["trace"].is_object(), was_sent, "{told}");
     }
     times.sort_unstable();
     let [median, high, worst] = [ASKED / 2, ASKED * 99 / 100, ASKED - 1].map(|at| times[at]);

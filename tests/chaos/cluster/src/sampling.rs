@@ -81,7 +81,16 @@ async fn over_kafka(jars: &Path, dir: &Path, arguments: &Arguments) -> anyhow::R
         Deployment::settled(&door, 2 * PARTITIONS as usize, 1).await?;
         trial.account("twice the partitions").await
     };
-    traffic.during(&door, faults).await
+    traffic.during(&door, faults).await?;
+    // Answers show no span twice, so they cannot tell. A sampler that dies copies its last batch again (ADR 59).
+    let copies = door.metric("takt_live_spans_copies_total").await?;
+    let spans = door.metric("takt_live_spans_appended_total").await?;
+    println!("the live store has read {spans} spans, and {copies} a second time");
+    ensure!(
+        copies * 20 < spans,
+        "samplers copy more than their last batch again"
+    );
+    Ok(())
 }
 
 /// The door is a sampler too, and is spared.

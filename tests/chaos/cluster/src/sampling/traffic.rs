@@ -202,33 +202,38 @@ impl Traffic {
             firsts += u64::from(is_first && !is_kept_anyway);
             mended += u64::from(!spans.contains(&0));
         }
-        let count = [
-            ("q", "{ } | count_over_time() with (extrapolate=false)"),
-            ("start", &START.to_string()),
-            ("end", &(START + 3600).to_string()),
-        ];
-        let count = client
-            .get_with("/api/metrics/query", &count)
-            .await?
-            .json()?;
-        let (counted, spans) = (
-            count["series"][0]["value"].as_f64(),
-            SPANS * kept.len() as u64,
-        );
+        let (counted, spans) = (count(client, false).await?, SPANS * kept.len() as u64);
         ensure!(
-            counted == Some(spans as f64),
-            "{spans} spans count as {counted:?}"
+            counted.total_cmp(&(spans as f64)).is_eq(),
+            "{spans} spans count as {counted}"
+        );
+        let weighed =
+            count(client, true).await? / (SPANS * (self.whole() - self.whole() / 50)) as f64;
+        ensure!(
+            (0.88..1.12).contains(&weighed),
+            "weighed, spans count as {weighed} of those that came"
         );
         ensure!(
             mended > 0,
             "no trace was judged in two parts, so this has shown too little"
         );
         Ok(format!(
-            "{} of {} traces are kept, as without faults, each whole and once: {firsts} as the first of their kind, {mended} after a part was dropped",
+            "{} of {} traces are kept, as without faults, each whole: {firsts} as the first of their kind, {mended} after a part was dropped; weighed, spans count as {weighed:.3} of those that came",
             kept.len(),
             self.whole()
         ))
     }
+}
+
+async fn count(client: &Client, weighed: bool) -> anyhow::Result<f64> {
+    let query = format!("{{ }} | count_over_time() with (extrapolate={weighed})");
+    let (start, end) = (START.to_string(), (START + 3600).to_string());
+    let asked = [("q", &*query), ("start", &start), ("end", &end)];
+    let count = client
+        .get_with("/api/metrics/query", &asked)
+        .await?
+        .json()?;
+    count["series"][0]["value"].as_f64().context("a count")
 }
 
 async fn explain(client: &Client, number: u64) -> anyhow::Result<Value> {
