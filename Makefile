@@ -128,9 +128,8 @@ cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECOND
 	$(CARGO_TARGET_DIR)/debug/takt-chaos cluster --takt $(CARGO_TARGET_DIR)/debug/takt --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(if $(SEED),--seed $(SEED))
 	$(CARGO_TARGET_DIR)/debug/takt-chaos kafka --takt $(CARGO_TARGET_DIR)/debug/takt --jars $(dir $(KAFKA)) --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
-sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers with KILLS kills and a pause: over Kafka with a lag of LAG_SECONDS, then over a bucket
-	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) --jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS)
-	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED))
+sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kills, a pause and a lag of LAG_SECONDS; BUCKET=1 as a cluster without Kafka
+	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) $(if $(BUCKET),,--jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS))
 
 outage-test: chaos ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)

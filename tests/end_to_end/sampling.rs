@@ -363,14 +363,23 @@ async fn dropped_traces_stay_for_a_while() {
     let after = count("{ } | count_over_time() with (extrapolate=false)").await;
     assert!((after - plain - of.spans as f64).abs() < 0.5);
 
+    simulates_what_happened(&server, &sent);
+    let rest = ctl_sampling(&server, &["restore", "--query", "{ }", "--since", "87600h"]);
+    assert!(
+        rest.ends_with(&format!(" {} spans\n", all_dropped - of.spans)),
+        "{rest}"
+    );
+}
+
+fn simulates_what_happened(server: &Server, sent: &BTreeMap<String, Sent>) {
     let set = ctl(
-        &server,
+        server,
         &["policy", "get-policy-set", "single-tenant", "-o", "yaml"],
     );
-    let file = dir.path().join("policies.yaml");
+    let file = server.data("policies.yaml");
     std::fs::write(&file, &set).expect("a file");
     let file = file.to_str().expect("a path");
-    let told = ctl_sampling(&server, &["simulate", file, "--since", "87600h"]);
+    let told = ctl_sampling(server, &["simulate", file, "--since", "87600h"]);
     let kept = sent.values().filter(|trace| trace.kept() > 0).count();
     let rows: [usize; 2] = ["in force", "with these"].map(|name| {
         let row = told.lines().find_map(|line| line.strip_prefix(name));
@@ -380,18 +389,13 @@ async fn dropped_traces_stay_for_a_while() {
     assert_eq!(rows, [kept; 2], "{told}");
     let shadow = "{policies: [{spec: {name: all, shadow: true, rule: {always_sample: {}}}}]}";
     std::fs::write(file, shadow).expect("a file");
-    let told = ctl_sampling(&server, &["simulate", file, "--since", "87600h"]);
+    let told = ctl_sampling(server, &["simulate", file, "--since", "87600h"]);
     assert!(
         told.contains(&format!(
             "all: is a shadow, and would decide {}\n",
             sent.len()
         )),
         "{told}"
-    );
-    let rest = ctl_sampling(&server, &["restore", "--query", "{ }", "--since", "87600h"]);
-    assert!(
-        rest.ends_with(&format!(" {} spans\n", all_dropped - of.spans)),
-        "{rest}"
     );
 }
 

@@ -57,7 +57,7 @@ impl Frontend {
         let traces = traces.map(|id| (*id, Cause::Asked)).collect();
         let tenant = self.one(tenants)?;
         let _alone = self.lanes().restoring(tenant).lock_owned().await;
-        let restored = self.bring_back(tenant, traces).await?;
+        let restored = Box::pin(self.bring_back(tenant, traces)).await?;
         for sampler in self.samplers() {
             ids.iter().for_each(|id| sampler.restored(tenant, *id));
         }
