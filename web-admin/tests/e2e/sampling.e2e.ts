@@ -121,18 +121,18 @@ test("a policy is tried on what came before it is written", async ({ page, start
   }
   await page.goto(`${takt.console}tenants/single-tenant/sampling`);
   const trial = page.getByRole("region", { name: "Trial" });
-  // Until the last of them is decided.
+  // Until the last of them is decided. The day's counts are asked for before the trial is, and not again.
   await expect(async () => {
     await page.reload();
     await trial.getByRole("button", { name: "1 hour" }).click();
     await expect(trial.getByRole("row", { name: "Traces kept 12.5 %" })).toBeVisible({ timeout: 3_000 });
+    await expect(page.getByRole("row", { name: /^errors .* Kept 1 \(12.5 %\)/ })).toBeVisible({ timeout: 3_000 });
   }).toPass();
   await expect(trial.getByText("1 kind of trace vanishes")).toBeVisible();
   await expect(trial.getByText("No error is lost: 1 trace had one.")).toBeVisible();
   await expect(trial.getByRole("row", { name: "errors 1 1" })).toBeVisible();
   await expect(trial.getByText(/^1 of \d patterns of calls is kept/)).toBeVisible();
   await expect(trial.getByText("no prices are agreed")).toBeVisible();
-  await expect(page.getByRole("row", { name: /^errors .* Kept 1 \(12.5 %\)/ })).toBeVisible();
   const billing = createClient(BillingService, adminOf(takt.url, takt.token));
   const [from = ""] = lastMonths(1);
   await billing.updateRateCard({ card: "dear", currency: "EUR", from, list: prices(9_000_000_000n) });
