@@ -24,8 +24,8 @@ use crate::{arrive, decoded, finish, others, record, rows, sets, window};
 
 /// So many seconds before a recorded minute are filled at most.
 const FILLED: u64 = 3600;
-/// The policies that are held against the mark. At a trace a second, each pattern once an hour takes most of a budget of 5 %.
-const JUDGED: &str = "Takt: the same, once a day";
+/// The policies that are held against the mark.
+const JUDGED: &str = "Takt: anomalies, 1 %, and each pattern once an hour, as recommended";
 
 #[derive(Deserialize)]
 struct Row {
@@ -78,11 +78,11 @@ pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
                     "as Refinery documents it: dynamic, one in 20",
                     others::refinery(&traces, &stream, 20.0),
                 ),
+                (JUDGED, run(&mut traces, &stream, &sets::unusual(0.01, 1))),
                 (
-                    "Takt: anomalies, 1 %, and each pattern once an hour, as recommended",
-                    run(&mut traces, &stream, &sets::unusual(0.01, 1)),
+                    "Takt: the same, once a day",
+                    run(&mut traces, &stream, &sets::unusual(0.01, 24)),
                 ),
-                (JUDGED, run(&mut traces, &stream, &sets::unusual(0.01, 24))),
             ] {
                 let score = score(&traces, &stream, &kept);
                 let cells = score.map(|(percent, all)| format!("{percent:.1} % of {all}"));

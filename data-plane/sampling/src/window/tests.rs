@@ -221,22 +221,24 @@ proptest! {
     /// Whenever it is killed, a trace is kept or dropped as if it had not been, and as a whole.
     #[test]
     fn a_restart_changes_nothing(stream in stream(), kills in prop::collection::vec((1..40_usize, 0..4_u8), 0..8)) {
-        let expected = Run::new(&stream, 1000).following_traffic().finish();
-        let mut run = Run::new(&stream, 1000).following_traffic();
-        for (records, when) in kills {
-            (0..records).for_each(|_| run.read());
-            if when > 0 {
-                run.write();
+        for with in [std::convert::identity, Run::following_traffic] {
+            let expected = with(Run::new(&stream, 1000)).finish();
+            let mut run = with(Run::new(&stream, 1000));
+            for &(records, when) in &kills {
+                (0..records).for_each(|_| run.read());
+                if when > 0 {
+                    run.write();
+                }
+                if when > 1 {
+                    run.go_ahead();
+                }
+                if when > 2 {
+                    run.copy();
+                }
+                run.restart();
             }
-            if when > 1 {
-                run.go_ahead();
-            }
-            if when > 2 {
-                run.copy();
-            }
-            run.restart();
+            prop_assert_eq!(run.finish().copied, expected.copied);
         }
-        prop_assert_eq!(run.finish().copied, expected.copied);
     }
 
     /// An error keeps a trace, whenever it comes; each of its spans is there once.

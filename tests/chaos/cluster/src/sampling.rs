@@ -87,7 +87,7 @@ async fn over_kafka(jars: &Path, dir: &Path, arguments: &Arguments) -> anyhow::R
     let spans = door.metric("takt_live_spans_appended_total").await?;
     println!("the live store has read {spans} spans, and {copies} a second time");
     ensure!(
-        copies * 3 < spans,
+        copies * 8 < spans,
         "samplers copy much of what they keep twice"
     );
     Ok(())
