@@ -94,12 +94,13 @@ pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Re
                         .into();
                 }
                 // Who writes 0.3 or 30 does not mean billionths, and would keep nothing.
-                (Kind::Uint32, Value::Number(number)) if is_share(field.name()) => ensure!(
-                    number
-                        .as_u64()
-                        .is_some_and(|billionths| !(1..=100).contains(&billionths)),
-                    "`{name}`: write a share in percent, such as `30%`; a bare {number} would be billionths"
-                ),
+                (Kind::Uint32, Value::Number(_) | Value::String(_)) if is_share(field.name()) => {
+                    let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+                    ensure!(
+                        billionths.is_some_and(|billionths| !(1..=100).contains(&billionths)),
+                        "`{name}`: write a share in percent, such as `30%`; a bare {value} would be billionths"
+                    );
+                }
                 _ => {}
             }
         }
@@ -222,7 +223,7 @@ mod tests {
         assert_eq!(spelled("3%".into()).unwrap(), 30_000_000);
         assert_eq!(spelled("0.00000001%".into()).unwrap(), 1);
         assert_eq!(spelled(30_000_000.into()).unwrap(), 30_000_000);
-        for meant in [Value::from(0.3), Value::from(30)] {
+        for meant in [Value::from(0.3), Value::from(30), Value::from("30")] {
             let error = spelled(meant).unwrap_err().to_string();
             assert!(error.contains("such as `30%`"), "{error}");
         }

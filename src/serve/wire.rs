@@ -262,6 +262,7 @@ fn dropped(settings: &Settings) -> LaneSettings {
 fn sampler(settings: &Settings) -> takt_sampling::Settings {
     takt_sampling::Settings {
         wait: settings.ingest.decision_wait,
+        longest_wait: settings.ingest.max_decision_wait,
         most_bytes: settings.server.max_memory.as_usize() / SAMPLER_SHARE,
         remembered: DECISIONS_REMEMBERED,
     }

@@ -19,7 +19,7 @@ pub fn has_a_say(spec: &PolicySpec) -> bool {
 #[must_use]
 pub fn missing(spec: &PolicySpec) -> Option<&'static str> {
     if spec.stage() == PolicyStage::Head {
-        let more = "telling SDKs more than a share by exact `service.name` and `name`, or a rate by `service.name`,";
+        let more = "telling SDKs more than a share or a rate by exact `service.name` and `name`";
         return HeadRule::of(spec).is_none().then_some(more);
     }
     spec.rule.as_ref().and_then(of_rule)

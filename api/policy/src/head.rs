@@ -19,11 +19,18 @@ pub struct Head(Vec<(Schedule, HeadRule)>);
 /// What the SDKs of one service are to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Strategy {
+    /// With the operations that no policy names.
+    pub rest: Quota,
+    /// By the name of their first span.
+    pub operations: BTreeMap<String, Quota>,
+}
+
+/// How many traces an SDK samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Quota {
     pub share: Share,
-    /// So many traces a second each SDK samples whatever the share is.
+    /// So many a second whatever the share is.
     pub per_second: u64,
-    /// Those with a share of their own, by the name of their first span.
-    pub operations: BTreeMap<String, Share>,
 }
 
 #[derive(Debug, Default)]
@@ -79,15 +86,13 @@ impl Head {
                     .collect::<Vec<_>>(),
             )
         };
-        let (share, per_second) = of(None);
         let named = rules
             .iter()
             .filter_map(|rule| rule.operations.as_ref())
             .flatten();
-        let operations = named.map(|name| (name.clone(), of(Some(name)).0)).collect();
+        let operations = named.map(|name| (name.clone(), of(Some(name)))).collect();
         Strategy {
-            share,
-            per_second,
+            rest: of(None),
             operations,
         }
     }
@@ -99,24 +104,23 @@ fn concerns(names: &Option<Vec<String>>, name: Option<&str>) -> bool {
         .is_none_or(|names| names.iter().any(|known| Some(known.as_str()) == name))
 }
 
-/// Share and rate.
-fn union(actions: &[Action]) -> (Share, u64) {
-    let (mut share, mut rate) = (
-        if actions.is_empty() {
-            Share::WHOLE
-        } else {
-            Share::NONE
-        },
-        0,
-    );
+fn union(actions: &[Action]) -> Quota {
+    let of_share = |share| Quota {
+        share,
+        per_second: 0,
+    };
+    if actions.is_empty() {
+        return of_share(Share::WHOLE);
+    }
+    let mut quota = of_share(Share::NONE);
     for action in actions {
         match *action {
-            Action::Share(more) => share = share.max(more),
-            Action::PerSecond(more) => rate = rate.max(more),
-            Action::Drop => return (Share::NONE, 0),
+            Action::Share(more) => quota.share = quota.share.max(more),
+            Action::PerSecond(more) => quota.per_second = quota.per_second.max(more),
+            Action::Drop => return of_share(Share::NONE),
         }
     }
-    (share, rate)
+    quota
 }
 
 impl HeadRule {
@@ -128,9 +132,7 @@ impl HeadRule {
             .max_spans_per_second
             .or(spec.max_bytes_per_second)
             .is_some();
-        let is_rate_of_operation =
-            matches!(rule.action, Some(Action::PerSecond(_))) && rule.operations.is_some();
-        (!has_budget && !is_rate_of_operation).then_some(rule)
+        (!has_budget).then_some(rule)
     }
 
     fn read(&mut self, rule: &PolicyRule) -> Option<()> {

@@ -29,6 +29,8 @@ pub enum Recommendation {
     Slow(u64),
     Share,
     Patterns,
+    /// The same where traffic is too thin for one an hour.
+    DailyPatterns,
     Anomalies,
     HealthChecks,
 }
@@ -36,7 +38,7 @@ pub enum Recommendation {
 impl Recommendation {
     /// All for one idea of what is slow, the most pressing first.
     #[must_use]
-    pub fn all(slow_millis: u64) -> [Self; 8] {
+    pub fn all(slow_millis: u64) -> [Self; 9] {
         [
             Self::Start(slow_millis),
             Self::Errors,
@@ -44,9 +46,20 @@ impl Recommendation {
             Self::Slow(slow_millis),
             Self::Share,
             Self::Patterns,
+            Self::DailyPatterns,
             Self::Anomalies,
             Self::HealthChecks,
         ]
+    }
+
+    /// Examples of patterns are to cost no more than [`Share`](Self::Share) does. One an hour of each would be `hourly` of `all` traces.
+    #[must_use]
+    pub fn of_patterns(hourly: usize, all: usize) -> Self {
+        if hourly * 100 <= all {
+            Self::Patterns
+        } else {
+            Self::DailyPatterns
+        }
     }
 
     /// The one that is displayed so.
@@ -58,7 +71,7 @@ impl Recommendation {
             .find(|one| one.to_string() == id)
     }
 
-    /// Its id without a number.
+    /// Its id without what depends on the traffic.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
@@ -67,7 +80,7 @@ impl Recommendation {
             Self::Debug => "debug",
             Self::Slow(_) => "slow",
             Self::Share => "share",
-            Self::Patterns => "patterns",
+            Self::Patterns | Self::DailyPatterns => "patterns",
             Self::Anomalies => "anomalies",
             Self::HealthChecks => "health-checks",
         }
@@ -118,12 +131,8 @@ impl Recommendation {
                 above_ns: millis * 1_000_000,
                 up_to_ns: None,
             }),
-            Self::Patterns => Rule::Diversity(DiversityRule {
-                window_ns: 3600 * SECOND,
-                per_window: 1,
-                fingerprint: Fingerprint::Edges.into(),
-                attributes: Vec::new(),
-            }),
+            Self::Patterns => patterns(1),
+            Self::DailyPatterns => patterns(24),
             Self::Anomalies => anomalies(),
             Self::HealthChecks => health_checks(),
         };
@@ -134,10 +143,11 @@ impl Recommendation {
 impl fmt::Display for Recommendation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
-        if let Self::Start(millis) | Self::Slow(millis) = self {
-            write!(f, "-{millis}ms")?;
+        match self {
+            Self::Start(millis) | Self::Slow(millis) => write!(f, "-{millis}ms"),
+            Self::DailyPatterns => f.write_str("-daily"),
+            _ => Ok(()),
         }
-        Ok(())
     }
 }
 
@@ -148,6 +158,15 @@ fn message(rule: Rule) -> PolicyRule {
 fn errors() -> Rule {
     Rule::StatusCode(StatusCodeRule {
         status_codes: vec![SpanStatus::Error.into()],
+    })
+}
+
+fn patterns(hours: u64) -> Rule {
+    Rule::Diversity(DiversityRule {
+        window_ns: hours * 3600 * SECOND,
+        per_window: 1,
+        fingerprint: Fingerprint::Edges.into(),
+        attributes: Vec::new(),
     })
 }
 

@@ -25,6 +25,8 @@ pub struct Span {
     pub name: String,
     pub start: u64,
     pub duration: u64,
+    /// 1: sampled, 2: for debugging.
+    pub flags: u64,
     pub references: Vec<Reference>,
     pub tags: Vec<Tag>,
     pub logs: Vec<Log>,
@@ -73,6 +75,9 @@ impl Span {
                 (_, Any::StringValue(it)) if scoped.take(&key, it) => {}
                 _ => scoped.span.attributes.push(attribute(key, value)),
             }
+        }
+        if self.flags & 2 != 0 {
+            scoped.force_sampling();
         }
         request.add(self.process.map(Process::attributes), scoped)
     }

@@ -149,6 +149,14 @@ impl Scoped {
     pub(crate) fn fail(&mut self) {
         self.span.status.get_or_insert_default().code = 2;
     }
+
+    /// Its sender has flagged it for debugging. OTLP has no such flag, and samplers know the attribute from OpenTracing.
+    pub(crate) fn force_sampling(&mut self) {
+        const PRIORITY: &str = "sampling.priority";
+        let attributes = &mut self.span.attributes;
+        attributes.retain(|it| it.key != PRIORITY);
+        attributes.push(attribute(PRIORITY, Any::IntValue(1)));
+    }
 }
 
 fn encoded(attributes: Vec<KeyValue>) -> Vec<u8> {

@@ -53,6 +53,7 @@ pub(crate) struct Span {
     tags: Option<BTreeMap<String, Text>>,
     /// Its client has a span of the same id.
     shared: Option<bool>,
+    debug: Option<bool>,
 }
 
 /// Of `N` bytes, or empty where it cannot be read. In JSON it is hex, of which zeros on the left may be missing.
@@ -140,6 +141,9 @@ impl<'r, 'a> Reader<'r, 'a> {
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
         for new in more.chain(flags.map(|(key, _)| attribute(key, Any::BoolValue(true)))) {
             add_once(&mut scoped.span.attributes, new);
+        }
+        if zipkin.debug == Some(true) {
+            scoped.force_sampling();
         }
         self.request.add(Some(resource), scoped)
     }

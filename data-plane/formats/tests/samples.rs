@@ -65,6 +65,40 @@ fn read(format: Format, bytes: &[u8]) -> Vec<Whole> {
 }
 
 #[test]
+fn a_flag_for_debugging_becomes_the_attribute_that_samplers_know() {
+    let zipkin = |flag| format!(r#"[{{"traceId":"1","id":"1","debug":{}}}]"#, flag > 0);
+    let jaeger = |flag| {
+        let flags = 1 + 2 * flag;
+        format!(
+            r#"{{"traceId":"","spanId":"","startTime":"2026-01-01T00:00:00Z","flags":{flags}}}"#
+        )
+    };
+    for flag in [0, 1] {
+        let flags = 1 + 2 * flag;
+        // The process `a`, and a list of one span.
+        let process = [12, 0, 1, 11, 0, 1, 0, 0, 0, 1, b'a', 0];
+        let spans = [15, 0, 2, 12, 0, 0, 0, 1, 8, 0, 7, 0, 0, 0, flags, 0];
+        let batch = [&process[..], &spans, &[0]].concat();
+        for (format, bytes) in [
+            (Format::ZipkinJson, zipkin(flag).into_bytes()),
+            (Format::ZipkinV1Json, zipkin(flag).into_bytes()),
+            (Format::ZipkinProto, vec![1 << 3 | 2, 2, 12 << 3, flag]),
+            (
+                Format::ZipkinV1Thrift,
+                vec![12, 0, 0, 0, 1, 2, 0, 9, flag, 0],
+            ),
+            (Format::JaegerSpanJson, jaeger(flag).into_bytes()),
+            (Format::JaegerSpanProto, vec![5 << 3, flags]),
+            (Format::JaegerThrift, batch),
+        ] {
+            let (_, _, span) = &read(format, &bytes)[0];
+            let forced = attribute("sampling.priority", Any::IntValue(1));
+            assert_eq!(span.attributes.contains(&forced), flag > 0, "{format:?}");
+        }
+    }
+}
+
+#[test]
 fn each_encoding_of_jaeger_reads_as_the_otlp_it_was_made_from() {
     let otlp = flat(&data("jaeger-pay.otlp.pb"));
     for (format, name) in JAEGER {

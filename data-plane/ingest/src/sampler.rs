@@ -4,7 +4,8 @@
 //! arrivals ──read──► Window ──decisions──► decisions ──then──► arrivals, read again ──kept spans──► spans
 //! ```
 //! Decisions are written down before anything is copied because of them, and each copy says which arrival it is of. So a
-//! restart goes on behind the last copy and decides nothing twice (ADR 49). Spans that are sure to be kept are copied when they are first read (ADR 53).
+//! restart goes on behind the last copy and decides nothing twice (ADR 49). Spans that are sure to be kept are copied when they are first read (ADR 53),
+//! and those of traces that wait longer than others in a third pass (ADR 68).
 //! What is decided, and when, is [`takt_sampling`]'s.
 
 mod allowance;
@@ -15,6 +16,7 @@ mod learned;
 mod metrics;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +27,7 @@ use takt_journal::{Append, AppendError, Batch, Intake, LogId, Offset, ReadError,
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::TenantId;
-use takt_sampling::{Arrival, Window};
+use takt_sampling::{Arrival, Copied, Resumed, Window};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::pick::noted_size;
@@ -36,7 +38,7 @@ use tokio::time::Instant;
 use allowance::Allowances;
 pub use arrivals::Arrivals;
 use checkpoints::{Checkpoints, Recalled};
-use copy::{Copier, Copies, ahead_of};
+use copy::{Copier, Copies, Pass};
 pub use metrics::Metrics;
 
 /// How much is read in one go.
@@ -78,9 +80,9 @@ pub struct Parts {
 pub struct Sampler {
     parts: Parts,
     window: Arc<Mutex<Window>>,
-    /// One past the last arrival that was read, and one past the last of which all that is kept is in the log of spans.
+    /// One past the last arrival that was read, and how far what is kept is in the log of spans.
     read: watch::Sender<Offset>,
-    copied: watch::Sender<Offset>,
+    copied: watch::Sender<Copied>,
     /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
     unsettled: VecDeque<(Offset, usize)>,
     forgotten: watch::Sender<Offset>,
@@ -105,18 +107,27 @@ impl Sampler {
     #[must_use]
     pub fn new(settings: takt_sampling::Settings, parts: Parts) -> (Self, Arrivals) {
         let arrivals = &parts.arrivals;
-        let copied = parts.spans.cuts.copied(arrivals.log.id());
-        let from = copied.max(arrivals.cuts.mark());
+        let (source, end) = (arrivals.log.id(), *arrivals.log.watch().borrow());
+        let copied = |to: &Taken, pass: Pass| to.cuts.copied(pass.origin(source));
+        let from = copied(&parts.spans, Pass::Held).max(arrivals.cuts.mark());
         if let Some(meter) = &parts.meter {
-            meter.follow(arrivals.log.id(), *arrivals.log.watch().borrow());
+            meter.follow(source, end);
         }
-        let ahead = parts.spans.cuts.copied(ahead_of(arrivals.log.id()));
+        let due = [&parts.spans, &parts.dropped].map(|to| copied(to, Pass::Due));
+        let resumed = Resumed {
+            ahead: copied(&parts.spans, Pass::Ahead).0,
+            due: due[0].max(due[1]).0,
+            end: end.0,
+        };
         let learned = parts.learned.as_deref().map(learned::load);
-        let window = Window::new(settings, learned.unwrap_or_default()).ahead_from(ahead.0);
+        let window = Window::new(settings, learned.unwrap_or_default()).resuming(resumed);
         let sampler = Self {
             window: Arc::new(Mutex::new(window)),
             read: watch::Sender::new(from),
-            copied: watch::Sender::new(from),
+            copied: watch::Sender::new(Copied {
+                due: from.0,
+                held: from.0,
+            }),
             unsettled: VecDeque::new(),
             forgotten: watch::Sender::new(from),
             turned: watch::Sender::new(Instant::now()),
@@ -185,6 +196,12 @@ impl Sampler {
         self.save().await;
         self.write(&tasks, |all, window| all.last(window.learned()))
             .await?;
+        let copied = Offset(self.copied.borrow().held);
+        if copied > *self.forgotten.borrow()
+            && let Err(error) = self.parts.arrivals.log.forget(copied).await
+        {
+            tracing::debug!(%error, "the next start reads again what is copied");
+        }
         Ok(())
     }
 
@@ -241,20 +258,22 @@ impl Sampler {
             samplers: self.parts.samplers,
             max_record_bytes: self.parts.arrivals.intake.max_record_bytes(),
         };
-        let copier = self.copier();
+        let copier = self.copier(Pass::Ahead);
         let ahead = takt_kit::spawn_blocking(move || copier.ahead(&arriving.take(records))).await?;
         self.read.send_replace(next);
         Ok(ahead)
     }
 
-    fn copier(&self) -> Copier {
-        let source = self.parts.arrivals.log.id();
+    fn copier(&self, pass: Pass) -> Copier {
+        let origin = pass.origin(self.parts.arrivals.log.id());
         Copier {
             window: Arc::clone(&self.window),
             metrics: self.parts.metrics.clone(),
             view: self.parts.view.load(),
-            source,
-            dropped_from: self.parts.dropped.cuts.copied(source),
+            pass,
+            origin,
+            kept_from: self.parts.spans.cuts.copied(origin),
+            dropped_from: self.parts.dropped.cuts.copied(origin),
             now: self.parts.clock.now(),
         }
     }
@@ -286,42 +305,70 @@ impl Sampler {
         Ok(append(&*self.parts.decisions.intake, records.collect(), tasks).await)
     }
 
-    /// Copies what is kept of the arrivals that are settled. False when the process stops before that.
+    /// Copies what is kept of the arrivals that are settled, and of traces that were held. False when the process stops before that.
     async fn copy(&mut self, tasks: &Tasks) -> Result<bool, SampleError> {
-        let settled = self.window.lock().settled();
-        let settled = Offset(settled.unwrap_or_default());
-        let log = Arc::clone(&self.parts.arrivals.log);
+        let (settled, released, held_until) = {
+            let window = self.window.lock();
+            let (settled, released) = (window.settled(), window.released());
+            (
+                settled.unwrap_or(0),
+                released.unwrap_or(0),
+                window.held_until(),
+            )
+        };
         loop {
-            let from = *self.copied.borrow();
-            if from >= settled {
-                return Ok(true);
+            let Copied { mut due, mut held } = *self.copied.borrow();
+            let (pass, cursor, to) = match released.min(held_until) {
+                _ if due < settled => (Pass::Due, &mut due, settled),
+                to if held < to => (Pass::Held, &mut held, to),
+                _ => break,
+            };
+            match self
+                .copy_some(pass, Offset(*cursor)..Offset(to), tasks)
+                .await?
+            {
+                Some(next) => *cursor = next.0,
+                None => return Ok(false),
             }
-            let mut bytes = 0;
-            for (offset, size) in &self.unsettled {
-                if *offset >= settled || bytes >= BATCH_BYTES {
-                    break;
-                }
-                bytes += size;
-            }
-            let Batch { mut records, next } = log.read(from, bytes).await?;
-            let next = next.min(settled);
-            let read = self.unsettled.partition_point(|(offset, _)| *offset < next);
-            self.unsettled.drain(..read);
-            records.retain(|record| record.offset < settled);
-            let copier = self.copier();
-            let copies = takt_kit::spawn_blocking(move || copier.due(&records));
-            let Copies { kept, dropped } = copies.await?;
-            // The next start reads nothing again that is copied. Reading is ahead by the wait for a decision, so this is seldom.
-            if let Some(meter) = self.parts.meter.as_ref().filter(|_| next > self.metered) {
-                self.metered = *self.read.borrow();
-                meter.write_down().await;
-            }
-            self.keep_dropped(dropped).await;
-            if !append(&*self.parts.spans.intake, kept, tasks).await {
-                return Ok(false);
-            }
-            self.copied.send_replace(next);
+            self.copied.send_replace(Copied { due, held });
         }
+        // Where no trace was held, nothing is read a third time.
+        let held = self.copied.borrow().held.max(released);
+        self.copied.send_modify(|copied| copied.held = held);
+        let done = self.unsettled.partition_point(|(at, _)| at.0 < held);
+        self.unsettled.drain(..done);
+        Ok(true)
+    }
+
+    /// Copies the first of some records, and says where to go on; none when the process stops before that.
+    async fn copy_some(
+        &mut self,
+        pass: Pass,
+        wanted: Range<Offset>,
+        tasks: &Tasks,
+    ) -> Result<Option<Offset>, SampleError> {
+        let (first, mut bytes) = (self.unsettled.partition_point(|it| it.0 < wanted.start), 0);
+        for (offset, size) in self.unsettled.range(first..) {
+            if *offset >= wanted.end || bytes >= BATCH_BYTES {
+                break;
+            }
+            bytes += size;
+        }
+        let log = Arc::clone(&self.parts.arrivals.log);
+        let Batch { mut records, next } = log.read(wanted.start, bytes).await?;
+        let next = next.min(wanted.end);
+        records.retain(|record| record.offset < next);
+        let copier = self.copier(pass);
+        let copies = takt_kit::spawn_blocking(move || copier.settled(&records));
+        let Copies { kept, dropped } = copies.await?;
+        // The next start may read nothing again that is copied. Reading is ahead by the wait for a decision, so this is seldom.
+        if let Some(meter) = self.parts.meter.as_ref().filter(|_| next > self.metered) {
+            self.metered = *self.read.borrow();
+            meter.write_down().await;
+        }
+        self.keep_dropped(dropped).await;
+        let is_copied = append(&*self.parts.spans.intake, kept, tasks).await;
+        Ok(is_copied.then_some(next))
     }
 
     /// What is dropped holds up nothing: where there is no room for it, it is gone.
@@ -353,15 +400,16 @@ impl Sampler {
     /// Lets the logs forget what is of no use any more. When that fails, the next turn tries again.
     async fn forget(&mut self) {
         let (arrivals, decisions) = (&self.parts.arrivals.log, &self.parts.decisions.log);
-        let copied = *self.copied.borrow();
+        let copied = Offset(self.copied.borrow().held);
         if copied <= *self.forgotten.borrow() {
             return;
         }
         let next = *decisions.watch().borrow();
         let of_no_use = self.window.lock().forget(self.parts.clock.now(), next.0);
         let mut forgotten = arrivals.forget(copied).await;
-        if let Some(before) = of_no_use {
-            forgotten = forgotten.and(decisions.forget(Offset(before)).await);
+        // The next start reads arrivals from their mark on, and needs their decisions.
+        if let Some(before) = of_no_use.filter(|_| forgotten.is_ok()) {
+            forgotten = decisions.forget(Offset(before)).await;
         }
         match forgotten {
             Ok(()) => self.forgotten.send_modify(|forgotten| *forgotten = copied),

@@ -29,8 +29,8 @@ const FETCH_WITHIN: Duration = Duration::from_millis(500);
 /// A broker that has not noticed yet that another leads says for a while that a partition ends earlier than it does.
 const SHRUNK_AFTER: Duration = Duration::from_secs(20);
 const VERIFIED_WITHIN: Duration = Duration::from_secs(5);
-/// A sampler reads each record twice.
-const CURSORS: usize = 2;
+/// A sampler reads each record twice, and some a third time.
+const CURSORS: usize = 3;
 
 /// What is known of a partition from its notes.
 #[derive(Debug)]

@@ -16,6 +16,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
@@ -23,7 +24,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use takt_follower::View;
-use takt_journal::{LogId, Note, Offset, Record, Taken};
+use takt_journal::{LogId, Note, Offset, Origin, Record, Taken};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::attribution::attribute;
 use takt_trace::pick::noted_size;
@@ -33,6 +34,9 @@ pub use usage::Dimension;
 
 use costs::Costs;
 use usage::{Counted, Usage};
+
+/// After so long, a low offset is taken for one of a topic that was made anew.
+const COPIES_REMEMBERED: Duration = Duration::from_secs(3600);
 
 /// Counts for one process and its log. Clones are the same meter.
 #[derive(Debug, Clone)]
@@ -95,6 +99,9 @@ struct Counts {
     /// Another log and the same of it: spans that wait for a sampler.
     #[serde(default)]
     arrivals: Option<(Uuid, u64)>,
+    /// The last copy that is counted of each origin: its offset there, and when it was made.
+    #[serde(default)]
+    copies: BTreeMap<Uuid, (u64, u64)>,
     /// The number of the last report; each is an epoch of the source.
     epoch: u64,
     /// The last report, as far as it is not taken.
@@ -110,6 +117,18 @@ impl Counts {
         }
         let arrivals = self.arrivals.as_mut().filter(|(known, _)| *known == log.0);
         arrivals.map(|(_, to)| to)
+    }
+
+    /// False for a copy that a sampler makes again because it could not note the first. The parts of one copy have the same time.
+    fn is_first_copy(&mut self, origin: Origin, made: UnixNano) -> bool {
+        self.copies
+            .retain(|_, (_, then)| made.apart(UnixNano(*then)) < COPIES_REMEMBERED);
+        let this = (origin.offset.0, made.0);
+        let last = self.copies.entry(origin.log.0).or_insert(this);
+        if this.0 > last.0 {
+            *last = this;
+        }
+        *last == this
     }
 }
 
@@ -129,6 +148,7 @@ impl Meter {
             log: log.0,
             counted_to: end.0,
             arrivals: None,
+            copies: BTreeMap::new(),
             epoch: 0,
             reported: Usage::default(),
             next: Usage::default(),
@@ -157,6 +177,7 @@ impl Meter {
             log: spans.log.id().0,
             counted_to: to(spans).0,
             arrivals: Some((arrivals.log.id().0, to(arrivals).0)),
+            copies: BTreeMap::new(),
             epoch: 0,
             reported: Usage::default(),
             next: Usage::default(),
@@ -217,7 +238,9 @@ impl Meter {
         // A copy, or a piece of a request, says what it came as.
         let size = noted_size(&record.body);
         let kept = if is_arrival { 0 } else { size };
-        if record.origin.is_some() {
+        if let Some(origin) = record.origin {
+            let is_first = self.0.counts.lock().is_first_copy(origin, record.received);
+            let kept = if is_first { kept } else { 0 };
             self.took(log, record, view, [(Dimension::KeptBytes.into(), kept)]);
             return;
         }
@@ -355,7 +378,6 @@ fn saved(path: &Path) -> io::Result<Option<Counts>> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use takt_journal::Origin;
 
     use super::*;
 
@@ -422,6 +444,43 @@ mod tests {
             );
             meter.follow(arrivals, Offset(end));
             assert_eq!(meter.0.counts.lock().counted_to(arrivals), Some(&mut 0));
+        }
+    }
+
+    #[test]
+    fn what_a_sampler_copies_again_is_billed_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, log) = (dir.path().join("usage"), LogId(Uuid::from_u128(1)));
+        // Of which log and record there, in which second, and whether it counts.
+        let copies = [
+            (7, 1, 0, true),
+            (7, 2, 0, true),
+            (7, 2, 0, true),
+            (8, 1, 0, true),
+            (7, 1, 9, false),
+            (7, 2, 9, false),
+            (7, 3, 9, true),
+            (7, 0, 4000, true),
+        ];
+        let mut billed = 0;
+        for (offset, (source, at, second, counts)) in (0..).zip(copies) {
+            let meter = Meter::open(&path, log, Offset(0), &mut Registry::default());
+            let record = Record {
+                offset: Offset(offset),
+                tenant: TenantId::single(),
+                received: UnixNano::from_secs(second),
+                origin: Some(Origin {
+                    log: LogId(Uuid::from_u128(source)),
+                    offset: Offset(at),
+                }),
+                body: Bytes::from_static(&[0; 10]),
+            };
+            meter.record(log, &record, 1, &View::default());
+            meter.save_in_file().unwrap();
+            billed += 10 * u64::from(counts);
+            let (_, ranges) = meter.0.counts.lock().next.first();
+            let quantities = ranges.iter().map(|range| range.quantity);
+            assert_eq!(quantities.sum::<u64>(), billed, "copy {offset}");
         }
     }
 

@@ -132,7 +132,7 @@ impl Frontend {
         }
         if sees_all && sources.trace.is_held_back {
             missing.push(
-                "sampling has just kept this trace, and its earlier spans follow within seconds"
+                "sampling has just kept this trace, and its earlier spans follow once they are due"
                     .to_owned(),
             );
         }

@@ -17,6 +17,8 @@ const LONG: u64 = 1 << 60;
 const TIMING_SHIFT: u32 = 58;
 const ASKED_FOR: u64 = 1 << 57;
 const THRESHOLD: u64 = (1 << 57) - 1;
+/// A flag beside the version: another offset follows.
+const HELD: u64 = 1 << 63;
 
 named! {
     /// What a policy did with a trace, or would have done if it were no shadow.
@@ -46,6 +48,15 @@ pub struct Decision {
     pub is_asked_for: bool,
     /// The offset in the log of arrivals from which on spans find it made: they are late, or go ahead.
     pub from: u64,
+    /// Its spans in the records before this offset were passed over while it was held, and are copied in a pass of their own.
+    pub held_until: u64,
+}
+
+/// One past the last record that is copied as it was due, and one past the last of which that is so for held traces too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Copied {
+    pub due: u64,
+    pub held: u64,
 }
 
 /// When a trace was decided. The numbers are those of the log.
@@ -90,6 +101,7 @@ impl Decision {
         timing: Timing::Due,
         is_asked_for: false,
         from: u64::MAX,
+        held_until: 0,
     };
 
     /// The policy that decided, and how.
@@ -107,6 +119,12 @@ impl Decision {
     #[must_use]
     pub fn is_vetoed(&self) -> bool {
         self.timing == Timing::Due && matches!(self.effect(), Some((_, Effect::Dropped)))
+    }
+
+    /// Whether the records that it was made on are all copied.
+    #[must_use]
+    pub fn is_copied(&self, copied: Copied) -> bool {
+        self.from <= copied.due && self.held_until <= copied.held
     }
 
     /// Whether its spans in the record at an offset are copied without waiting.
@@ -197,7 +215,8 @@ pub(crate) fn of_id(trace: TraceId) -> u64 {
     u64::from_be_bytes([0, a, b, c, d, e, f, g])
 }
 
-/// Decisions as a log keeps them: for each the trace (16 bytes), threshold and flags (8), the policy or 0 (4), version (8) and offset (8), little endian.
+/// Decisions as a log keeps them: for each the trace (16 bytes), threshold and flags (8), the policy or 0 (4), version (8) and offset (8), and of one that
+/// was held another offset (8); little endian.
 #[must_use]
 pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
     let mut out = Vec::with_capacity(decisions.len() * BYTES);
@@ -214,8 +233,12 @@ pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
         out.extend_from_slice(&(decision.threshold.get() | flags).to_le_bytes());
         let by = decision.by.map_or(0, |policy| policy.0);
         out.extend_from_slice(&by.to_le_bytes());
-        out.extend_from_slice(&decision.version.to_le_bytes());
+        let held = if decision.held_until > 0 { HELD } else { 0 };
+        out.extend_from_slice(&(decision.version & !HELD | held).to_le_bytes());
         out.extend_from_slice(&decision.from.to_le_bytes());
+        if held > 0 {
+            out.extend_from_slice(&decision.held_until.to_le_bytes());
+        }
     }
     out
 }
@@ -237,6 +260,11 @@ pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, Decision)>, &[u8]) {
             0 => [0, u64::MAX],
             _ => [take(&mut bytes)?, take(&mut bytes)?].map(u64::from_le_bytes),
         };
+        let threshold = Threshold::new(bits & THRESHOLD)?;
+        let held_until = match version & HELD {
+            0 => 0,
+            _ => u64::from_le_bytes(take(&mut bytes)?),
+        };
         let timing = match bits >> TIMING_SHIFT & 3 {
             0 => Timing::Due,
             1 => Timing::Early,
@@ -250,13 +278,14 @@ pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, Decision)>, &[u8]) {
         };
         let decision = Decision {
             is_kept: bits & KEPT != 0,
-            threshold: Threshold::new(bits & THRESHOLD)?,
+            threshold,
             by: (by > 0).then_some(PolicyId(by)),
             weight,
-            version,
+            version: version & !HELD,
             timing,
             is_asked_for: bits & ASKED_FOR != 0,
             from,
+            held_until,
         };
         Some((trace, decision))
     });
@@ -287,6 +316,7 @@ mod tests {
             version: 17,
             timing: Timing::Reviving,
             from: 99,
+            held_until: 42,
             is_asked_for: true,
         };
         let all = [

@@ -37,17 +37,41 @@ pub(crate) struct Features {
     pub(crate) randomness: u64,
     /// The lowest threshold by which somebody has sampled its spans before.
     pub(crate) sampled_by: Threshold,
-    /// The operation of its root span.
-    pub(crate) root: Option<Operation>,
+    /// The operation of its root span or, until that has come, of its earliest.
+    pub(crate) entry: Operation,
+    pub(crate) has_root: bool,
+    pub(crate) held: Option<Box<Held>>,
     /// Bit by bit, which tests a span has satisfied.
     satisfied: Box<[u64]>,
     /// The number of an attribute and the hash of a value, each pair once.
-    values: Box<[(usize, u64)]>,
+    values: Vec<(usize, u64)>,
     pub(crate) rows: Vec<Row>,
     /// It was kept early, and waits only so that policies learn from it.
     pub(crate) is_decided: bool,
     /// Some of its spans were not asked, so it is kept.
     pub(crate) is_unjudged: bool,
+}
+
+/// Of a trace that was due, and waits on for its root.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Held {
+    /// No record before this has a span of it.
+    pub(crate) from: u64,
+    /// Seconds between the one that it began in and the one that it is decided with.
+    pub(crate) waited: u64,
+    /// Its entry operation when it was first due.
+    pub(crate) entry: Operation,
+}
+
+impl Held {
+    /// Of one that was not held yet, as it would begin in a second whose records begin at `from`.
+    pub(crate) fn of(trace: &Features, from: u64) -> Self {
+        trace.held.as_deref().copied().unwrap_or(Self {
+            from,
+            waited: 0,
+            entry: trace.entry,
+        })
+    }
 }
 
 /// The hash of a service and a span's name.
@@ -107,9 +131,11 @@ impl Probes {
             bytes: 0,
             randomness: of_id(id),
             sampled_by: Threshold::NEVER,
-            root: None,
+            entry: 0,
+            has_root: false,
+            held: None,
             satisfied: vec![0; self.tests.len().div_ceil(64)].into(),
-            values: Box::default(),
+            values: Vec::new(),
             rows: Vec::new(),
             is_decided: false,
             is_unjudged: false,
@@ -135,6 +161,13 @@ impl Probed<'_> {
     pub(crate) fn add(&self, trace: &mut Features, row: u32) {
         let (columns, at) = (self.columns, row as usize);
         let (start, duration) = (columns.start[at], columns.duration[at]);
+        let is_root = columns.parent_id[at].is_zero();
+        if is_root {
+            trace.entry = self.operation(row).max(trace.root().unwrap_or(0));
+            trace.has_root = true;
+        } else if !trace.has_root && start < trace.start {
+            trace.entry = self.operation(row);
+        }
         trace.start = trace.start.min(start);
         trace.end = trace.end.max(start.saturating_add(duration));
         trace.spans = trace.spans.saturating_add(1);
@@ -155,10 +188,6 @@ impl Probed<'_> {
             if !trace.has(number) && holds(row) {
                 trace.satisfied[number / 64] |= 1 << (number % 64);
             }
-        }
-        let is_root = columns.parent_id[at].is_zero();
-        if is_root {
-            trace.root = trace.root.max(Some(self.operation(row)));
         }
         self.add_values(trace, row, is_root);
         if self.probes.needs_rows && trace.rows.len() < MOST_ROWS {
@@ -193,7 +222,7 @@ impl Probed<'_> {
                 Some(ValueRef::Bool(flag)) => flag.into(),
             };
             if trace.values.len() < MOST_VALUES && !trace.values.contains(&(number, value)) {
-                trace.values = [&*trace.values, &[(number, value)]].concat().into();
+                trace.values.push((number, value));
             }
         }
     }
@@ -209,6 +238,10 @@ impl Probed<'_> {
 }
 
 impl Features {
+    pub(crate) fn root(&self) -> Option<Operation> {
+        self.has_root.then_some(self.entry)
+    }
+
     pub(crate) fn has(&self, test: usize) -> bool {
         self.satisfied[test / 64] >> (test % 64) & 1 == 1
     }
@@ -245,7 +278,8 @@ impl Features {
     /// Bytes beyond its own.
     pub(crate) fn heap(&self) -> usize {
         size_of_val(&*self.satisfied)
-            + size_of_val(&*self.values)
+            + self.values.capacity() * size_of::<(usize, u64)>()
+            + self.held.as_deref().map_or(0, size_of_val)
             + self.rows.capacity() * size_of::<Row>()
     }
 }

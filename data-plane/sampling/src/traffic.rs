@@ -7,6 +7,7 @@ pub(crate) mod budget;
 pub(crate) mod days;
 pub(crate) mod diversity;
 pub(crate) mod rates;
+mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +61,8 @@ pub struct Traffic {
     pub(crate) operations: Operations,
     #[serde(default)]
     pub(crate) days: days::Days,
+    #[serde(default)]
+    pub(crate) waits: waits::Waits,
     /// How many other samplers get as many of the tenant's traces as this one.
     #[serde(skip)]
     others: u32,
@@ -126,6 +129,7 @@ impl Traffic {
             rates: self.rates.clone(),
             kinds: self.kinds.clone(),
             days: self.days.clone(),
+            waits: self.waits.clone(),
             ..Self::default()
         }
     }

@@ -6,9 +6,10 @@
 //!                  `settled`                     `arrive`
 //! ```
 //! The records of one second are due together, a set time after its end, and so are the traces that began in them: then all traces in
-//! these records are decided, and each can be copied or passed over as a whole.
+//! these records are decided, but for those that are [held](hold), and each can be copied or passed over.
 
 mod arrive;
+mod hold;
 mod memory;
 mod waiting;
 
@@ -20,7 +21,7 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_policy::sampling::{PolicyId, Vote};
 
 use crate::features::Features;
-use crate::{Decision, Effect, OfPolicy, Timing, Traffic};
+use crate::{Copied, Decision, Effect, OfPolicy, Timing, Traffic};
 pub use arrive::{Sets, Spans};
 use memory::Memory;
 pub use memory::{Decided, Made};
@@ -39,6 +40,8 @@ const DECISION_BYTES: usize = 2 * size_of::<(TraceId, Decision)>();
 pub struct Settings {
     /// How long a trace waits for its spans, at least; up to a second more.
     pub wait: Duration,
+    /// How long it waits at most where its root is known to come later.
+    pub longest_wait: Duration,
     /// What traces may take that wait; beyond it, those of the tenant who takes most are decided early. Decisions take as much again.
     pub most_bytes: usize,
     /// How long a decision is remembered for spans that come late, at least, while there is room.
@@ -57,6 +60,17 @@ pub struct Arrival {
     pub bytes: u64,
 }
 
+/// Where an earlier run has left the log. Each is one past a record.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Resumed {
+    /// It has copied what goes ahead of the records before this. No more of them does, whatever the policies are now.
+    pub ahead: u64,
+    /// It has copied those before this when they were due, but for the traces that it held.
+    pub due: u64,
+    /// It has read no further than this.
+    pub end: u64,
+}
+
 /// What is waited for, and what was decided.
 #[derive(Debug)]
 pub struct Window {
@@ -71,8 +85,10 @@ pub struct Window {
     /// One past the last record that is due, and one past the last that came.
     settled: Option<u64>,
     read: Option<u64>,
-    /// What goes ahead of the records before this one was copied by an earlier run.
-    ahead_from: u64,
+    resumed: Resumed,
+    /// Traces that began before this record are not held, and so many were since somebody asked.
+    hurried: u64,
+    held: u64,
     memory: Memory,
     learned: Learned,
     tally: Tally,
@@ -86,11 +102,20 @@ pub type Learned = BTreeMap<TenantId, Traffic>;
 /// The records that came in one second.
 #[derive(Debug)]
 struct Second {
-    number: u64,
-    due: Duration,
+    turn: Turn,
     /// One past the last.
     end: u64,
     tenants: BTreeSet<TenantId>,
+}
+
+/// When traces are decided.
+#[derive(Debug, Clone, Copy)]
+struct Turn {
+    /// Since the Unix epoch.
+    second: u64,
+    due: Duration,
+    /// The first record of that second.
+    from: u64,
 }
 
 impl Window {
@@ -106,40 +131,42 @@ impl Window {
             bytes: 0,
             settled: None,
             read: None,
-            ahead_from: 0,
+            resumed: Resumed::default(),
+            hurried: 0,
+            held: 0,
             memory: Memory::default(),
             learned,
             tally: Tally::new(),
         }
     }
 
-    /// An earlier run has copied what goes ahead of the records before an offset. No more of them does, whatever the policies are now.
+    /// Goes on where an earlier run has left off.
     #[must_use]
-    pub fn ahead_from(self, ahead_from: u64) -> Self {
-        Self { ahead_from, ..self }
+    pub fn resuming(self, resumed: Resumed) -> Self {
+        Self { resumed, ..self }
     }
 
-    /// Counts a record to this second; returns its number, and when it is due.
-    fn enter(&mut self, tenant: &TenantId, offset: u64) -> (u64, Duration) {
+    /// Counts a record to this second.
+    fn enter(&mut self, tenant: &TenantId, offset: u64) -> Turn {
         let number = self.now.as_secs();
-        let open = self.seconds.pop_back_if(|second| second.number == number);
+        let open = self.seconds.pop_back_if(|it| it.turn.second == number);
         let due =
             self.passed + UnixNano::from_secs(number + 1).since(self.now) + self.settings.wait;
         let mut second = open.unwrap_or_else(|| Second {
-            number,
-            due: self
-                .seconds
-                .back()
-                .map_or(due, |before| due.max(before.due)),
+            turn: Turn {
+                second: number,
+                due: self.seconds.back().map_or(due, |it| due.max(it.turn.due)),
+                from: offset,
+            },
             end: offset,
             tenants: BTreeSet::new(),
         });
         second.end = offset + 1;
         second.tenants.insert(tenant.clone());
-        let due = second.due;
+        let turn = second.turn;
         self.read = Some(second.end);
         self.seconds.push_back(second);
-        (number, due)
+        turn
     }
 
     /// It is so late now, by the clock that records are received by.
@@ -150,9 +177,12 @@ impl Window {
             self.now = now;
         }
         let passed = self.passed;
-        while let Some(second) = self.seconds.pop_front_if(|second| second.due <= passed) {
+        while let Some(second) = self.seconds.pop_front_if(|it| it.turn.due <= passed) {
             for tenant in &second.tenants {
-                while self.decide(tenant, second.due) {}
+                while let Some(mut batch) = self.take(tenant, second.turn.due) {
+                    self.hold(tenant, &mut batch);
+                    self.decide(tenant, &batch);
+                }
             }
             self.settled = Some(second.end);
         }
@@ -161,15 +191,16 @@ impl Window {
     fn make_room(&mut self) {
         while self.bytes > self.settings.most_bytes
             && let Some((largest, _)) = self.tenants.iter().max_by_key(|(_, waiting)| waiting.bytes)
-            && self.decide(&largest.clone(), Duration::MAX)
-        {}
+            && let largest = largest.clone()
+            && let Some(batch) = self.take(&largest, Duration::MAX)
+        {
+            self.decide(&largest, &batch);
+        }
     }
 
-    /// Decides a tenant's oldest batch; false if none is due by then.
-    fn decide(&mut self, tenant: &TenantId, by: Duration) -> bool {
-        let Some(waiting) = self.tenants.get_mut(tenant) else {
-            return false;
-        };
+    /// A tenant's oldest batch, if it is due by then.
+    fn take(&mut self, tenant: &TenantId, by: Duration) -> Option<Batch> {
+        let waiting = self.tenants.get_mut(tenant)?;
         let before = waiting.bytes;
         let batch = waiting.take(by);
         self.bytes -= before - waiting.bytes;
@@ -177,36 +208,47 @@ impl Window {
             self.tenants.remove(tenant);
         }
         batch
-            .map(|batch| self.decide_batch(tenant, &batch))
-            .is_some()
     }
 
-    fn decide_batch(&mut self, tenant: &TenantId, batch: &Batch) {
+    fn decide(&mut self, tenant: &TenantId, batch: &Batch) {
+        if batch.traces.is_empty() {
+            return;
+        }
+        self.watch_roots(tenant, batch);
+        let passed_over = [false, true].map(|is_held| self.passed_over(is_held, batch.turn));
         let traffic = self.learned.entry(tenant.clone()).or_default();
         let mut counts = BTreeMap::<_, u64>::new();
         let mut count = |effect| *counts.entry(effect).or_default() += 1;
-        let decisions = batch.policies.decide(
-            &batch.traces,
-            batch.second,
-            traffic,
-            |at, opinion| match opinion.vote {
-                _ if !opinion.is_shadow => {}
-                Vote::Drop => count((opinion.policy, Effect::WouldDrop)),
-                vote if vote.keeps(batch.traces[at].randomness) => {
-                    count((opinion.policy, Effect::WouldKeep))
-                }
-                Vote::Keep(_) | Vote::Pass => {}
-            },
-        );
-        let (day, from) = (traffic.days.of(batch.second), self.read.unwrap_or(0));
+        let decisions =
+            batch
+                .policies
+                .decide(
+                    &batch.traces,
+                    batch.turn.second,
+                    traffic,
+                    |at, opinion| match opinion.vote {
+                        _ if !opinion.is_shadow => {}
+                        Vote::Drop => count((opinion.policy, Effect::WouldDrop)),
+                        vote if vote.keeps(batch.traces[at].randomness) => {
+                            count((opinion.policy, Effect::WouldKeep))
+                        }
+                        Vote::Keep(_) | Vote::Pass => {}
+                    },
+                );
+        let (day, from) = (traffic.days.of(batch.turn.second), self.read.unwrap_or(0));
         let mut made = Vec::with_capacity(decisions.len());
         for (trace, decision) in batch.traces.iter().zip(decisions) {
             let early = trace
                 .is_decided
                 .then(|| self.memory.renew(tenant, trace.id))
                 .flatten();
+            let held_until = passed_over[usize::from(trace.held.is_some())];
             // An early one is written a second time: that tells the next run that policies have learned from its trace.
-            let stands = early.unwrap_or(Decision { from, ..decision });
+            let stands = early.unwrap_or(Decision {
+                from,
+                held_until,
+                ..decision
+            });
             made.push((trace.id, stands));
             stands.effect().into_iter().for_each(&mut count);
             day.traces += 1;
@@ -226,13 +268,13 @@ impl Window {
         }
     }
 
-    /// The traces that were revived, and whose earlier spans all lie before an offset and are not brought back yet.
+    /// The traces that were revived, and whose earlier spans are all copied and not brought back yet.
     #[must_use]
-    pub fn reviving(&self, before: u64) -> Made {
+    pub fn reviving(&self, copied: Copied) -> Made {
         let all = self.memory.reviving.iter().map(|(tenant, traces)| {
             let ready = traces
                 .iter()
-                .filter(|(_, decision)| decision.from <= before)
+                .filter(|(_, decision)| decision.is_copied(copied))
                 .take(REVIVED_AT_ONCE);
             (
                 tenant.clone(),
@@ -248,7 +290,7 @@ impl Window {
             && dropped.may_revive(u64::MAX)
             && self.memory.admit_revival(tenant)
         {
-            let from = self.ahead_from.max(self.read.unwrap_or(0));
+            let from = self.resumed.ahead.max(self.read.unwrap_or(0));
             let restored = Decision {
                 timing: Timing::Reviving,
                 is_asked_for: true,
@@ -282,7 +324,7 @@ impl Window {
         )
     }
 
-    /// One past the last record of which every trace is decided; none before the first.
+    /// One past the last record of which every trace is decided or held; none before the first.
     #[must_use]
     pub fn settled(&self) -> Option<u64> {
         self.settled
@@ -322,14 +364,18 @@ impl Window {
     }
 
     /// Forgets the older half of the decisions when the newer one is full or old, and no record waits that goes by them. `next` is where the
-    /// next decision will be in their log; before what is returned, that log is of no use any more. Only when all that is settled was copied.
+    /// next decision will be in their log; before what is returned, that log is of no use any more. Only when all that is [released](Self::released) was copied.
     pub fn forget(&mut self, now: UnixNano, next: u64) -> Option<u64> {
         let recent = &self.memory.recent;
         let most = self.settings.most_bytes / 2 / DECISION_BYTES;
         let is_old = now.apart(recent.since) >= self.settings.remembered;
         // While decisions are recalled, nobody knows which of them are still needed.
         let is_full = recent.count >= most && self.read.is_some();
-        if !(is_old || is_full) || self.settled < recent.read {
+        let needed_until = recent.read;
+        if is_full {
+            self.hurry(needed_until.unwrap_or(0));
+        }
+        if !(is_old || is_full) || self.released() < needed_until {
             return None;
         }
         // One tenant's flood does not make the others forget.

@@ -25,7 +25,6 @@ pub struct Picked {
     /// An encoded `ExportTraceServiceRequest`; empty if nothing was kept.
     pub request: Vec<u8>,
     pub kept: u64,
-    pub left_out: u64,
     /// What the left out spans took, with their part of no other message.
     left_out_bytes: usize,
     /// And the others, before they were changed.
@@ -146,7 +145,6 @@ impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
         }
         let is_kept = choice != Choice::LeaveOut;
         self.picked.kept += u64::from(is_kept);
-        self.picked.left_out += u64::from(!is_kept);
         self.picked.left_out_bytes += if is_kept { 0 } else { whole.len() };
         self.picked.kept_bytes += if is_kept { whole.len() } else { 0 };
         Ok(is_kept)
@@ -175,7 +173,6 @@ mod tests {
             let others = pick(&request.encode_to_vec(), |trace, _| if trace.0[15] % modulus == 0 { Choice::AsItIs } else { Choice::LeaveOut }).unwrap();
             prop_assert!(spans(&request) == 0 || (999..=1000).contains(&(picked.part_of(1000) + others.part_of(1000))));
             let mut expected = request;
-            let all = spans(&expected);
             for resource in &mut expected.resource_spans {
                 for scope in &mut resource.scope_spans {
                     scope.spans.retain_mut(|span| {
@@ -192,7 +189,6 @@ mod tests {
             }
             expected.resource_spans.retain(|resource| !resource.scope_spans.is_empty());
             prop_assert_eq!(picked.kept, spans(&expected));
-            prop_assert_eq!(picked.kept + picked.left_out, all);
             let read = ExportTraceServiceRequest::decode(&picked.request[..]).unwrap();
             prop_assert_eq!(read, expected);
         }

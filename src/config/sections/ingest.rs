@@ -15,6 +15,7 @@ pub(crate) struct Ingest {
     pub(crate) max_block_bytes: ByteSize,
     pub(crate) max_live_bytes: ByteSize,
     pub(crate) decision_wait: Duration,
+    pub(crate) max_decision_wait: Duration,
     /// `None` where the journal is elsewhere.
     pub(crate) kafka: Option<takt_kafka::Settings>,
 }
@@ -54,6 +55,11 @@ impl Ingest {
                     "decision_wait",
                     "10s",
                     "How long spans of tenants with sampling policies wait for the rest of their trace before it is kept or dropped; they are found after that.",
+                ),
+                max_decision_wait: fields.value(
+                    "max_decision_wait",
+                    "2m",
+                    "How long a trace waits at most whose root has not come, where the roots of such traces have come late before. Others do not wait for it. With less than twice `decision_wait` and two seconds, none waits longer.",
                 ),
                 kafka: super::kafka::read(fields, server),
             };

@@ -41,6 +41,8 @@ struct Jaeger {
     operation_name: String,
     #[serde(default)]
     references: Option<Vec<Reference>>,
+    #[serde(default)]
+    flags: u64,
     start_time: u64,
     duration: u64,
     #[serde(default)]
@@ -132,6 +134,7 @@ fn span(span: Jaeger) -> jaeger::Span {
         name: span.operation_name,
         start: nanos(span.start_time),
         duration: nanos(span.duration),
+        flags: span.flags,
         references: span
             .references
             .into_iter()

@@ -29,6 +29,15 @@ fn write_policies(server: &Server) {
             "mail",
             "{rate_limiting: {spans_per_second: 5}}",
         ),
+        (
+            "two",
+            "and",
+            "cart",
+            &format!(
+                "{}, {{rate_limiting: {{spans_per_second: 2}}}}",
+                is("name", "'GET /cart/{id}'")
+            ),
+        ),
     ] {
         let rule = format!(
             "{{{kind}: {{policies: [{}, {rule}]}}}}",
@@ -64,6 +73,13 @@ async fn all_protocols_tell_the_same_policies() {
         (
             "mail",
             json!({ "strategyType": "RATE_LIMITING", "rateLimitingSampling": { "maxTracesPerSecond": 5 } }),
+        ),
+        (
+            "cart",
+            json!({ "strategyType": "PROBABILISTIC", "probabilisticSampling": share(1.0), "operationSampling": {
+            "defaultSamplingProbability": 1.0, "defaultLowerBoundTracesPerSecond": 2.0,
+            "perOperationStrategies": [{ "operation": "GET /cart/{id}", "probabilisticSampling": share(0.0) }],
+        } }),
         ),
         (
             "other",
@@ -103,15 +119,17 @@ async fn all_protocols_tell_the_same_policies() {
         ))
         .args([
             server.client().base().trim_start_matches("http://"),
-            "shop",
-            "mail",
-            "other",
+            "shop GET /",
+            "mail GET /",
+            "other GET /cart/7",
+            "cart GET /cart/7",
+            "cart POST /cart/7",
         ])
         .output()
         .expect("Python runs");
     assert_eq!(
         String::from_utf8_lossy(&told.stdout),
-        "shop 0.25 0.25 0\nmail 0.0 0.0 5\nother 1.0 1.0 0\n",
+        "shop 0.25 0.25 0\nmail 0.0 0.0 5\nother 1.0 1.0 0\ncart 0.0 0.0 2\ncart 1.0 1.0 0\n",
         "{told:?}"
     );
 }

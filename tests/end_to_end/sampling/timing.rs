@@ -166,6 +166,41 @@ async fn a_trace_that_was_brought_back_is_billed_and_followed_by_its_late_spans(
     );
 }
 
+/// A policy with a budget revives nothing, so it keeps only what it has seen whole.
+#[tokio::test]
+async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash() {
+    let dir = directory();
+    let mut server = start(&dir, QUICK).await;
+    let whole = "{and: {policies: [{span_count: {min_spans: 2}}, {rate_limiting: {spans_per_second: 1000}}]}}";
+    sample_by(&server, &[("whole", whole)]).await;
+    let send = async |server: &Server, trace: u8, numbers: &[u8]| {
+        let spans = numbers.iter().map(|number| Span {
+            trace_id: vec![trace; 16],
+            ..span(*number, false)
+        });
+        send_spans(server, "single-tenant", spans.collect()).await;
+    };
+    send(&server, 9, &[2]).await;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    send(&server, 9, &[1]).await;
+
+    send(&server, 1, &[2]).await;
+    send(&server, 2, &[1, 2]).await;
+    server.stored(2, SOON).await.expect("others do not wait");
+    let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+    assert_eq!(told["outcome"], "waiting", "{told}");
+    let held = metric(&server, "takt_sampler_traces_held_total").await;
+    assert_eq!(held.expect("a metric"), 1);
+
+    server.kill().expect("the server runs");
+    server.run().await.expect("the server starts again");
+    send(&server, 1, &[1]).await;
+    assert_eq!(becomes(&server, "kept", 2).await["trace"]["lateSpans"], 0);
+    assert_eq!(server.stored(4, SOON).await.expect("blocks").spans, 4);
+    let waiting = metric(&server, "takt_sampler_spans_waiting").await;
+    assert_eq!(waiting.expect("a metric"), 0);
+}
+
 /// Here the first policy comes between the parts; `make sampling-test` has homes change.
 #[tokio::test]
 async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vetoed() {

@@ -1,4 +1,4 @@
-"""Asks for rules and targets as X-Ray's SDK does, and prints what it would go by for each service: ADDRESS SERVICE…"""
+"""Asks for rules and targets as X-Ray's SDK does, and prints what it would go by for each request: ADDRESS 'SERVICE METHOD PATH'…"""
 
 import sys
 
@@ -10,6 +10,6 @@ connector.context = Context()
 connector.setup_xray_client(*sys.argv[1].split(":"), None)
 rules = sorted(connector.fetch_sampling_rules(), key=lambda rule: rule.priority)
 targets, _ = connector.fetch_sampling_target(rules)
-for service in sys.argv[2:]:
-    rule = next(rule for rule in rules if rule.match({"service": service}))
+for service, method, path in map(str.split, sys.argv[2:]):
+    rule = next(rule for rule in rules if rule.match({"service": service, "method": method, "path": path}))
     print(service, rule.rate, targets[rule.name]["rate"], targets[rule.name]["quota"])

@@ -3251,7 +3251,8 @@ pub mod policy_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.PolicyService", "CreatePolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes a policy to what `spec` says. `change.if_match` is the version of the policy.
+        /// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+        /// `change.if_match` is the version of the policy.
         pub async fn update_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdatePolicyRequest>,
@@ -3476,7 +3477,8 @@ pub mod policy_service_server {
             tonic::Response<super::CreatePolicyResponse>,
             tonic::Status,
         >;
-        /// Changes a policy to what `spec` says. `change.if_match` is the version of the policy.
+        /// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+        /// `change.if_match` is the version of the policy.
         async fn update_policy(
             &self,
             request: tonic::Request<super::UpdatePolicyRequest>,

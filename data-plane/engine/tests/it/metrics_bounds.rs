@@ -114,17 +114,46 @@ fn the_truth_is_within_the_bounds_in_95_percent_of_1000_samples_of_5_percent() {
     }
 }
 
+/// Each has other traces, and a truth of its own: a fifth to all of those that went well, and most of those that did not.
+#[test]
+fn the_truth_is_within_the_bounds_in_95_percent_of_1000_windows() {
+    let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
+    let mut random = StdRng::seed_from_u64(2);
+    let mut counts = [(0, 0); QUERIES.len()];
+    for _ in 0..1000 {
+        let load = [0.2, 0.5].map(|least| random.random_range(least..1.0));
+        let mut traces: Vec<u32> = (0..).take(weighed.traces.len()).collect();
+        traces.retain(|trace| random.random_bool(load[usize::from(has_error(&weighed, *trace))]));
+        let came = reorder::select(&whole, &traces);
+        traces.retain(|_| random.random_bool(0.05));
+        let kept = reorder::select(&weighed, &traces);
+        for ((query, _), (held, stated)) in QUERIES.into_iter().zip(&mut counts) {
+            let truth = ask(&came, query, None);
+            let [lower, upper] = bounds(&kept, query);
+            // Too few traces bound no quantile, and the answer says so.
+            *stated += usize::from(!upper.is_nan() || !query.contains("quantile"));
+            *held += usize::from((lower..=upper).contains(&truth));
+        }
+    }
+    for ((query, _), (held, stated)) in QUERIES.into_iter().zip(counts) {
+        println!("{query}: {held} of {stated} windows with bounds");
+        assert!(100 * held >= 95 * stated && stated > 500, "{query}");
+    }
+}
+
+fn has_error(columns: &SpanColumns, trace: u32) -> bool {
+    let mut rows = columns.rows_of(trace);
+    rows.any(|row| columns.status[row as usize] == 2)
+}
+
 /// In most of them nothing is kept by chance, and in many an error, which says nothing of the rest.
 #[test]
 fn bounds_hold_in_1000_short_steps_where_errors_are_kept_and_5_percent_of_the_rest() {
     const STEPS: u64 = 1300;
     let (whole, weighed) = (shop("ot=th:0"), shop("ot=th:f3333333333333"));
-    let has_error = |trace: &u32| {
-        whole
-            .rows_of(*trace)
-            .any(|row| whole.status[row as usize] == 2)
-    };
-    let (errors, mut rest): (Vec<_>, Vec<_>) = (0..).take(whole.traces.len()).partition(has_error);
+    let (errors, mut rest): (Vec<_>, Vec<_>) = (0..)
+        .take(whole.traces.len())
+        .partition(|trace| has_error(&whole, *trace));
     let mut random = StdRng::seed_from_u64(1);
     rest.retain(|_| random.random_bool(0.05));
     let kept = reorder::join(&[

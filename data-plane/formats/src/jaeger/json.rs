@@ -19,6 +19,8 @@ struct Span {
     operation_name: String,
     #[serde(default)]
     references: Vec<Reference>,
+    #[serde(default)]
+    flags: u64,
     start_time: DateTime<Utc>,
     #[serde(default)]
     duration: String,
@@ -86,6 +88,7 @@ pub(crate) fn span(json: &[u8]) -> Result<super::Span, Error> {
         name: span.operation_name,
         start: nanoseconds(span.start_time),
         duration: duration.as_nanos().try_into().unwrap_or(u64::MAX),
+        flags: span.flags,
         references: span.references.into_iter().map(reference).collect(),
         tags: tags(span.tags),
         logs: span.logs.into_iter().map(log).collect(),

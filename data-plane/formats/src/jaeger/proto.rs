@@ -23,6 +23,7 @@ pub(crate) fn span(message: &[u8]) -> Result<Span, Error> {
             2 => span.id = bytes()?.into(),
             3 => span.name = lossy(bytes()?),
             4 => span.references.push(reference(bytes()?)?),
+            5 => span.flags = value.varint(number)?,
             6 => span.start = nanoseconds(bytes()?)?,
             7 => span.duration = nanoseconds(bytes()?)?,
             8 => span.tags.push(tag(bytes()?)?),

@@ -57,6 +57,7 @@ fn span(input: &mut Input<'_>) -> Result<Span, Error> {
             (4, I64) => span.parent = id(input)?.into(),
             (5, Text) => span.name = string(input)?,
             (6, List) => span.references = list(input, &mut parts, reference)?,
+            (7, I32) => span.flags = input.read_i32()?.cast_unsigned().into(),
             (8, I64) => span.start = microseconds(input)?.saturating_mul(1000),
             (9, I64) => span.duration = microseconds(input)?.saturating_mul(1000),
             (10, List) => span.tags = list(input, &mut parts, tag)?,

@@ -29,6 +29,7 @@ fn span(message: &[u8]) -> Result<Span, Error> {
             9 => span.remote_endpoint = Some(endpoint(bytes()?)?),
             10 => annotations.push(annotation(bytes()?)?),
             11 => tags.extend([tag(bytes()?)?]),
+            12 => span.debug = Some(value.varint(number)? != 0),
             13 => span.shared = Some(value.varint(number)? != 0),
             _ => {}
         }

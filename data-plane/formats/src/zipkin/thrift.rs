@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::v1::{Annotation, Span, Tag};
 use super::{Endpoint, Id, Reader, Text};
-use crate::apache_thrift::TType::{I16, I32, I64, List, String as Bytes, Struct};
+use crate::apache_thrift::TType::{Bool, I16, I32, I64, List, String as Bytes, Struct};
 use crate::apache_thrift::{Input, fields, id, list as list_of, microseconds, string, structs};
 use crate::{Error, Parts, lossy};
 
@@ -23,6 +23,7 @@ fn span(input: &mut Input<'_>) -> Result<Span, Error> {
             (5, I64) => span.parent_id = Some(Id(id(input)?.into())),
             (6, List) => span.annotations = Some(list_of(input, &mut parts, annotation)?),
             (8, List) => span.binary_annotations = Some(list_of(input, &mut parts, tag)?),
+            (9, Bool) => span.debug = Some(input.read_bool()?),
             (10, I64) => span.timestamp = Some(microseconds(input)?),
             (11, I64) => span.duration = Some(microseconds(input)?),
             (12, I64) => trace[0] = id(input)?,

@@ -24,6 +24,7 @@ pub(crate) struct Span {
     pub(super) name: Option<String>,
     pub(super) timestamp: Option<u64>,
     pub(super) duration: Option<u64>,
+    pub(super) debug: Option<bool>,
     pub(super) annotations: Option<Vec<Annotation>>,
     pub(super) binary_annotations: Option<Vec<Tag>>,
 }
@@ -142,6 +143,7 @@ impl Span {
             id: self.id.clone(),
             parent_id: self.parent_id.clone(),
             name: self.name.clone(),
+            debug: self.debug,
             timestamp: began
                 .or_else(|| self.timestamp.filter(|_| is_first))
                 .or(ended),

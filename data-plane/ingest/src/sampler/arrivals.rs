@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use takt_journal::{AppendError, Intake, Log, Offset};
 use takt_model::{TenantId, TraceId};
-use takt_sampling::{Decision, Made, Timing, Traffic, Window};
+use takt_sampling::{Copied, Decision, Made, Timing, Traffic, Window};
 use tokio::sync::watch;
 
 /// Clones are the same.
@@ -16,7 +16,7 @@ pub struct Arrivals {
     pub intake: Arc<dyn Intake>,
     pub(crate) log: Arc<dyn Log>,
     pub(crate) read: watch::Receiver<Offset>,
-    pub(super) copied: watch::Receiver<Offset>,
+    pub(super) copied: watch::Receiver<Copied>,
     pub(super) forgotten: watch::Receiver<Offset>,
     pub(super) turned: watch::Receiver<tokio::time::Instant>,
     pub(super) window: Arc<Mutex<Window>>,
@@ -26,7 +26,8 @@ impl Arrivals {
     /// Waits until everything that was acknowledged before this call is decided, copied, and gone from the log of arrivals.
     pub(crate) async fn flush(&self) -> Result<(), AppendError> {
         let to = self.log.part().await?;
-        self.at_end(&self.forgotten).await;
+        self.window.lock().hurry(to.0);
+        reached(&self.forgotten, to).await;
         let forgotten = *self.forgotten.borrow();
         self.log.forget(forgotten).await?;
         if forgotten < to {
@@ -49,15 +50,8 @@ impl Arrivals {
 
     /// Waits until the sampler has read everything that was acknowledged before this call. False when that takes longer.
     pub async fn catch_up(&self, at_most: Duration) -> bool {
-        tokio::time::timeout(at_most, self.at_end(&self.read))
-            .await
-            .is_ok()
-    }
-
-    async fn at_end(&self, progress: &watch::Receiver<Offset>) {
-        let (end, mut progress) = (self.log.end().await, progress.clone());
-        // It only ends with the sampler, which is when nobody waits any more.
-        let _ended = progress.wait_for(|at| *at >= end).await;
+        let at_end = async { reached(&self.read, self.log.end().await).await };
+        tokio::time::timeout(at_most, at_end).await.is_ok()
     }
 
     /// Whether a trace is not due yet, and what was decided about it as long as that is remembered.
@@ -73,7 +67,7 @@ impl Arrivals {
     /// Whether the records that a decision was made on are all copied.
     #[must_use]
     pub fn has_copied(&self, decision: &Decision) -> bool {
-        self.copied.borrow().0 >= decision.from
+        decision.is_copied(*self.copied.borrow())
     }
 
     /// Whether spans of a trace went ahead, and earlier ones are still to follow.
@@ -92,7 +86,7 @@ impl Arrivals {
     #[must_use]
     pub fn reviving(&self) -> Made {
         let copied = *self.copied.borrow();
-        self.window.lock().reviving(copied.0)
+        self.window.lock().reviving(copied)
     }
 
     /// That is done.
@@ -109,4 +103,9 @@ impl Arrivals {
     pub async fn close(&self) {
         self.log.close().await;
     }
+}
+
+async fn reached(progress: &watch::Receiver<Offset>, to: Offset) {
+    // It only ends with the sampler, which is when nobody waits any more.
+    let _ended = progress.clone().wait_for(|at| *at >= to).await.is_err();
 }

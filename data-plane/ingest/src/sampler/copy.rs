@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use takt_follower::View;
 use takt_journal::{Append, LogId, Offset, Origin, Record};
 use takt_model::UnixNano;
-use takt_sampling::{Decided, Decision, Stamp, Window};
+use takt_sampling::{Decision, Stamp, Window};
 use takt_trace::decode::Malformed;
 use takt_trace::pick::{Choice, Picked, note_size, noted_size, pick};
 use uuid::Uuid;
@@ -17,8 +17,10 @@ pub(super) struct Copier {
     pub(super) window: Arc<Mutex<Window>>,
     pub(super) metrics: Metrics,
     pub(super) view: Arc<View>,
-    pub(super) source: LogId,
-    /// What was dropped of earlier records has its copy already.
+    pub(super) pass: Pass,
+    pub(super) origin: LogId,
+    /// What was kept and dropped of earlier records has its copy already.
+    pub(super) kept_from: Offset,
     pub(super) dropped_from: Offset,
     pub(super) now: UnixNano,
 }
@@ -29,90 +31,108 @@ pub(super) struct Copies {
     pub(super) dropped: Vec<Append>,
 }
 
-/// A log is copied in two passes, each as far as it has come. This is the origin of the one that goes ahead.
-pub(super) fn ahead_of(log: LogId) -> LogId {
-    LogId(Uuid::from_u128(!log.0.as_u128()))
+/// A log is copied in three passes, each as far as it has come. Each span is in one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    Ahead,
+    Due,
+    Held,
+}
+
+impl Pass {
+    /// What its copies say that they are of.
+    pub(super) fn origin(self, log: LogId) -> LogId {
+        let flipped = match self {
+            Self::Due => 0,
+            Self::Ahead => u128::MAX,
+            Self::Held => u64::MAX.into(),
+        };
+        LogId(Uuid::from_u128(log.0.as_u128() ^ flipped))
+    }
 }
 
 impl Copier {
     /// The spans that need not wait until their record is due.
     pub(super) fn ahead(&self, records: &[Record]) -> Vec<Append> {
         let copies = records.iter().filter_map(|record| {
-            let window = self.window.lock();
-            let picked = self.pick(record, window.decided(&record.tenant), Decision::ahead);
-            self.kept(record, ahead_of(self.source), picked.ok()?)
+            let picked = self.pick(record, &self.window.lock(), Decision::ahead);
+            self.kept(record, picked.ok()?)
         });
         copies.collect()
     }
 
     /// All others, of records that are due.
-    pub(super) fn due(&self, records: &[Record]) -> Copies {
+    pub(super) fn settled(&self, records: &[Record]) -> Copies {
         let mut copies = Copies::default();
         for record in records {
-            let window = self.window.lock();
-            let decided = window.decided(&record.tenant);
-            let mut dropped = 0;
-            let picked = self.pick(record, decided, |decision, stamp| {
+            let (window, mut kept, mut dropped) = (self.window.lock(), 0, 0);
+            let picked = self.pick(record, &window, |decision, stamp| {
+                kept += u64::from(decision.is_kept);
                 dropped += u64::from(!decision.is_kept);
                 decision.due(stamp)
             });
+            let is_new = record.offset >= self.kept_from;
             // The distributor has scanned every record that it acknowledged; one by other hands is the live store's to tell of.
             let Ok(picked) = picked else {
-                copies
-                    .kept
-                    .push(self.copy(record, self.source, record.body.to_vec()));
+                if is_new && self.pass == Pass::Due {
+                    copies.kept.push(self.copy(record, record.body.to_vec()));
+                }
                 continue;
             };
-            self.metrics.sampled(
-                &record.tenant,
-                picked.kept + picked.left_out - dropped,
-                dropped,
-            );
-            copies.kept.extend(self.kept(record, self.source, picked));
+            self.metrics.sampled(&record.tenant, kept, dropped);
+            copies
+                .kept
+                .extend(self.kept(record, picked).filter(|_| is_new));
             let stay = !self.view.limits(&record.tenant).dropped_retention.is_zero();
             if stay && dropped > 0 && record.offset >= self.dropped_from {
-                let picked = self.pick(record, decided, Decision::dropped);
-                copies
-                    .dropped
-                    .extend(picked.map(|picked| self.copy(record, self.source, picked.request)));
+                let picked = self.pick(record, &window, Decision::dropped);
+                let copy = picked.map(|picked| self.copy(record, picked.request));
+                copies.dropped.extend(copy);
             }
         }
         copies
     }
 
+    /// `choose` is asked about the spans that are for this pass.
     fn pick(
         &self,
         record: &Record,
-        decided: Decided<'_>,
+        window: &Window,
         mut choose: impl FnMut(&Decision, Stamp<'_>) -> Choice,
     ) -> Result<Picked, Malformed> {
-        let (offset, at) = (record.offset.0, self.now);
+        let (offset, at, tenant) = (record.offset.0, self.now, &record.tenant);
+        let decided = window.decided(tenant);
         pick(&record.body, |trace, state| {
-            choose(
-                &decided.of(trace).unwrap_or(Decision::UNTOUCHED),
-                Stamp {
-                    trace,
-                    state,
-                    offset,
-                    at,
-                },
-            )
+            let decision = match decided.of(trace) {
+                None if window.is_waiting(tenant, trace) => return Choice::LeaveOut,
+                decision => decision.unwrap_or(Decision::UNTOUCHED),
+            };
+            let stamp = Stamp {
+                trace,
+                state,
+                offset,
+                at,
+            };
+            match (self.pass, offset < decision.held_until) {
+                (Pass::Due, true) | (Pass::Held, false) => Choice::LeaveOut,
+                _ => choose(&decision, stamp),
+            }
         })
     }
 
     /// With what it is billed as.
-    fn kept(&self, of: &Record, log: LogId, mut picked: Picked) -> Option<Append> {
+    fn kept(&self, of: &Record, mut picked: Picked) -> Option<Append> {
         let billed = picked.part_of(noted_size(&of.body));
         note_size(&mut picked.request, billed);
-        (picked.kept > 0).then(|| self.copy(of, log, picked.request))
+        (picked.kept > 0).then(|| self.copy(of, picked.request))
     }
 
-    fn copy(&self, of: &Record, log: LogId, body: Vec<u8>) -> Append {
+    fn copy(&self, of: &Record, body: Vec<u8>) -> Append {
         Append {
             tenant: of.tenant.clone(),
             received: self.now,
             origin: Some(Origin {
-                log,
+                log: self.origin,
                 offset: of.offset,
             }),
             body: body.into(),

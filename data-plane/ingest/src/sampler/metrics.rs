@@ -39,6 +39,7 @@ pub struct Metrics {
     remembered: Gauge,
     reviving: Gauge,
     not_revived: Counter,
+    held: Counter,
     tenants: TenantNames<Arc<Counters>>,
 }
 
@@ -103,6 +104,11 @@ impl Metrics {
         );
         registry.register("takt_sampler_traces_reviving", "Dropped traces that a late span has revived, and whose earlier spans are still to be brought back", metrics.reviving.clone());
         registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped in spite of a late span, as too many of their tenant's were being revived", metrics.not_revived.clone());
+        registry.register(
+            "takt_sampler_traces_held",
+            "Traces that waited longer than others, as the roots of such traces have come late",
+            metrics.held.clone(),
+        );
         registry.register("takt_sampler_spans_unjudged", "Spans whose traces are kept because the conditions of their tenant's policies take too long", metrics.unjudged.clone());
         metrics
     }
@@ -168,6 +174,7 @@ impl Metrics {
         let (reviving, not_revived) = window.take_revivals();
         self.reviving.set(number(reviving));
         self.not_revived.inc_by(not_revived);
+        self.held.inc_by(window.take_held());
         self.remembered.set(number(window.remembered()));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! These are no queries: they read the view alone, and take no place among a tenant's queries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Bytes;
@@ -12,7 +13,7 @@ use axum::{Json, Router};
 use http::{HeaderMap, Uri};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use takt_policy::head::{Head, Strategy};
+use takt_policy::head::{Head, Quota, Strategy};
 use takt_policy::sampling::Share;
 use takt_wire::jaeger::api_v2::sampling_manager_server::{SamplingManager, SamplingManagerServer};
 use takt_wire::jaeger::api_v2::{
@@ -30,6 +31,9 @@ use crate::{answer, tenancy};
 /// The rule of X-Ray for all services without one of their own, and how the names of those begin.
 const DEFAULT_RULE: &str = "Default";
 const RULE_OF: &str = "service:";
+/// Stands between one of those and an operation.
+const OF_OPERATION: &str = " operation:";
+const MOST_RULES: usize = 10_000;
 /// Seconds after which X-Ray's SDKs ask again, and for which they may go by a rate without an answer.
 const ASK_AGAIN: u64 = 10;
 const QUOTA_LASTS: u64 = 300;
@@ -99,13 +103,10 @@ async fn strategy(State(state): State<ApiState>, headers: HeaderMap, uri: Uri) -
     })
 }
 
-fn for_jaeger(
-    Strategy {
-        share,
-        per_second,
-        operations,
-    }: Strategy,
-) -> SamplingStrategyResponse {
+/// Jaeger's SDKs have one rate, under each operation. So the highest counts: what they drop is gone.
+fn for_jaeger(Strategy { rest, operations }: Strategy) -> SamplingStrategyResponse {
+    let rates = operations.values().map(|quota| quota.per_second);
+    let (share, per_second) = (rest.share, rates.fold(rest.per_second, u64::max));
     // Older SDKs read it into 16 bits.
     let per_second = i16::try_from(per_second).unwrap_or(i16::MAX);
     if share == Share::NONE && per_second > 0 && operations.is_empty() {
@@ -125,9 +126,9 @@ fn for_jaeger(
     let is_plain = per_second == 0 && operations.is_empty();
     let operations = operations
         .into_iter()
-        .map(|(operation, share)| OperationSamplingStrategy {
+        .map(|(operation, quota)| OperationSamplingStrategy {
             operation,
-            probabilistic_sampling: probabilistic(share),
+            probabilistic_sampling: probabilistic(quota.share),
         });
     SamplingStrategyResponse {
         probabilistic_sampling: probabilistic(share),
@@ -140,23 +141,52 @@ fn for_jaeger(
     }
 }
 
-/// X-Ray's rules know no names of spans, so there is one for each service.
+/// One for each service, and before it one for each of its operations that is a request of HTTP.
 async fn rules(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     respond(&state, &headers, |head| {
-        let services = head.services().into_iter().map(Some).chain([None]);
-        let records = services.map(|service| {
-            let strategy = head.strategy(service, state.frontend.now());
-            let name = service.map_or_else(|| DEFAULT_RULE.to_owned(), |service| format!("{RULE_OF}{service}"));
-            json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
-                "RuleName": name, "RuleARN": name, "Version": 1,
-                "Priority": if service.is_some() { 1 } else { 10_000 },
-                "ServiceName": service.unwrap_or("*"),
-                "FixedRate": strategy.share.of_one(), "ReservoirSize": reservoir(&strategy),
-                "ServiceType": "*", "Host": "*", "HTTPMethod": "*", "URLPath": "*", "ResourceARN": "*", "Attributes": {},
-            } })
-        });
-        Ok(json!({ "SamplingRuleRecords": records.collect::<Vec<_>>() }))
+        let mut records = Vec::new();
+        for service in head.services().into_iter().map(Some).chain([None]) {
+            let Strategy { rest, operations } = head.strategy(service, state.frontend.now());
+            let name =
+                service.map_or_else(|| DEFAULT_RULE.to_owned(), |it| format!("{RULE_OF}{it}"));
+            let priority = if service.is_some() { 2 } else { 10_000 };
+            let record = |name: &str, priority, (method, path): (&str, &str), quota: Quota| {
+                json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
+                    "RuleName": name, "RuleARN": name, "Version": 1, "Priority": priority,
+                    "ServiceName": service.unwrap_or("*"), "HTTPMethod": method, "URLPath": path,
+                    "FixedRate": quota.share.of_one(), "ReservoirSize": reservoir(quota),
+                    "ServiceType": "*", "Host": "*", "ResourceARN": "*", "Attributes": {},
+                } })
+            };
+            for (operation, quota) in &operations {
+                if let Some((method, path)) = request_of(operation) {
+                    let name = format!("{name}{OF_OPERATION}{operation}");
+                    records.push(record(&name, priority - 1, (method, &path), *quota));
+                }
+            }
+            records.push(record(&name, priority, ("*", "*"), rest));
+            if records.len() > MOST_RULES {
+                return Err(Invalid::rule(format!(
+                    "the policies for SDKs come to more than {MOST_RULES} rules of X-Ray: name operations together with their services"
+                )));
+            }
+        }
+        Ok(json!({ "SamplingRuleRecords": records }))
     })
+}
+
+/// X-Ray's SDKs know methods and paths, and no names of spans: `GET /cart/{id}` is `GET` and `/cart/*`.
+fn request_of(operation: &str) -> Option<(&str, String)> {
+    let (method, route) = operation.split_once(' ').unwrap_or(("*", operation));
+    let parts = route.strip_prefix('/')?.split('/');
+    let parts = parts.map(|it| {
+        if it.starts_with(['{', ':', '<']) {
+            "*"
+        } else {
+            it
+        }
+    });
+    Some((method, parts.flat_map(|part| ["/", part]).collect()))
 }
 
 #[derive(Deserialize)]
@@ -185,11 +215,14 @@ async fn targets(State(state): State<ApiState>, headers: HeaderMap, body: Bytes)
                 "ask about {MOST_TARGETS} rules at most"
             )));
         }
+        let mut strategies = BTreeMap::new();
         let targets = asked.iter().map(|Statistics { rule_name }| {
-            let strategy = head.strategy(rule_name.strip_prefix(RULE_OF), now);
+            let (service, operation) = rule_name.split_once(OF_OPERATION).unwrap_or((rule_name, ""));
+            let strategy = strategies.entry(service).or_insert_with(|| head.strategy(service.strip_prefix(RULE_OF), now));
+            let quota = *strategy.operations.get(operation).unwrap_or(&strategy.rest);
             json!({
-                "RuleName": rule_name, "FixedRate": strategy.share.of_one(), "Interval": ASK_AGAIN,
-                "ReservoirQuota": reservoir(&strategy), "ReservoirQuotaTTL": now.as_secs() + QUOTA_LASTS,
+                "RuleName": rule_name, "FixedRate": quota.share.of_one(), "Interval": ASK_AGAIN,
+                "ReservoirQuota": reservoir(quota), "ReservoirQuotaTTL": now.as_secs() + QUOTA_LASTS,
             })
         });
         Ok(
@@ -198,6 +231,6 @@ async fn targets(State(state): State<ApiState>, headers: HeaderMap, body: Bytes)
     })
 }
 
-fn reservoir(strategy: &Strategy) -> i32 {
-    i32::try_from(strategy.per_second).unwrap_or(i32::MAX)
+fn reservoir(quota: Quota) -> i32 {
+    i32::try_from(quota.per_second).unwrap_or(i32::MAX)
 }

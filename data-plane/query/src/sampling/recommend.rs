@@ -142,8 +142,12 @@ impl Candidates {
                 .iter()
                 .filter(|trace| trace.outcomes[0].decision.is_kept),
         );
+        let is_example = self.concerns(Recommendation::Patterns);
+        let hourly = traces.iter().filter(|trace| is_example(trace)).count();
+        let patterns = Recommendation::of_patterns(hourly, traces.len());
         let open = all
             .into_iter()
+            .filter(|one| one.kind() != patterns.kind() || *one == patterns)
             .filter(|one| traces.len() >= LEAST_TRACES && self.is_open(*one));
         let recommendations = open.filter_map(|one| {
             let forecast = self.forecast(one, traces);
@@ -169,6 +173,9 @@ impl Candidates {
         {
             [Some(Rule::Latency(_)), Some(Rule::Latency(_))]
             | [Some(Rule::Anomaly(_)), Some(Rule::Anomaly(_))] => true,
+            [Some(Rule::Diversity(one)), Some(Rule::Diversity(other))] => {
+                (one.fingerprint, &one.attributes) == (other.fingerprint, &other.attributes)
+            }
             [one, other] => one == other,
         };
         let is_there = |spec: &PolicySpec| {
@@ -234,12 +241,16 @@ fn reason(
                 ),
             )
         }
-        Recommendation::Patterns => {
+        Recommendation::Patterns | Recommendation::DailyPatterns => {
             let lost = then.patterns - now.patterns;
+            let often = match recommendation {
+                Recommendation::Patterns => "an hour",
+                _ => "a day",
+            };
             (
                 lost,
                 format!(
-                    "Keep one trace an hour of each pattern of calls: the policies of now lose {lost}."
+                    "Keep one trace {often} of each pattern of calls: the policies of now lose {lost}."
                 ),
             )
         }

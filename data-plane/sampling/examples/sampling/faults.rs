@@ -17,6 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Deserialize;
 use takt_model::{TenantId, TraceId};
+use takt_policy::recommendation::Recommendation::{self, Anomalies, Patterns};
 use takt_sampling::Policies;
 use takt_trace::SpanColumns;
 
@@ -25,7 +26,7 @@ use crate::{arrive, decoded, finish, others, record, rows, sets, window};
 /// So many seconds before a recorded minute are filled at most.
 const FILLED: u64 = 3600;
 /// The policies that are held against the mark.
-const JUDGED: &str = "Takt: anomalies, 1 %, and each pattern once an hour, as recommended";
+const JUDGED: &str = "Takt: anomalies, 1 %, and patterns as recommended";
 
 #[derive(Deserialize)]
 struct Row {
@@ -58,17 +59,21 @@ pub(crate) type Stream = Vec<(u64, usize)>;
 /// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`, from `rca_data` of Nezha's repository. True if Takt keeps at most 5 % of each
 /// filled stream, and in that 95 % of the faults and every pattern.
 pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
-    let mut is_met = true;
+    let (mut is_met, mut seeming) = (true, Vec::new());
     println!(
         "\n| stream | policies | traces kept | of faults | of patterns |\n|---|---|---|---|---|"
     );
     for (shop, year) in [("OnlineBoutique", "2022"), ("TrainTicket", "2023")] {
         let mut traces = read(directory, year);
         let recorded: Stream = traces.iter().map(|trace| trace.second).zip(0..).collect();
+        seeming.push((shop, traces.len(), seem_complete(&traces)));
         for (how, stream) in [
             ("as recorded", recorded.clone()),
             ("filled", filled(&traces, recorded)),
         ] {
+            let hourly = run(&mut traces, &stream, &sets::recommended(&[Patterns], 0.0));
+            let patterns = Recommendation::of_patterns(hourly.len(), stream.len());
+            let with = |patterns| sets::recommended(&[patterns, Anomalies], 0.01);
             for (name, kept) in [
                 (
                     "the Collector: above 2 s, and 4 %",
@@ -78,10 +83,10 @@ pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
                     "as Refinery documents it: dynamic, one in 20",
                     others::refinery(&traces, &stream, 20.0),
                 ),
-                (JUDGED, run(&mut traces, &stream, &sets::unusual(0.01, 1))),
+                (JUDGED, run(&mut traces, &stream, &with(patterns))),
                 (
-                    "Takt: the same, once a day",
-                    run(&mut traces, &stream, &sets::unusual(0.01, 24)),
+                    "Takt: the same, with each pattern once an hour",
+                    run(&mut traces, &stream, &with(Patterns)),
                 ),
             ] {
                 let score = score(&traces, &stream, &kept);
@@ -93,7 +98,37 @@ pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
             }
         }
     }
+    for (shop, all, wrong) in seeming {
+        println!("\n{shop}: {wrong} of {all} traces seem complete before their last span has come");
+    }
     is_met
+}
+
+/// How many traces have their root and every parent before their last span, if each service sends every five seconds, as SDKs do (ADR 68).
+fn seem_complete(traces: &[Trace]) -> usize {
+    const EVERY: u64 = 5_000_000_000;
+    let (mut random, mut phases) = (StdRng::seed_from_u64(3), BTreeMap::new());
+    let seems = |Trace { columns, .. }: &&Trace| {
+        let mut sent = |at: usize| {
+            let service = columns.resources.service[columns.resource[at] as usize];
+            let service = columns.resources.services.text(service).to_owned();
+            let phase = *phases
+                .entry(service)
+                .or_insert_with(|| random.random_range(0..EVERY));
+            (columns.start[at] + columns.duration[at] - phase).next_multiple_of(EVERY) + phase
+        };
+        let mut spans: Vec<_> = (0..columns.len()).map(|at| (sent(at), at)).collect();
+        spans.sort_unstable();
+        let mut ends = (1..spans.len()).filter(|end| spans[end - 1].0 < spans[*end].0);
+        ends.any(|end| {
+            let came = || spans[..end].iter().map(|(_, at)| *at);
+            let ids: BTreeSet<_> = came().map(|at| columns.span_id[at]).collect();
+            came()
+                .map(|at| columns.parent_id[at])
+                .all(|it| it.is_zero() || ids.contains(&it))
+        })
+    };
+    traces.iter().filter(seems).count()
 }
 
 fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize> {

@@ -12,7 +12,7 @@ mod index;
 mod others;
 mod sets;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
 use prost::Message as _;
-use takt_model::{SpanId, TenantId, UnixNano};
+use takt_model::{TenantId, UnixNano};
+use takt_policy::recommendation::Recommendation::{Anomalies, Patterns};
 use takt_sampling::{Arrival, Decision, Learned, Policies, Settings, Stamp, Window};
 use takt_testkit::{Corpus, Replay};
 use takt_trace::SpanColumns;
@@ -57,7 +58,10 @@ async fn main() -> ExitCode {
     for (name, set) in [
         ("slow ones and a share", sets::slow_and_share(1000, 0.05)),
         ("50 conditions, each with a budget", sets::conditions(50)),
-        ("diversity, anomalies and a share", sets::unusual(0.05, 1)),
+        (
+            "diversity, anomalies and a share",
+            sets::recommended(&[Patterns, Anomalies], 0.05),
+        ),
     ] {
         let (rate, bytes) = cost(&corpus, &set);
         let least = least_bytes(&set);
@@ -66,7 +70,6 @@ async fn main() -> ExitCode {
             exit = ExitCode::FAILURE;
         }
     }
-    seem_complete(&corpus);
     let arguments: Vec<PathBuf> = std::env::args_os().skip(1).map(Into::into).collect();
     if let [_, directory, collector] = &arguments[..]
         && !faults::compare(directory, collector)
@@ -79,38 +82,6 @@ async fn main() -> ExitCode {
         exit = ExitCode::FAILURE;
     }
     exit
-}
-
-/// How often it would be wrong to decide a trace as soon as its root and every parent are there (ADR 53).
-fn seem_complete(corpus: &Corpus) {
-    let (mut traces, mut wrong) = (
-        BTreeMap::<_, BTreeMap<SpanId, SpanId>>::new(),
-        BTreeSet::new(),
-    );
-    for columns in (0..corpus.len()).map(|index| decoded(&corpus.request(index, Replay::default())))
-    {
-        for (ordinal, id) in (0..).zip(&columns.traces.id) {
-            let parents = traces.entry(*id).or_default();
-            if !parents.is_empty()
-                && parents
-                    .values()
-                    .all(|parent| parent.is_zero() || parents.contains_key(parent))
-            {
-                wrong.insert(*id);
-            }
-            parents.extend(columns.rows_of(ordinal).map(|row| {
-                (
-                    columns.span_id[row as usize],
-                    columns.parent_id[row as usize],
-                )
-            }));
-        }
-    }
-    println!(
-        "\n{} of {} traces seem complete before their last span has come",
-        wrong.len(),
-        traces.len()
-    );
 }
 
 /// Spans a second, and bytes of a span that waits. As in `takt_ingest::sampler`, but for the journal: requests are decoded in batches, and
@@ -189,6 +160,7 @@ fn least_bytes(set: &Arc<Policies>) -> usize {
 fn window() -> Window {
     let settings = Settings {
         wait: Duration::from_secs(WAIT),
+        longest_wait: Duration::from_secs(120),
         most_bytes: usize::MAX,
         remembered: Duration::MAX,
     };

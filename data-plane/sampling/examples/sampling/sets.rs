@@ -6,9 +6,7 @@ use takt_policy::recommendation::Recommendation;
 use takt_policy::sampling::PolicyId;
 use takt_sampling::Policies;
 use takt_stored::policy_rule::Rule;
-use takt_stored::{
-    DiversityRule, LatencyRule, PolicyRule, PolicySpec, ProbabilisticRule, TraceqlRule,
-};
+use takt_stored::{LatencyRule, PolicyRule, PolicySpec, ProbabilisticRule, TraceqlRule};
 
 /// What a Collector's `tail_sampling` is usually told.
 pub(crate) fn slow_and_share(millis: u64, part: f64) -> Arc<Policies> {
@@ -41,24 +39,11 @@ pub(crate) fn conditions(count: u64) -> Arc<Policies> {
     )
 }
 
-/// As they are recommended, with each pattern once in so many hours.
-pub(crate) fn unusual(part: f64, hours: u64) -> Arc<Policies> {
-    let policies = [Recommendation::Patterns, Recommendation::Anomalies]
-        .into_iter()
-        .flat_map(Recommendation::policies);
-    set(
-        policies
-            .filter_map(|spec| spec.rule?.rule)
-            .map(|rule| match rule {
-                Rule::Diversity(rule) => Rule::Diversity(DiversityRule {
-                    window_ns: hours * 3600 * 1_000_000_000,
-                    ..rule
-                }),
-                other => other,
-            })
-            .chain([share(part)]),
-        None,
-    )
+/// Those that are recommended, and a share.
+pub(crate) fn recommended(all: &[Recommendation], part: f64) -> Arc<Policies> {
+    let policies = all.iter().flat_map(|one| one.policies());
+    let rules = policies.filter_map(|spec| spec.rule?.rule);
+    set(rules.chain([share(part)]), None)
 }
 
 #[expect(

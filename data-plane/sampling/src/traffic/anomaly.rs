@@ -120,7 +120,7 @@ impl Detector {
         }
         self.test(baselines, now, names);
         let scores = candidates.iter().zip(&shown).map(|(candidate, shown)| {
-            let root = candidate.trace.root.unwrap_or_default();
+            let root = candidate.trace.root().unwrap_or_default();
             let mut score = self.score(baselines, now, root, shown);
             if self.looks_for(Symptom::NewPattern) {
                 score = score.max(self.novelty(baselines, now, (names, sharing), root, shown));
@@ -291,7 +291,7 @@ impl Shown {
             operation: rows[0].operation,
             micros: rows.iter().map(|row| row.micros).fold(0, u32::max),
             has_failed: rows.iter().any(|row| row.has_failed),
-            is_root: trace.root == Some(rows[0].operation),
+            is_root: trace.root() == Some(rows[0].operation),
         });
         let mut edges = trace.edges();
         edges.dedup();

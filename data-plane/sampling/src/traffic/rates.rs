@@ -58,7 +58,7 @@ pub(super) struct Volumes {
 
 impl Key {
     pub(crate) fn of(&self, trace: &Features) -> u64 {
-        let root = trace.root.filter(|_| self.with_root);
+        let root = trace.root().filter(|_| self.with_root);
         let length = self.with_length.then_some(trace.spans.into());
         root.into_iter()
             .chain(length)

@@ -338,9 +338,13 @@ fn what_is_unusual_is_kept_for_a_while_and_said_also_after_a_restart() {
     }
 }
 
-/// As it is recommended, but for the share.
 fn watching_within(max_share: u32) -> Tenant {
-    Tenant::with(&[policy(Stored::Anomaly(AnomalyRule {
+    Tenant::with(&[within(max_share)])
+}
+
+/// As it is recommended, but for the share.
+fn within(max_share: u32) -> PolicySpec {
+    policy(Stored::Anomaly(AnomalyRule {
         detectors: vec![
             AnomalyDetector::LatencyOutlier.into(),
             AnomalyDetector::ErrorRate.into(),
@@ -352,7 +356,7 @@ fn watching_within(max_share: u32) -> Tenant {
         extra_spans_per_second: 1000,
         max_share,
         ..AnomalyRule::default()
-    }))])
+    }))
 }
 
 fn lasting(millis: u64) -> Vec<Span> {
@@ -399,6 +403,24 @@ fn an_incident_that_has_spent_the_share_does_not_hide_the_next_of_another_kind()
     let (failing, lacking) = (failed(USUAL), calls(&["checkout"]));
     let kept = tenant.send(60..70, [(&failing, 30), (&lacking, 30)]);
     assert!(kept.iter().all(|kept| kept.traces >= 5.0), "{kept:?}");
+}
+
+#[test]
+fn an_incident_overdraws_a_bounded_part_and_is_counted_whole_beside_a_share() {
+    let mut tenant = watching_within(30_000_000);
+    tenant.send(0..100, [(&calls(USUAL), 100)]);
+    let [slowed] = tenant.send(100..300, [(&lasting(2000), 100)]);
+    let earned = 0.03 * 30_000.0;
+    assert!(
+        (earned..2.0 * earned + 2000.0).contains(&slowed.traces),
+        "{slowed:?}"
+    );
+
+    let mut tenant = Tenant::with(&[within(30_000_000), policy(share(10))]);
+    tenant.send(0..100, [(&calls(USUAL), 100)]);
+    let [slowed] = tenant.send(100..300, [(&lasting(2000), 100)]);
+    assert!(slowed.traces > 2500.0, "2,000 are by the share: {slowed:?}");
+    about(slowed.weight, 20_000.0, 0.05);
 }
 
 #[test]

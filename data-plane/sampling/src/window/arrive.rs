@@ -6,6 +6,7 @@ use std::sync::Arc;
 use takt_model::TenantId;
 use takt_trace::SpanColumns;
 
+use super::waiting::Place;
 use super::{Arrival, Window};
 use crate::features::Probed;
 use crate::{Decision, Policies, Timing};
@@ -87,8 +88,9 @@ impl Window {
         for record in spans.records {
             self.pass(record.received);
             let (has_early, decided) = self.wait(spans, record);
+            self.learn_from_roots(spans, &decided);
             let has_followers = self.follow(spans, record.offset, &decided);
-            if (has_early || has_followers) && record.offset >= self.ahead_from {
+            if (has_early || has_followers) && record.offset >= self.resumed.ahead {
                 ahead.push(record.offset);
             }
             if let Some((_, probed)) = spans.current().filter(|(set, _)| set.watches_operations) {
@@ -103,7 +105,11 @@ impl Window {
     /// Adds spans to the traces that wait. Returns whether one of those is kept early, and the rows of all others.
     fn wait(&mut self, spans: &Spans<'_>, record: &Arrival) -> (bool, Vec<(u32, Decision)>) {
         let (tenant, columns) = (&spans.sets.tenant, spans.columns);
-        let second = self.enter(tenant, record.offset);
+        let turn = self.enter(tenant, record.offset);
+        let unjudged = Decision {
+            held_until: self.passed_over(false, turn),
+            ..Decision::UNTOUCHED
+        };
         let waiting = self.tenants.entry(tenant.clone()).or_default();
         let (before, first_new) = (waiting.bytes, waiting.end());
         let (mut touched, mut decided) = (Vec::new(), Vec::new());
@@ -114,7 +120,7 @@ impl Window {
             } else if let Some(decision) = self.memory.renew(tenant, trace) {
                 match spans.current() {
                     Some((policies, _)) if self.memory.take_unfinished(tenant, trace) => {
-                        let place = waiting.begin(trace, second, policies);
+                        let place = waiting.begin(trace, turn, policies);
                         waiting.get(place).2.is_decided = true;
                         place
                     }
@@ -124,9 +130,9 @@ impl Window {
                     }
                 }
             } else if let Some((policies, _)) = spans.current() {
-                waiting.begin(trace, second, policies)
+                waiting.begin(trace, turn, policies)
             } else {
-                self.memory.make(tenant, vec![(trace, Decision::UNTOUCHED)]);
+                self.memory.make(tenant, vec![(trace, unjudged)]);
                 continue;
             };
             waiting.add(place, &spans.probed, row);
@@ -134,23 +140,58 @@ impl Window {
         }
         self.bytes += waiting.bytes - before;
         touched.dedup();
-        let (mut has_early, mut made) = (false, Vec::new());
+        (
+            self.keep_early(tenant, record.offset, touched, first_new),
+            decided,
+        )
+    }
+
+    /// Decides those of the traces in a record that are sure to be kept. Returns whether any of them is kept early.
+    fn keep_early(
+        &mut self,
+        tenant: &TenantId,
+        offset: u64,
+        touched: Vec<Place>,
+        first_new: Place,
+    ) -> bool {
+        let (mut has_early, mut early) = (false, Vec::new());
+        let Some(waiting) = self.tenants.get_mut(tenant) else {
+            return false;
+        };
         for place in touched {
-            let (policies, second, trace) = waiting.get(place);
+            let (policies, turn, trace) = waiting.get(place);
             if !trace.is_decided
-                && let Some(decision) = policies.early(trace, second)
+                && let Some(decision) = policies.early(trace, turn.second)
             {
                 // Of a trace that began with this record, nothing is left behind.
-                let from = self
-                    .ahead_from
-                    .max(if place < first_new { record.offset } else { 0 });
-                made.push((trace.id, Decision { from, ..decision }));
+                let from = if place < first_new { offset } else { 0 };
+                let from = from.max(self.resumed.ahead);
+                let is_held = trace.held.is_some();
+                early.push((trace.id, Decision { from, ..decision }, is_held, turn));
                 trace.is_decided = true;
             }
             has_early |= trace.is_decided;
         }
+        let made = early
+            .into_iter()
+            .map(|(trace, mut decision, is_held, turn)| {
+                decision.held_until = self.passed_over(is_held, turn);
+                (trace, decision)
+            });
+        let made = made.collect();
         self.memory.make(tenant, made);
-        (has_early, decided)
+        has_early
+    }
+
+    fn learn_from_roots(&mut self, spans: &Spans<'_>, late: &[(u32, Decision)]) {
+        let (columns, longest) = (spans.columns, self.settings.longest_wait.as_secs());
+        let rows = late.iter().map(|(row, _)| *row as usize);
+        for row in rows.filter(|row| columns.parent_id[*row].is_zero()) {
+            if let Some(traffic) = self.learned.get_mut(&spans.sets.tenant) {
+                let trace = columns.traces.id[columns.trace[row] as usize];
+                traffic.waits.learn(trace, self.now.as_secs(), longest);
+            }
+        }
     }
 
     /// Revives dropped traces for what their late spans show. Returns whether any of the rows goes ahead.
@@ -177,7 +218,7 @@ impl Window {
             if let by @ Some(_) = policies.revives(&trace, self.now.as_secs(), dropped.is_vetoed())
                 && self.memory.admit_revival(tenant)
             {
-                let (from, version) = (offset.max(self.ahead_from), policies.version);
+                let (from, version) = (offset.max(self.resumed.ahead), policies.version);
                 let revived = Decision {
                     by,
                     version,

@@ -23,6 +23,8 @@ pub(super) struct Memory {
     pub(super) made: Made,
     pub(super) reviving: BTreeMap<TenantId, BTreeMap<TraceId, Decision>>,
     pub(super) not_revived: u64,
+    /// The highest of all decisions.
+    pub(super) held_until: u64,
     /// Traces that an earlier run has kept early, and whose second it has not decided.
     unfinished: BTreeMap<TenantId, BTreeSet<TraceId>>,
 }
@@ -114,6 +116,7 @@ impl Memory {
         let mut reviving = self.reviving.remove(tenant).unwrap_or_default();
         for &(trace, decision) in decisions {
             known.insert(trace, decision);
+            self.held_until = self.held_until.max(decision.held_until);
             match decision.timing {
                 Timing::Reviving => reviving.insert(trace, decision),
                 Timing::Due | Timing::Early | Timing::Revived => reviving.remove(&trace),

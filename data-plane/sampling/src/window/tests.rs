@@ -1,4 +1,6 @@
-use opentelemetry_proto::tonic::trace::v1::Status;
+mod hold;
+
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use proptest::prelude::*;
 
 use std::sync::Arc;
@@ -17,6 +19,7 @@ const WAIT: u64 = 10;
 fn settings(most_traces: usize) -> Settings {
     Settings {
         wait: Duration::from_secs(WAIT),
+        longest_wait: Duration::from_secs(70),
         most_bytes: most_traces * (TRACE_BYTES + 8),
         remembered: Duration::from_secs(3600),
     }
@@ -30,38 +33,84 @@ fn stream() -> impl Strategy<Value = Vec<Sent>> {
     prop::collection::vec((0..9_u64, spans), 1..250)
 }
 
+/// After how many more records a run is killed, and how many of its steps it has done for them.
+fn kills() -> impl Strategy<Value = Vec<(usize, usize)>> {
+    prop::collection::vec((1..40_usize, 0..6_usize), 0..8)
+}
+
+fn failing(trace: u8, has_failed: bool) -> Span {
+    let mut span = span(trace);
+    // So that some are below a share and some above.
+    span.trace_id[9] = trace.wrapping_mul(97);
+    span.status = Some(Status {
+        code: if has_failed { 2 } else { 0 },
+        ..Status::default()
+    });
+    span
+}
+
+/// The traces of the spans that a pass has kept, by their records. A copy is all that tells the next run how far a pass has come.
+#[derive(Debug, Default)]
+struct Pass {
+    copies: BTreeMap<u64, Vec<TraceId>>,
+    next: u64,
+}
+
+impl Pass {
+    fn end(&self) -> u64 {
+        self.copies.last_key_value().map_or(0, |(last, _)| last + 1)
+    }
+
+    fn append(&mut self, offset: u64, picked: Vec<TraceId>) {
+        if !picked.is_empty() && offset >= self.end() {
+            self.copies.insert(offset, picked);
+        }
+        self.next = offset + 1;
+    }
+}
+
 /// A sampler as it runs, but for the logs: it decides, writes down, copies, and may be killed after any of that.
 struct Run {
     stream: Vec<(UnixNano, SpanColumns)>,
     policies: Arc<Policies>,
     window: Window,
+    /// Beyond the stream, it counts how often only time has passed.
     read: usize,
     written: Vec<(TraceId, Decision)>,
     checkpoint: Learned,
-    /// The traces that were kept of each record.
-    copied: Vec<Vec<TraceId>>,
-    /// The records that have something to go ahead, and what has.
+    /// The records that have something to go ahead.
     to_go_ahead: Vec<u64>,
-    ahead: BTreeMap<u64, Vec<TraceId>>,
+    ahead: Pass,
+    due: Pass,
+    held: Pass,
+    /// Before it, the log has forgotten its records.
+    mark: u64,
+    /// In the end: the traces of the spans that were kept of each record.
+    copied: Vec<Vec<TraceId>>,
 }
 
 impl Run {
+    const STEPS: [fn(&mut Self); 5] = [
+        Self::write,
+        Self::go_ahead,
+        Self::copy_due,
+        Self::copy_held,
+        |run| run.mark = run.held.next,
+    ];
+
     fn new(stream: &[Sent], most_traces: usize) -> Self {
+        let records = stream.iter().map(|(after, spans)| {
+            let spans = spans.iter().map(|(trace, failed)| failing(*trace, *failed));
+            (*after, spans.collect())
+        });
+        Self::of(records.collect(), most_traces)
+    }
+
+    fn of(records: Vec<(u64, Vec<Span>)>, most_traces: usize) -> Self {
         let mut now = UnixNano::from_secs(1000);
-        let stream = stream.iter().map(|(after, spans)| {
+        let stream = records.into_iter().map(|(after, spans)| {
             now = now.plus(Duration::from_millis(100 * after));
-            let spans = spans.iter().map(|(trace, failed)| {
-                let status = Status {
-                    code: if *failed { 2 } else { 0 },
-                    ..Status::default()
-                };
-                let mut span = span(*trace);
-                // So that some are below a share and some above.
-                span.trace_id[9] = trace.wrapping_mul(97);
-                span.status = Some(status);
-                span
-            });
-            (now, columns(spans.collect()))
+            (now, columns(spans))
         });
         Self {
             stream: stream.collect(),
@@ -70,9 +119,12 @@ impl Run {
             read: 0,
             written: Vec::new(),
             checkpoint: Learned::new(),
-            copied: Vec::new(),
             to_go_ahead: Vec::new(),
-            ahead: BTreeMap::new(),
+            ahead: Pass::default(),
+            due: Pass::default(),
+            held: Pass::default(),
+            mark: 0,
+            copied: Vec::new(),
         }
     }
 
@@ -95,8 +147,10 @@ impl Run {
     fn read(&mut self) {
         let Some((came, columns)) = self.stream.get(self.read) else {
             let (last, _) = self.stream.last().unwrap();
-            (1..=WAIT + 1)
+            let before = (self.read - self.stream.len()) as u64 * (WAIT + 1);
+            (before + 1..=before + WAIT + 1)
                 .for_each(|second| self.window.pass(last.plus(Duration::from_secs(second))));
+            self.read += 1;
             return;
         };
         let record = whole(self.read as u64, *came, columns);
@@ -116,84 +170,118 @@ impl Run {
         self.checkpoint.clone_from(&self.window.learned);
     }
 
-    fn picked(&self, offset: u64, pass: fn(&Decision, Stamp<'_>) -> Choice) -> Vec<TraceId> {
+    fn picked(&self, offset: u64, pass: fn(&Decision, Stamp<'_>) -> bool) -> Vec<TraceId> {
         let (at, columns) = &self.stream[usize::try_from(offset).unwrap()];
-        let picked = columns.traces.id.iter().copied().filter(|&trace| {
-            let decision = self
-                .window
-                .decided(&TenantId::single())
-                .of(trace)
-                .unwrap_or(Decision::UNTOUCHED);
-            pass(
-                &decision,
-                Stamp {
-                    trace,
-                    state: "",
-                    offset,
-                    at: *at,
-                },
-            ) != Choice::LeaveOut
+        let picked = traces_of_spans(columns).filter(|&trace| {
+            let stamp = Stamp {
+                trace,
+                state: "",
+                offset,
+                at: *at,
+            };
+            let decision = self.window.decided(&TenantId::single()).of(trace);
+            decision.is_some_and(|decision| pass(&decision, stamp))
         });
         picked.collect()
     }
 
     fn go_ahead(&mut self) {
         for offset in std::mem::take(&mut self.to_go_ahead) {
-            let picked = self.picked(offset, Decision::ahead);
-            self.ahead.entry(offset).or_default().extend(picked);
+            assert!(offset >= self.ahead.end());
+            let picked = self.picked(offset, |it, span| it.ahead(span) != Choice::LeaveOut);
+            self.ahead.append(offset, picked);
         }
     }
 
-    fn copy(&mut self) {
-        for offset in self.copied.len() as u64..self.window.settled().unwrap_or(0) {
-            self.copied.push(self.picked(offset, Decision::due));
+    fn copy_due(&mut self) {
+        for offset in self.due.next..self.window.settled().unwrap_or(0) {
+            let picked = self.picked(offset, |it, span| {
+                span.offset >= it.held_until && it.due(span) != Choice::LeaveOut
+            });
+            self.due.append(offset, picked);
         }
     }
 
-    /// Each trace is in all of its records once, or in none.
+    fn copy_held(&mut self) {
+        let released = self.window.released().unwrap_or(0);
+        for offset in self.held.next..released.min(self.window.held_until()) {
+            let picked = self.picked(offset, |it, span| {
+                span.offset < it.held_until && it.due(span) != Choice::LeaveOut
+            });
+            self.held.append(offset, picked);
+        }
+        self.held.next = self.held.next.max(released);
+    }
+
+    /// Of each trace all spans are there once, or none is.
     fn splits_nothing(&self) -> bool {
         let mut became = BTreeMap::new();
         self.copied
             .iter()
             .zip(&self.stream)
             .all(|(copied, (_, columns))| {
-                columns.traces.id.iter().all(|id| {
-                    let copies = copied.iter().filter(|other| *other == id).count();
-                    copies <= 1 && *became.entry(*id).or_insert(copies) == copies
-                })
+                columns
+                    .traces
+                    .id
+                    .iter()
+                    .zip(&columns.traces.spans)
+                    .all(|(id, spans)| {
+                        let copies = copied.iter().filter(|other| *other == id).count();
+                        let is_kept = *became.entry(*id).or_insert(copies > 0);
+                        copies == usize::from(is_kept) * *spans as usize
+                    })
             })
+    }
+
+    fn killed(mut self, kills: &[(usize, usize)]) -> Self {
+        for &(records, steps) in kills {
+            (0..records).for_each(|_| self.read());
+            Self::STEPS[..steps].iter().for_each(|step| step(&mut self));
+            self.restart();
+        }
+        self
     }
 
     /// All that is left is what was written and copied.
     fn restart(&mut self) {
-        let ahead = self.ahead.last_key_value().map_or(0, |(last, _)| last + 1);
+        let resumed = Resumed {
+            ahead: self.ahead.end(),
+            due: self.due.end(),
+            end: self.stream.len() as u64,
+        };
         self.to_go_ahead.clear();
-        self.window = Window::new(self.window.settings, self.checkpoint.clone()).ahead_from(ahead);
+        self.window = Window::new(self.window.settings, self.checkpoint.clone()).resuming(resumed);
         self.window.recall(&TenantId::single(), &self.written);
-        self.read = self.copied.len();
+        let from = self.mark.max(self.held.end());
+        (self.read, self.due.next, self.held.next) = (usize::try_from(from).unwrap(), from, from);
     }
 
     fn finish(mut self) -> Self {
-        while self.copied.len() < self.stream.len() {
+        while self.held.next < self.stream.len() as u64 {
             self.read();
-            self.write();
-            self.go_ahead();
-            self.copy();
+            Self::STEPS.iter().for_each(|step| step(&mut self));
         }
-        let revived = self.window.reviving(u64::MAX).into_values().flatten();
-        let revived: BTreeMap<_, _> = revived.collect();
-        for ((offset, copied), (_, columns)) in (0..).zip(&mut self.copied).zip(&self.stream) {
-            let is_brought_back = |id: &&TraceId| {
-                revived
-                    .get(*id)
-                    .is_some_and(|decision| offset < decision.from)
-            };
-            copied.extend(columns.traces.id.iter().filter(is_brought_back));
-            copied.extend(self.ahead.remove(&offset).into_iter().flatten());
+        let (due, held) = (u64::MAX, u64::MAX);
+        let revived = self.window.reviving(Copied { due, held }).into_values();
+        let revived: BTreeMap<_, _> = revived.flatten().collect();
+        for (offset, (_, columns)) in (0..).zip(&self.stream) {
+            let is_brought_back = |id: &TraceId| revived.get(id).is_some_and(|it| offset < it.from);
+            let mut copied: Vec<_> = traces_of_spans(columns).filter(is_brought_back).collect();
+            for pass in [&self.ahead, &self.due, &self.held] {
+                copied.extend(pass.copies.get(&offset).into_iter().flatten());
+            }
             copied.sort();
+            self.copied.push(copied);
         }
         self
     }
+}
+
+fn traces_of_spans(columns: &SpanColumns) -> impl Iterator<Item = TraceId> {
+    columns
+        .trace
+        .iter()
+        .map(|at| columns.traces.id[*at as usize])
 }
 
 fn arrive(
@@ -220,24 +308,10 @@ fn whole(offset: u64, received: UnixNano, columns: &SpanColumns) -> [Arrival; 1]
 proptest! {
     /// Whenever it is killed, a trace is kept or dropped as if it had not been, and as a whole.
     #[test]
-    fn a_restart_changes_nothing(stream in stream(), kills in prop::collection::vec((1..40_usize, 0..4_u8), 0..8)) {
+    fn a_restart_changes_nothing(stream in stream(), kills in kills()) {
         for with in [std::convert::identity, Run::following_traffic] {
-            let expected = with(Run::new(&stream, 1000)).finish();
-            let mut run = with(Run::new(&stream, 1000));
-            for &(records, when) in &kills {
-                (0..records).for_each(|_| run.read());
-                if when > 0 {
-                    run.write();
-                }
-                if when > 1 {
-                    run.go_ahead();
-                }
-                if when > 2 {
-                    run.copy();
-                }
-                run.restart();
-            }
-            prop_assert_eq!(run.finish().copied, expected.copied);
+            let run = || with(Run::new(&stream, 1000));
+            prop_assert_eq!(run().killed(&kills).finish().copied, run().finish().copied);
         }
     }
 
@@ -255,7 +329,7 @@ proptest! {
             });
             let by_chance = u128::from_be_bytes(id.0) & ((1 << 56) - 1) >= (7 << 56) / 10;
             for (copied, (_, columns)) in expected.iter_mut().zip(&run.stream) {
-                copied.extend(has(columns).filter(|_| failed || by_chance).map(|_| id));
+                copied.extend(traces_of_spans(columns).filter(|it| *it == id && (failed || by_chance)));
             }
         }
         prop_assert_eq!(run.copied, expected);
@@ -264,11 +338,7 @@ proptest! {
     /// What went ahead under other policies is neither copied again nor left out.
     #[test]
     fn other_policies_after_a_restart_split_no_trace(stream in stream(), records in 1..40_usize) {
-        let mut run = Run::new(&stream, 1000);
-        (0..records).for_each(|_| run.read());
-        run.write();
-        run.go_ahead();
-        run.restart();
+        let mut run = Run::new(&stream, 1000).killed(&[(records, 2)]);
         run.policies = Arc::new(policies(&[policy(share(100))]));
         prop_assert!(run.finish().splits_nothing());
     }

@@ -8,7 +8,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use takt_model::TraceId;
 
-use super::TRACE_BYTES;
+use super::{TRACE_BYTES, Turn};
 use crate::Policies;
 use crate::features::{Features, Probed};
 
@@ -25,32 +25,37 @@ pub(super) struct Waiting {
 /// The number of a batch, and of a trace in it.
 pub(super) type Place = (u32, u32);
 
-/// Traces that began in one second, and the policies that were there then.
+/// Traces that began in one second or were held until then, and the policies that they began under.
 #[derive(Debug)]
 pub(super) struct Batch {
-    pub(super) second: u64,
-    due: Duration,
+    pub(super) turn: Turn,
+    /// The first record of those that were held.
+    pub(super) held_from: Option<u64>,
     pub(super) policies: Arc<Policies>,
     pub(super) traces: Vec<Features>,
 }
 
 impl Waiting {
-    pub(super) fn begin(
+    pub(super) fn begin(&mut self, trace: TraceId, turn: Turn, policies: &Arc<Policies>) -> Place {
+        self.insert(policies.probes.begin(trace), turn, policies)
+    }
+
+    pub(super) fn insert(
         &mut self,
-        trace: TraceId,
-        (second, due): (u64, Duration),
+        trace: Features,
+        turn: Turn,
         policies: &Arc<Policies>,
     ) -> Place {
-        let open = self
-            .batches
-            .pop_back_if(|batch| batch.due == due && Arc::ptr_eq(&batch.policies, policies));
+        let open = self.batches.pop_back_if(|batch| {
+            batch.turn.due == turn.due && Arc::ptr_eq(&batch.policies, policies)
+        });
         let mut batch = open.unwrap_or_else(|| {
             if let Some(closed) = self.batches.back_mut() {
                 closed.traces.shrink_to_fit();
             }
             Batch {
-                second,
-                due,
+                turn,
+                held_from: None,
                 policies: Arc::clone(policies),
                 traces: Vec::new(),
             }
@@ -60,11 +65,12 @@ impl Waiting {
             batch.traces.reserve_exact(batch.traces.len() / 8 + 4);
         }
         let place = self.place(self.batches.len(), batch.traces.len());
-        let features = policies.probes.begin(trace);
-        self.bytes += TRACE_BYTES + features.heap();
-        batch.traces.push(features);
+        let held = trace.held.as_ref().map(|held| held.from);
+        batch.held_from = batch.held_from.into_iter().chain(held).min();
+        self.bytes += TRACE_BYTES + trace.heap();
+        self.places.insert(trace.id, place);
+        batch.traces.push(trace);
         self.batches.push_back(batch);
-        self.places.insert(trace, place);
         place
     }
 
@@ -84,14 +90,10 @@ impl Waiting {
         self.batches.iter().map(|batch| &batch.policies)
     }
 
-    /// A trace, with the policies and the second that it began in.
-    pub(super) fn get(&mut self, (batch, at): Place) -> (&Policies, u64, &mut Features) {
+    /// A trace, with the policies that it began under, and when it is decided.
+    pub(super) fn get(&mut self, (batch, at): Place) -> (&Policies, Turn, &mut Features) {
         let batch = &mut self.batches[(batch - self.gone) as usize];
-        (
-            &batch.policies,
-            batch.second,
-            &mut batch.traces[at as usize],
-        )
+        (&batch.policies, batch.turn, &mut batch.traces[at as usize])
     }
 
     pub(super) fn add(
@@ -112,7 +114,7 @@ impl Waiting {
     }
 
     pub(super) fn take(&mut self, by: Duration) -> Option<Batch> {
-        let batch = self.batches.pop_front_if(|batch| batch.due <= by)?;
+        let batch = self.batches.pop_front_if(|batch| batch.turn.due <= by)?;
         self.gone += 1;
         for trace in &batch.traces {
             self.places.remove(&trace.id);

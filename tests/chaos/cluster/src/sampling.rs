@@ -1,7 +1,8 @@
 //! Two samplers, then five, then two, while they are killed and paused: over Kafka, where they also lag and the ring grows, or as a
 //! cluster with nothing but a bucket.
 //!
-//! After every fifth kill and each other fault every trace is kept, dropped, refused or waiting. At the end the traces are kept that would
+//! After every fifth kill and each other fault every trace is kept, dropped, refused or waiting; while no sampler runs, answers say each minute that they
+//! cannot tell. At the end the traces are kept that would
 //! have been without faults, each with all its spans, and each span counts once.
 
 mod traffic;
@@ -79,7 +80,13 @@ async fn over_kafka(jars: &Path, dir: &Path, arguments: &Arguments) -> anyhow::R
         traffic.leave_out_kinds().await;
         deployment.scale(&door, Some(2 * PARTITIONS))?;
         Deployment::settled(&door, 2 * PARTITIONS as usize, 1).await?;
-        trial.account("twice the partitions").await
+        trial.account("twice the partitions").await?;
+        let mut held = 0;
+        for sampler in &trial.samplers {
+            held += sampler.metric("takt_sampler_traces_held_total").await?;
+        }
+        ensure!(held > 0, "no trace has waited for its root");
+        Ok(())
     };
     traffic.during(&door, faults).await?;
     // Answers show no span twice, so they cannot tell. A sampler that dies copies its last batch again (ADR 59).
@@ -196,12 +203,15 @@ impl<'a> Trial<'a> {
 
     async fn lag(&mut self, long: Duration) -> anyhow::Result<()> {
         self.samplers.iter_mut().try_for_each(Server::kill)?;
-        sleep(long).await;
-        let last = self.traffic.explain_last(&self.door.client()).await?;
-        ensure!(
-            last["missing"].is_array(),
-            "nothing says that no sampler runs: {last}"
-        );
+        let minutes = u32::try_from(long.as_secs().div_ceil(60))?;
+        for _ in 0..minutes {
+            sleep(long / minutes).await;
+            let last = self.traffic.explain_last(&self.door.client()).await?;
+            ensure!(
+                last["missing"].is_array(),
+                "nothing says that no sampler runs: {last}"
+            );
+        }
         self.samplers.iter_mut().try_for_each(Server::spawn)?;
         self.account(&format!("a lag of {long:?}")).await
     }

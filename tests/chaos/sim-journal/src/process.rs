@@ -165,6 +165,7 @@ impl Neighbourhood {
                 dropped: lane,
                 sampler: takt_sampling::Settings {
                     wait: Duration::from_secs(1),
+                    longest_wait: Duration::from_secs(120),
                     most_bytes: 1 << 20,
                     remembered: Duration::from_secs(60),
                 },

@@ -302,7 +302,8 @@ class PolicyService:
         self.create_policy = Unary(caller, "/takt.admin.v1.PolicyService/CreatePolicy", takt.admin.v1.policies_pb2.CreatePolicyRequest, takt.admin.v1.policies_pb2.CreatePolicyResponse)
         """Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched."""
         self.update_policy = Unary(caller, "/takt.admin.v1.PolicyService/UpdatePolicy", takt.admin.v1.policies_pb2.UpdatePolicyRequest, takt.admin.v1.policies_pb2.UpdatePolicyResponse)
-        """Changes a policy to what `spec` says. `change.if_match` is the version of the policy."""
+        """Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+        `change.if_match` is the version of the policy."""
         self.delete_policy = Unary(caller, "/takt.admin.v1.PolicyService/DeletePolicy", takt.admin.v1.policies_pb2.DeletePolicyRequest, takt.admin.v1.policies_pb2.DeletePolicyResponse)
         """Takes a policy away. `change.if_match` is the version of the policy."""
         self.list_policy_types = Unary(caller, "/takt.admin.v1.PolicyService/ListPolicyTypes", takt.admin.v1.policies_pb2.ListPolicyTypesRequest, takt.admin.v1.policies_pb2.ListPolicyTypesResponse)

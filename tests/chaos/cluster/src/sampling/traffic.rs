@@ -1,4 +1,4 @@
-//! Traces that take two seconds to come, so that some are under way at every moment, and what is to become of each.
+//! Traces that take two seconds to come, or seven, so that some are under way at every moment, and what is to become of each.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +28,8 @@ const TICK: Duration = Duration::from_millis(250);
 const TRACES: u64 = 10;
 const SPANS: u64 = 3;
 const APART: u64 = 4;
+/// The root of a job comes so many ticks after it began, which is later than traces wait.
+const JOB: u64 = 28;
 /// Traces that are not found are asked about one by one, once they are no more than so many.
 const MOST_WAITING: u64 = 400;
 /// Seconds since the Unix epoch.
@@ -55,6 +57,20 @@ fn is_refused(number: u64) -> bool {
     number % 50 == 49
 }
 
+/// It has no kind, as it may wait longer than those behind it.
+fn is_job(number: u64) -> bool {
+    [4, 7].contains(&(number % TRACES))
+}
+
+/// So many ticks after its trace began a span is sent.
+fn delay(number: u64, span: u64) -> u64 {
+    if span == 0 && is_job(number) {
+        JOB
+    } else {
+        span * APART
+    }
+}
+
 /// The span that fails, in every other trace.
 fn failing(number: u64) -> Option<u64> {
     number.is_multiple_of(2).then_some(number % SPANS)
@@ -77,9 +93,13 @@ impl Traffic {
         }
     }
 
+    fn has_kind(&self, number: u64) -> bool {
+        number < self.with_kind.get() && !is_job(number)
+    }
+
     /// So many traces are sent with all their spans.
     fn whole(&self) -> u64 {
-        self.ticks.get().saturating_sub((SPANS - 1) * APART) * TRACES
+        self.ticks.get().saturating_sub(JOB) * TRACES
     }
 
     fn span(&self, number: u64, span: u64) -> Span {
@@ -97,9 +117,7 @@ impl Traffic {
             name: "work".to_owned(),
             start_time_unix_nano: start,
             end_time_unix_nano: start + 1000,
-            attributes: Vec::from_iter(
-                (number < self.with_kind.get()).then(|| attribute("kind", kind)),
-            ),
+            attributes: Vec::from_iter(self.has_kind(number).then(|| attribute("kind", kind))),
             status: (failing(number) == Some(span)).then(|| Status {
                 code: 2,
                 ..Status::default()
@@ -129,13 +147,12 @@ impl Traffic {
         let sender = door.sender().await?;
         while self.end.get().is_none_or(|end| self.whole() < end) {
             let tick = self.ticks.get();
-            let spans = (0..SPANS).flat_map(|span| {
-                let began = tick.checked_sub(span * APART).into_iter();
-                let numbers = began.flat_map(|tick| tick * TRACES..(tick + 1) * TRACES);
-                let numbers =
-                    numbers.filter(|number| self.end.get().is_none_or(|end| *number < end));
-                numbers.map(move |number| self.span(number, span))
-            });
+            let until = self.end.get().unwrap_or(u64::MAX).min((tick + 1) * TRACES);
+            let numbers = tick.saturating_sub(JOB) * TRACES..until;
+            let spans = numbers.flat_map(|number| (0..SPANS).map(move |span| (number, span)));
+            let spans =
+                spans.filter(|(number, span)| number / TRACES + delay(*number, *span) == tick);
+            let spans = spans.map(|(number, span)| self.span(number, span));
             let request = request_of(spans.collect());
             eventually(SOON, || async {
                 Ok(sender.clone().send(request.clone()).await?)
@@ -148,7 +165,7 @@ impl Traffic {
     }
 
     pub(super) async fn explain_last(&self, client: &Client) -> anyhow::Result<Value> {
-        explain(client, self.whole() - 2).await
+        explain(client, self.ticks.get().saturating_sub(1) * TRACES).await
     }
 
     /// Finds every trace that was sent so far. The last one that was refused stands for all of those: only so many are remembered.
@@ -183,12 +200,11 @@ impl Traffic {
     async fn check(&self, client: &Client) -> anyhow::Result<String> {
         sleep(4 * TICK).await;
         let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
-        let (mut taken, mut firsts, mut mended) = (BTreeSet::new(), 0, 0);
+        let (mut taken, mut firsts, mut mended, mut revived) = (BTreeSet::new(), 0, 0, 0);
         for number in (0..self.whole()).filter(|number| !is_refused(*number)) {
             let id = id(number);
             let home = partition_of(shard_of_trace(&id), &self.partitions);
-            let is_first =
-                number < self.with_kind.get() && taken.insert((number / OF_A_KIND, home));
+            let is_first = self.has_kind(number) && taken.insert((number / OF_A_KIND, home));
             let is_kept_anyway = failing(number).is_some() || id.0[9] >= 0xc0;
             let spans = [&kept, &dropped].map(|place| place.get(&id).copied().unwrap_or(0));
             let is_right = match is_first || is_kept_anyway {
@@ -200,7 +216,17 @@ impl Traffic {
                 "of trace {id}, {spans:?} spans are kept and dropped; the first of its kind: {is_first}"
             );
             firsts += u64::from(is_first && !is_kept_anyway);
-            mended += u64::from(!spans.contains(&0));
+            if !spans.contains(&0) {
+                // While partitions stay as they are, no fault splits a trace; one that is revived has a span that came late.
+                let told = explain(client, number).await?;
+                let is_revived = told["trace"]["lateSpans"].as_u64() > Some(0);
+                ensure!(
+                    is_revived || number >= self.with_kind.get(),
+                    "a trace was judged in two parts: {told}"
+                );
+                mended += 1;
+                revived += u64::from(is_revived);
+            }
         }
         let (counted, spans) = (count(client, false).await?, SPANS * kept.len() as u64);
         ensure!(
@@ -218,7 +244,7 @@ impl Traffic {
             "no trace was judged in two parts, so this has shown too little"
         );
         Ok(format!(
-            "{} of {} traces are kept, as without faults, each whole: {firsts} as the first of their kind, {mended} after a part was dropped; weighed, spans count as {weighed:.3} of those that came",
+            "{} of {} traces are kept, as without faults, each whole: {firsts} as the first of their kind, {mended} after a part was dropped, {revived} of those for a late span; weighed, spans count as {weighed:.3} of those that came",
             kept.len(),
             self.whole()
         ))

@@ -56,7 +56,8 @@ type PolicyServiceClient interface {
 	GetPolicy(ctx context.Context, in *GetPolicyRequest, opts ...grpc.CallOption) (*GetPolicyResponse, error)
 	// Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched.
 	CreatePolicy(ctx context.Context, in *CreatePolicyRequest, opts ...grpc.CallOption) (*CreatePolicyResponse, error)
-	// Changes a policy to what `spec` says. `change.if_match` is the version of the policy.
+	// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+	// `change.if_match` is the version of the policy.
 	UpdatePolicy(ctx context.Context, in *UpdatePolicyRequest, opts ...grpc.CallOption) (*UpdatePolicyResponse, error)
 	// Takes a policy away. `change.if_match` is the version of the policy.
 	DeletePolicy(ctx context.Context, in *DeletePolicyRequest, opts ...grpc.CallOption) (*DeletePolicyResponse, error)
@@ -221,7 +222,8 @@ type PolicyServiceServer interface {
 	GetPolicy(context.Context, *GetPolicyRequest) (*GetPolicyResponse, error)
 	// Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched.
 	CreatePolicy(context.Context, *CreatePolicyRequest) (*CreatePolicyResponse, error)
-	// Changes a policy to what `spec` says. `change.if_match` is the version of the policy.
+	// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+	// `change.if_match` is the version of the policy.
 	UpdatePolicy(context.Context, *UpdatePolicyRequest) (*UpdatePolicyResponse, error)
 	// Takes a policy away. `change.if_match` is the version of the policy.
 	DeletePolicy(context.Context, *DeletePolicyRequest) (*DeletePolicyResponse, error)

@@ -1275,7 +1275,8 @@ export const PolicyService: GenService<{
     output: typeof CreatePolicyResponseSchema;
   },
   /**
-   * Changes a policy to what `spec` says. `change.if_match` is the version of the policy.
+   * Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+   * `change.if_match` is the version of the policy.
    *
    * @generated from rpc takt.admin.v1.PolicyService.UpdatePolicy
    */

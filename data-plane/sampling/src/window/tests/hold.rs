@@ -1,0 +1,177 @@
+//! Jobs whose roots come long after their first spans.
+
+use opentelemetry_proto::tonic::trace::v1::Span;
+use takt_stored::{AndRule, SpanCountRule};
+
+use super::*;
+
+/// Times are half seconds. It has a span when it begins, one half way, and its root when it ends, if it has one.
+#[derive(Debug, Clone, Copy)]
+struct Job {
+    name: &'static str,
+    begins: usize,
+    takes: usize,
+    has_root: bool,
+    fails: bool,
+}
+
+fn job(name: &'static str, begins: usize, takes: usize) -> Job {
+    Job {
+        name,
+        begins: 2 * begins,
+        takes: 2 * takes,
+        has_root: true,
+        fails: false,
+    }
+}
+
+fn jobs() -> impl Strategy<Value = Vec<Job>> {
+    let (names, mostly) = (prop::sample::select(&["a", "b"][..]), prop::bool::weighted);
+    let job = (names, 0..160_usize, 0..90_usize, mostly(0.8), mostly(0.2));
+    let job = job.prop_map(|(name, begins, takes, has_root, fails)| Job {
+        name,
+        begins,
+        takes,
+        has_root,
+        fails,
+    });
+    prop::collection::vec(job, 1..40)
+}
+
+/// A record comes every half second. Traces are numbered from 1 on.
+fn running(jobs: &[Job], most_traces: usize) -> Run {
+    let length = jobs.iter().map(|job| job.begins + job.takes + 1).max();
+    let mut records = vec![(5, Vec::new()); length.unwrap()];
+    for (number, job) in (1..).zip(jobs) {
+        let named = Span {
+            name: job.name.to_owned(),
+            ..failing(number, false)
+        };
+        let root = Span {
+            parent_span_id: Vec::new(),
+            ..failing(number, false)
+        };
+        records[job.begins].1.push(named);
+        records[job.begins + job.takes / 2]
+            .1
+            .push(failing(number, job.fails));
+        records[job.begins + job.takes]
+            .1
+            .extend(job.has_root.then_some(root));
+    }
+    Run::of(records, most_traces)
+}
+
+/// Whole traces are kept, within a budget: no late span revives one.
+fn keeping_whole(jobs: &[Job]) -> Run {
+    let three = Rule::SpanCount(SpanCountRule {
+        min_spans: 3,
+        max_spans: None,
+    });
+    let budget = Rule::RateLimiting(RateLimitingRule {
+        spans_per_second: 1000,
+        burst_capacity: None,
+    });
+    let both = policy(Rule::And(AndRule {
+        policies: vec![rule(three), rule(budget)],
+    }));
+    Run {
+        policies: Arc::new(policies(&[both])),
+        ..running(jobs, 1000)
+    }
+}
+
+/// The numbers of the traces that are kept, each with all three spans.
+fn kept(run: Run) -> Vec<u8> {
+    let mut all: Vec<_> = run
+        .finish()
+        .copied
+        .concat()
+        .iter()
+        .map(|id| id.0[0])
+        .collect();
+    all.sort_unstable();
+    let traces = all.chunk_by(PartialEq::eq);
+    assert!(traces.clone().all(|copies| copies.len() == 3), "{all:?}");
+    traces.map(|copies| copies[0]).collect()
+}
+
+#[test]
+fn after_a_late_root_the_traces_of_its_operation_wait_for_theirs() {
+    let jobs = [
+        job("report", 0, 30),
+        job("report", 40, 30),
+        job("other", 40, 30),
+        job("report", 41, 36),
+        job("report", 42, 50),
+        job("report", 100, 50),
+        // Nothing that takes longer than the bound is waited for, nor what was learned an hour ago.
+        job("report", 200, 90),
+        job("report", 300, 90),
+        job("report", 4000, 30),
+    ];
+    assert_eq!(kept(keeping_whole(&jobs)), [2, 4, 6]);
+    let mut never = keeping_whole(&jobs[..4]);
+    never.window.settings.longest_wait = Duration::ZERO;
+    assert_eq!(kept(never), [0; 0]);
+}
+
+#[test]
+fn a_held_trace_holds_up_no_other_and_is_decided_once_its_root_is_there() {
+    let mut run = keeping_whole(&[
+        job("a", 0, 40),
+        job("a", 50, 15),
+        job("a", 52, 1),
+        job("b", 99, 0),
+    ]);
+    let until = |run: &mut Run, second: usize| {
+        (run.read..2 * second).for_each(|_| run.read());
+        (
+            run.window.settled().unwrap(),
+            run.window.released().unwrap(),
+        )
+    };
+    let (settled, released) = until(&mut run, 66);
+    assert!(
+        released <= 2 * 50 && settled > 2 * 53,
+        "{released} {settled}"
+    );
+    assert_eq!((run.window.waiting(), run.window.take_held()), (1, 1));
+    let (settled, released) = until(&mut run, 74);
+    assert_eq!((released, run.window.waiting_bytes()), (settled, 0));
+}
+
+#[test]
+fn nothing_is_held_for_who_waits_to_empty_the_log() {
+    let mut run = keeping_whole(&[job("a", 0, 30), job("a", 40, 30), job("a", 80, 30)]);
+    run.window.hurry(2 * 70);
+    assert_eq!(kept(run), [3]);
+}
+
+proptest! {
+    #[test]
+    fn a_restart_changes_nothing_of_held_traces(jobs in jobs(), kills in kills()) {
+        let run = || running(&jobs, 1000).following_traffic();
+        prop_assert_eq!(run().killed(&kills).finish().copied, run().finish().copied);
+    }
+
+    /// As when another process goes on from an old file, or with other settings.
+    #[test]
+    fn who_knows_of_no_waits_copies_what_was_held(jobs in jobs(), records in 1..250_usize) {
+        let mut run = running(&jobs, 1000).killed(&[(records, 5)]);
+        run.checkpoint.clear();
+        run.window.settings.longest_wait = Duration::ZERO;
+        run.restart();
+        prop_assert!(run.finish().splits_nothing());
+    }
+
+    #[test]
+    fn held_traces_are_within_the_bound_on_memory(jobs in jobs(), most in 1..8_usize) {
+        let mut run = running(&jobs, most);
+        for _ in 0..run.stream.len() {
+            run.read();
+            prop_assert!(run.window.waiting() <= most);
+        }
+        prop_assert!(run.finish().splits_nothing());
+    }
+}
