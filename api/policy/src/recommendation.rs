@@ -14,9 +14,8 @@ pub const SLOW_MILLIS: [u64; 9] = [100, 200, 500, 1000, 2000, 5000, 10_000, 30_0
 
 const SECOND: u64 = 1_000_000_000;
 const PERCENT: u32 = 10_000_000;
-/// How the clients of OpenTracing and Jaeger ask that a trace be kept.
-const DEBUG: &str =
-    r#"attributes["sampling.priority"] > 0 or attributes["jaeger-debug-id"] != nil"#;
+/// How the clients of OpenTracing and Jaeger ask that a trace be kept. Zipkin's tags are texts.
+const DEBUG: &str = r#"attributes["sampling.priority"] > 0 or attributes["sampling.priority"] == "1" or attributes["jaeger-debug-id"] != nil"#;
 const HEALTH_CHECK: &str = r#"IsRootSpan() and IsMatch(name, "(/(health|healthz|healthcheck|livez|ready|readyz|ping)|Health/Check)$")"#;
 
 /// Numbers are of [`SLOW_MILLIS`].

@@ -14,6 +14,8 @@ use takt_model::TraceId;
 pub struct TraceFilter(Arc<[[u8; BYTES]]>);
 
 const BYTES: usize = 5;
+/// After so many, what is left is halved: senders can choose ids whose hashes lie close.
+const GUESSES: usize = 8;
 
 impl TraceFilter {
     #[must_use]
@@ -27,14 +29,26 @@ impl TraceFilter {
     /// False is certain.
     #[must_use]
     pub fn may_hold(&self, id: TraceId) -> bool {
-        self.0.binary_search(&prefix(id)).is_ok()
+        // Hashes are spread evenly, so each guess is off by about the root of the one before. A trace is looked for in thousands
+        // of filters, and halving would miss the processor's cache with nearly every step.
+        let (wanted, mut rest) = (Self::number(id), &self.0[..]);
+        let (mut low, mut high) = (0, 1 << (8 * BYTES));
+        for _ in 0..GUESSES {
+            let guess = u128::from(wanted - low) * rest.len() as u128 / u128::from(high - low);
+            let at = usize::try_from(guess).unwrap_or(usize::MAX);
+            match rest.get(at).map(number) {
+                None => return false,
+                Some(found) if found < wanted => (low, rest) = (found + 1, &rest[at + 1..]),
+                Some(found) if found > wanted => (high, rest) = (found, &rest[..at]),
+                Some(_) => return true,
+            }
+        }
+        rest.binary_search_by_key(&wanted, number).is_ok()
     }
 
     /// The same number for each trace in every block, and rarely for two.
     pub fn numbers(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
-        self.0
-            .iter()
-            .map(|[a, b, c, d, e]| u64::from_be_bytes([0, 0, 0, *a, *b, *c, *d, *e]))
+        self.0.iter().map(number)
     }
 
     /// The number of a trace.
@@ -53,6 +67,10 @@ impl fmt::Debug for TraceFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "TraceFilter({})", self.0.len())
     }
+}
+
+fn number([a, b, c, d, e]: &[u8; BYTES]) -> u64 {
+    u64::from_be_bytes([0, 0, 0, *a, *b, *c, *d, *e])
 }
 
 fn prefix(id: TraceId) -> [u8; BYTES] {
@@ -120,5 +138,10 @@ mod tests {
         let seem = (20_000..520_000).filter(|n| filter.may_hold(id(*n)));
         assert!(seem.count() <= 1);
         assert!(serde_json::from_str::<TraceFilter>("\"AAAA\"").is_err());
+
+        let is_low = |id: &&TraceId| TraceFilter::number(**id) < 1 << 35;
+        let uneven = TraceFilter::of(ids.iter().filter(is_low));
+        assert!(ids.iter().all(|id| uneven.may_hold(*id) == is_low(&id)));
+        assert!(!TraceFilter::default().may_hold(ids[0]));
     }
 }

@@ -185,6 +185,9 @@ impl Sampler {
             self.turned.send_replace(Instant::now());
             self.parts.metrics.observe(&mut self.window.lock());
             if forget_at <= Instant::now() {
+                let view = self.parts.view.load();
+                let samples = |tenant: &TenantId| view.sampling.of(tenant).is_some();
+                self.window.lock().release_unless(samples);
                 self.forget().await;
                 forget_at = Instant::now() + FORGET_EVERY;
             }

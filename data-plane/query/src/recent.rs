@@ -106,7 +106,7 @@ impl Progress {
 pub(crate) struct TraceState {
     /// It has passed its limit.
     pub(crate) is_oversized: bool,
-    /// Sampling has kept it, and earlier spans are still to follow.
+    /// Sampling has decided about it, and earlier spans are still to follow.
     pub(crate) is_held_back: bool,
 }
 
@@ -258,8 +258,10 @@ impl Frontend {
         {
             let live = lane.live_of(self.topic());
             state.is_oversized |= live.is_some_and(|live| live.is_oversized(tenant, id));
-            let sampler = lane.arrivals.as_ref().filter(|_| !self.is_of_dropped());
-            let sampler = sampler.filter(|_| view.sampling.of(tenant).is_some());
+            let sampler = lane
+                .arrivals
+                .as_ref()
+                .filter(|_| view.sampling.of(tenant).is_some());
             state.is_held_back |= sampler.is_some_and(|it| it.holds_back(tenant, id));
         }
         state

@@ -35,6 +35,8 @@ pub struct Dropped {
 struct Read {
     spans: Option<SpanColumns>,
     missing: Vec<String>,
+    /// Others are still with the sampler.
+    is_held_back: bool,
 }
 
 impl Read {
@@ -103,6 +105,7 @@ impl Frontend {
         let parts: Vec<SpanColumns> = parts.collect();
         Ok(Read {
             missing: running.missing()?,
+            is_held_back: sources.trace.is_held_back,
             spans: (!parts.is_empty()).then(|| reorder::each_once(reorder::join(&parts))),
         })
     }

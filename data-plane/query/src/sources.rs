@@ -54,7 +54,8 @@ impl Sources {
 
 impl Frontend {
     /// What there is to read, after everything acknowledged so far has become readable, or a bounded
-    /// wait, and the query that reads it. The query knows what of `window` is missing from the start.
+    /// wait, and the query that reads it. The query knows what of `window` is missing from the start. Of a query `about`
+    /// one trace, blocks are left out that cannot hold it.
     ///
     /// Live first, then blocks: what moves in between is then in both, and the block is left out
     /// here because its segment is still at hand. The other way round it could be in neither.
@@ -94,6 +95,7 @@ impl Frontend {
                         .blocks
                         .metas
                         .iter()
+                        .filter(|meta| about.is_none_or(|id| meta.may_hold(id)))
                         .filter(|meta| !at_hand.contains(&meta.block));
                     sources.blocks = stored.cloned().collect();
                 }

@@ -27,6 +27,9 @@ use crate::work::{Lease, QueryContext, in_order};
 
 pub use views::DiffRefusal;
 
+pub(crate) const HELD_BACK: &str =
+    "sampling has decided about this trace, and its earlier spans follow once they are due";
+
 /// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
 #[derive(Debug, Clone, Default)]
 pub struct Whole {
@@ -131,10 +134,7 @@ impl Frontend {
             missing.push(format!("the trace has reached its limit of {limit} bytes, and spans that came later were dropped"));
         }
         if sees_all && sources.trace.is_held_back {
-            missing.push(
-                "sampling has just kept this trace, and its earlier spans follow once they are due"
-                    .to_owned(),
-            );
+            missing.push(HELD_BACK.to_owned());
         }
         let cost = metrics(&fragments);
         self.inspected(tenants, cost.inspected_bytes);

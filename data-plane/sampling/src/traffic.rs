@@ -109,9 +109,14 @@ impl Traffic {
         self.others = u32::try_from(samplers.saturating_sub(1)).unwrap_or_default();
     }
 
-    /// The last second that was decided.
+    /// Changes whenever something is learned.
     #[must_use]
-    pub fn second(&self) -> u64 {
+    pub fn progress(&self) -> (u64, u64) {
+        (self.second, self.waits.lessons)
+    }
+
+    /// The last second that was decided.
+    pub(crate) fn second(&self) -> u64 {
         self.second
     }
 

@@ -367,21 +367,22 @@ impl Window {
     /// next decision will be in their log; before what is returned, that log is of no use any more. Only when all that is [released](Self::released) was copied.
     pub fn forget(&mut self, now: UnixNano, next: u64) -> Option<u64> {
         let recent = &self.memory.recent;
-        let most = self.settings.most_bytes / 2 / DECISION_BYTES;
+        let most = self.most_decisions();
         let is_old = now.apart(recent.since) >= self.settings.remembered;
         // While decisions are recalled, nobody knows which of them are still needed.
         let is_full = recent.count >= most && self.read.is_some();
-        let needed_until = recent.read;
-        if is_full {
-            self.hurry(needed_until.unwrap_or(0));
-        }
-        if !(is_old || is_full) || self.released() < needed_until {
+        if !(is_old || is_full) || self.released() < recent.read {
             return None;
         }
         // One tenant's flood does not make the others forget.
         let spared = if is_old { 0 } else { most / 2 };
         self.memory.rotate((now, next, self.read), spared);
         Some(self.memory.earlier.from)
+    }
+
+    /// Of one generation.
+    fn most_decisions(&self) -> usize {
+        self.settings.most_bytes / 2 / DECISION_BYTES
     }
 
     /// Traces that are not decided yet.

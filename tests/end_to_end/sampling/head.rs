@@ -124,12 +124,13 @@ async fn all_protocols_tell_the_same_policies() {
             "other GET /cart/7",
             "cart GET /cart/7",
             "cart POST /cart/7",
+            "cart GET /cart/7/pay",
         ])
         .output()
         .expect("Python runs");
     assert_eq!(
         String::from_utf8_lossy(&told.stdout),
-        "shop 0.25 0.25 0\nmail 0.0 0.0 5\nother 1.0 1.0 0\ncart 0.0 0.0 2\ncart 1.0 1.0 0\n",
+        "shop 0.25 0.25 0\nmail 0.0 0.0 5\nother 1.0 1.0 0\ncart 0.0 0.0 2\ncart 1.0 1.0 0\ncart 1.0 1.0 0\n",
         "{told:?}"
     );
 }

@@ -87,10 +87,9 @@ async fn an_error_does_not_wait_and_what_came_before_it_follows_once() {
 
     send_span(&server, 1, false).await;
     send_span(&server, 2, true).await;
-    assert_eq!(
-        becomes(&server, "kept", 1).await["trace"]["missingParents"],
-        1
-    );
+    let told = becomes(&server, "kept", 1).await;
+    assert_eq!(told["trace"]["missingParents"], 1);
+    assert!(told["missing"].to_string().contains("earlier spans follow"));
     let trace = get(&server, &format!("/api/v2/traces/{TRACE}")).await;
     assert!(
         trace["message"]
@@ -183,6 +182,10 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     send(&server, 9, &[2]).await;
     tokio::time::sleep(Duration::from_secs(20)).await;
     send(&server, 9, &[1]).await;
+    // Until the journal has forgotten that record.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    server.kill().expect("the server runs");
+    server.run().await.expect("the server starts again");
 
     send(&server, 1, &[2]).await;
     send(&server, 2, &[1, 2]).await;

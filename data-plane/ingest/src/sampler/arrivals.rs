@@ -70,13 +70,14 @@ impl Arrivals {
         decision.is_copied(*self.copied.borrow())
     }
 
-    /// Whether spans of a trace went ahead, and earlier ones are still to follow.
+    /// Whether earlier spans of a trace are still to follow those that are copied.
     #[must_use]
     pub fn holds_back(&self, tenant: &TenantId, trace: TraceId) -> bool {
         self.about(tenant, trace)
             .1
             .is_some_and(|decision| match decision.timing {
-                Timing::Due | Timing::Revived => false,
+                Timing::Due => decision.held_until > self.copied.borrow().held,
+                Timing::Revived => false,
                 Timing::Early => !self.has_copied(&decision),
                 Timing::Reviving => !decision.is_asked_for,
             })

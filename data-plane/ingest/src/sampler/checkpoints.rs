@@ -37,8 +37,8 @@ pub(super) struct Checkpoints {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The last one that was decided.
-    second: u64,
+    /// When it was last asked for a checkpoint.
+    progress: (u64, u64),
     /// For each of [`Extent::ALL`], the bytes of the last checkpoint that are not earned yet.
     debts: [usize; 2],
 }
@@ -64,7 +64,7 @@ impl Checkpoints {
             }
             (tenant, body)
         });
-        bodies.collect()
+        bodies.filter(|(_, body)| !body.is_empty()).collect()
     }
 
     /// The bodies of records with everything, for whoever goes on.
@@ -89,7 +89,7 @@ impl Checkpoints {
         tenants: usize,
     ) {
         let account = self.accounts.entry(tenant.clone()).or_default();
-        if std::mem::replace(&mut account.second, traffic.second()) == traffic.second() {
+        if std::mem::replace(&mut account.progress, traffic.progress()) == traffic.progress() {
             return;
         }
         for (extent, debt) in Extent::ALL.into_iter().zip(&mut account.debts) {

@@ -13,6 +13,7 @@ use super::told;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::recent::{Observed, Standing};
+use crate::trace_by_id::HELD_BACK;
 use crate::work::QueryContext;
 
 /// What became of a trace.
@@ -157,6 +158,9 @@ impl Frontend {
             let read = place.spans_of(tenant, id, &projection).await?;
             explained.missing.extend(read.missing);
             let Some(spans) = read.spans else { continue };
+            explained
+                .missing
+                .extend(read.is_held_back.then(|| HELD_BACK.to_owned()));
             explained.found(outcome, &spans, policies);
             let retention = view.limits(tenant).dropped_retention.as_secs();
             explained.kept_until = explained

@@ -2,7 +2,8 @@
 //!
 //! These are no queries: they read the view alone, and take no place among a tenant's queries.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::body::Bytes;
@@ -33,6 +34,7 @@ const DEFAULT_RULE: &str = "Default";
 const RULE_OF: &str = "service:";
 /// Stands between one of those and an operation.
 const OF_OPERATION: &str = " operation:";
+/// Each has a priority of its own, and this is the last that X-Ray knows.
 const MOST_RULES: usize = 10_000;
 /// Seconds after which X-Ray's SDKs ask again, and for which they may go by a rate without an answer.
 const ASK_AGAIN: u64 = 10;
@@ -141,30 +143,45 @@ fn for_jaeger(Strategy { rest, operations }: Strategy) -> SamplingStrategyRespon
     }
 }
 
-/// One for each service, and before it one for each of its operations that is a request of HTTP.
+/// For each service, those of its operations and one for the rest. The first that matches counts.
 async fn rules(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     respond(&state, &headers, |head| {
         let mut records = Vec::new();
         for service in head.services().into_iter().map(Some).chain([None]) {
-            let Strategy { rest, operations } = head.strategy(service, state.frontend.now());
+            let strategy = head.strategy(service, state.frontend.now());
             let name =
                 service.map_or_else(|| DEFAULT_RULE.to_owned(), |it| format!("{RULE_OF}{it}"));
-            let priority = if service.is_some() { 2 } else { 10_000 };
-            let record = |name: &str, priority, (method, path): (&str, &str), quota: Quota| {
-                json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
+            let routes = routes(&strategy)
+                .into_iter()
+                .map(|it| (format!("{name}{OF_OPERATION}{}", it.name), it));
+            let rest = Route {
+                name: String::new(),
+                method: "*",
+                path: "*".to_owned(),
+                quota: strategy.rest,
+            };
+            for (
+                name,
+                Route {
+                    method,
+                    path,
+                    quota,
+                    ..
+                },
+            ) in routes.chain([(name.clone(), rest)])
+            {
+                let priority = if name == DEFAULT_RULE {
+                    MOST_RULES
+                } else {
+                    records.len() + 1
+                };
+                records.push(json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
                     "RuleName": name, "RuleARN": name, "Version": 1, "Priority": priority,
                     "ServiceName": service.unwrap_or("*"), "HTTPMethod": method, "URLPath": path,
                     "FixedRate": quota.share.of_one(), "ReservoirSize": reservoir(quota),
                     "ServiceType": "*", "Host": "*", "ResourceARN": "*", "Attributes": {},
-                } })
-            };
-            for (operation, quota) in &operations {
-                if let Some((method, path)) = request_of(operation) {
-                    let name = format!("{name}{OF_OPERATION}{operation}");
-                    records.push(record(&name, priority - 1, (method, &path), *quota));
-                }
+                } }));
             }
-            records.push(record(&name, priority, ("*", "*"), rest));
             if records.len() > MOST_RULES {
                 return Err(Invalid::rule(format!(
                     "the policies for SDKs come to more than {MOST_RULES} rules of X-Ray: name operations together with their services"
@@ -176,17 +193,41 @@ async fn rules(State(state): State<ApiState>, headers: HeaderMap) -> Response {
 }
 
 /// X-Ray's SDKs know methods and paths, and no names of spans: `GET /cart/{id}` is `GET` and `/cart/*`.
-fn request_of(operation: &str) -> Option<(&str, String)> {
-    let (method, route) = operation.split_once(' ').unwrap_or(("*", operation));
-    let parts = route.strip_prefix('/')?.split('/');
-    let parts = parts.map(|it| {
-        if it.starts_with(['{', ':', '<']) {
-            "*"
-        } else {
-            it
-        }
+struct Route<'a> {
+    name: String,
+    method: &'a str,
+    path: String,
+    quota: Quota,
+}
+
+/// The deepest first. A `*` matches slashes too, so before those with one stands a route that takes all longer paths.
+fn routes(strategy: &Strategy) -> Vec<Route<'_>> {
+    let named = strategy.operations.iter().filter_map(|(name, quota)| {
+        let (method, route) = name.split_once(' ').unwrap_or(("*", name));
+        let is_method = method == "*" || method.bytes().all(|it| it.is_ascii_uppercase());
+        let parts = route.strip_prefix('/').filter(|_| is_method)?.split('/');
+        let is_variable = |part: &str| part.starts_with(':') || part.contains(['{', '<']);
+        let path = parts.flat_map(|part| ["/", if is_variable(part) { "*" } else { part }]);
+        Some(Route {
+            name: name.clone(),
+            method,
+            path: path.collect(),
+            quota: *quota,
+        })
     });
-    Some((method, parts.flat_map(|part| ["/", part]).collect()))
+    let mut routes: Vec<_> = named.collect();
+    let count = |route: &Route<'_>, sign| route.path.matches(sign).count();
+    routes.sort_by_key(|route| (count(route, '*'), route.method == "*"));
+    let open = routes.iter().filter(|route| route.path.contains('*'));
+    let longer: BTreeSet<_> = open.map(|route| count(route, '/') + 1).collect();
+    routes.extend(longer.into_iter().map(|depth| Route {
+        name: format!("(others of {depth} parts or more)"),
+        method: "*",
+        path: "/*".repeat(depth),
+        quota: strategy.rest,
+    }));
+    routes.sort_by_key(|route| Reverse(count(route, '/')));
+    routes
 }
 
 #[derive(Deserialize)]

@@ -25,6 +25,8 @@ use crate::{arrive, decoded, finish, others, record, rows, sets, window};
 
 /// So many seconds before a recorded minute are filled at most.
 const FILLED: u64 = 3600;
+/// A share holds in the long run, so a stream with no more minutes than these is not held against the mark.
+const LEAST_MINUTES: usize = 60;
 /// The policies that are held against the mark.
 const JUDGED: &str = "Takt: anomalies, 1 %, and patterns as recommended";
 
@@ -57,7 +59,7 @@ pub(crate) struct Trace {
 pub(crate) type Stream = Vec<(u64, usize)>;
 
 /// `directory` has `DAY_HH_MM_trace.csv.gz` and `DAY-fault_list.json`, from `rca_data` of Nezha's repository. True if Takt keeps at most 5 % of each
-/// filled stream, and in that 95 % of the faults and every pattern.
+/// stream that is long enough, and in that 95 % of the faults and every pattern.
 pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
     let (mut is_met, mut seeming) = (true, Vec::new());
     println!(
@@ -92,7 +94,7 @@ pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
                 let score = score(&traces, &stream, &kept);
                 let cells = score.map(|(percent, all)| format!("{percent:.1} % of {all}"));
                 println!("| {shop}, {how} | {name} | {} |", cells.join(" | "));
-                if how == "filled" && name == JUDGED {
+                if name == JUDGED && minutes(&stream) > LEAST_MINUTES {
                     is_met &= score[0].0 <= 5.0 && score[1].0 >= 95.0 && score[2].0 >= 100.0;
                 }
             }
@@ -129,6 +131,12 @@ fn seem_complete(traces: &[Trace]) -> usize {
         })
     };
     traces.iter().filter(seems).count()
+}
+
+fn minutes(stream: &Stream) -> usize {
+    stream
+        .chunk_by(|one, next| one.0 / 60 == next.0 / 60)
+        .count()
 }
 
 fn run(traces: &mut [Trace], stream: &Stream, set: &Arc<Policies>) -> Vec<usize> {

@@ -20,6 +20,9 @@ const MOST: usize = 256;
 pub(crate) struct Waits {
     learned: BTreeMap<Operation, Wait>,
     watched: BTreeMap<Operation, Watched>,
+    /// How many late roots it has learned from.
+    #[serde(skip)]
+    pub(crate) lessons: u64,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -88,6 +91,7 @@ impl Waits {
                     confirmed: now,
                 };
                 self.learned.insert(entry, wait);
+                self.lessons += 1;
             }
         }
     }

@@ -189,7 +189,15 @@ impl Window {
         for row in rows.filter(|row| columns.parent_id[*row].is_zero()) {
             if let Some(traffic) = self.learned.get_mut(&spans.sets.tenant) {
                 let trace = columns.traces.id[columns.trace[row] as usize];
+                let before = traffic.progress();
                 traffic.waits.learn(trace, self.now.as_secs(), longest);
+                // It is written down with the next decisions, and a quiet tenant has none.
+                if traffic.progress() != before {
+                    self.memory
+                        .made
+                        .entry(spans.sets.tenant.clone())
+                        .or_default();
+                }
             }
         }
     }

@@ -31,6 +31,13 @@ impl Window {
         self.hurried = self.hurried.max(before);
     }
 
+    /// Ends the holds of tenants who no longer sample: their roots will not come this way.
+    pub fn release_unless(&mut self, samples: impl Fn(&TenantId) -> bool) {
+        for tenant in self.tenants.keys().filter(|tenant| !samples(tenant)) {
+            self.learned.remove(tenant);
+        }
+    }
+
     /// How many traces were held for the first time since this was asked last.
     pub fn take_held(&mut self) -> u64 {
         std::mem::take(&mut self.held)
@@ -55,7 +62,9 @@ impl Window {
         // Policies learn in the order of their sets, so none of an old one is decided after one of the next.
         let newest = self.tenants.get(tenant).and_then(|it| it.batches.back());
         let is_current = newest.is_none_or(|it| Arc::ptr_eq(&it.policies, &batch.policies));
-        let Some(traffic) = self.learned.get(tenant).filter(|_| is_current) else {
+        // No decision is forgotten while a record waits that a restart would read again.
+        let may_hold = is_current && self.memory.recent.count < self.most_decisions();
+        let Some(traffic) = self.learned.get(tenant).filter(|_| may_hold) else {
             return;
         };
         // An earlier run has decided this second, and so has held what is left of it.

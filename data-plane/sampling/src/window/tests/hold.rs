@@ -148,6 +148,23 @@ fn nothing_is_held_for_who_waits_to_empty_the_log() {
     assert_eq!(kept(run), [3]);
 }
 
+#[test]
+fn a_hold_ends_when_decisions_take_all_their_room_or_the_tenant_has_no_policies() {
+    let jobs = [job("a", 0, 40), job("a", 45, 40)];
+    let ends: [fn(&mut Window); 2] = [
+        |window| window.memory.recent.count = window.most_decisions(),
+        |window| window.release_unless(|_| false),
+    ];
+    for end in ends {
+        let mut run = keeping_whole(&jobs);
+        (0..2 * 60).for_each(|_| run.read());
+        assert_eq!(run.window.take_held(), 1);
+        end(&mut run.window);
+        assert_eq!(kept(run), [0; 0]);
+    }
+    assert_eq!(kept(keeping_whole(&jobs)), [2]);
+}
+
 proptest! {
     #[test]
     fn a_restart_changes_nothing_of_held_traces(jobs in jobs(), kills in kills()) {
