@@ -67,15 +67,15 @@ impl Window {
         let Some(traffic) = self.learned.get(tenant).filter(|_| may_hold) else {
             return;
         };
-        // An earlier run has decided this second, and so has held what is left of it.
+        // An earlier run has decided this second, and so has held what is left of it, or has read it later.
         let was_held = turn.second <= traffic.second() && turn.from < self.resumed.end;
         let goes_on = |trace: &mut Features| {
             let Held { from, waited, .. } = Held::of(trace, turn.from);
             let age = waited + round;
-            let is_open = || !trace.has_root && age <= traffic.waits.of(trace.entry, turn.second);
-            age + round <= self.settings.longest_wait.as_secs()
+            !trace.has_root
+                && age + round <= self.settings.longest_wait.as_secs()
                 && from >= self.hurried
-                && (was_held || is_open())
+                && (was_held || age <= traffic.waits.of(trace.entry, turn.second))
         };
         let held: Vec<_> = batch.traces.extract_if(.., goes_on).collect();
         if held.is_empty() {

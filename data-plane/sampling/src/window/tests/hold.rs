@@ -165,6 +165,16 @@ fn a_hold_ends_when_decisions_take_all_their_room_or_the_tenant_has_no_policies(
     assert_eq!(kept(keeping_whole(&jobs)), [2]);
 }
 
+/// It would be decided after traces that came behind it, and one of those be taken for the first of its kind.
+#[test]
+fn a_trace_with_its_root_is_not_held_where_an_earlier_run_was_ahead_of_the_log() {
+    let mut ahead = keeping_whole(&[job("a", 30, 0)]).finish();
+    let mut run = keeping_whole(&[job("a", 0, 0)]);
+    run.checkpoint = std::mem::take(&mut ahead.checkpoint);
+    run.restart();
+    assert_eq!(run.finish().window.take_held(), 0);
+}
+
 proptest! {
     #[test]
     fn a_restart_changes_nothing_of_held_traces(jobs in jobs(), kills in kills()) {
