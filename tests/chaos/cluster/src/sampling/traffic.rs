@@ -1,10 +1,10 @@
 //! Traces that take two seconds to come, or seven, so that some are under way at every moment, and what is to become of each.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use serde_json::Value;
@@ -57,7 +57,7 @@ fn is_refused(number: u64) -> bool {
     number % 50 == 49
 }
 
-/// It has no kind, as it may wait longer than those behind it.
+/// Its root comes late, so it may wait longer than those behind it.
 fn is_job(number: u64) -> bool {
     [4, 7].contains(&(number % TRACES))
 }
@@ -74,6 +74,11 @@ fn delay(number: u64, span: u64) -> u64 {
 /// The span that fails, in every other trace.
 fn failing(number: u64) -> Option<u64> {
     number.is_multiple_of(2).then_some(number % SPANS)
+}
+
+/// For an error, or as one of the quarter.
+fn is_kept_anyway(number: u64) -> bool {
+    failing(number).is_some() || id(number).0[9] >= 0xc0
 }
 
 impl Traffic {
@@ -93,8 +98,17 @@ impl Traffic {
         }
     }
 
-    fn has_kind(&self, number: u64) -> bool {
-        number < self.with_kind.get() && !is_job(number)
+    /// Jobs have kinds of their own, the even ones. As they overtake each other, nobody knows which is taken for the first: so only
+    /// those have one that no other policy keeps, and exactly one of each kind must be there.
+    fn kind(&self, number: u64) -> Option<u64> {
+        let is_job = is_job(number);
+        (number < self.with_kind.get() && !(is_job && is_kept_anyway(number)))
+            .then(|| 1 + 2 * (number / OF_A_KIND) + u64::from(is_job))
+    }
+
+    /// Of so many traces a span is sent, at least.
+    fn begun(&self) -> u64 {
+        self.ticks.get().saturating_sub(APART) * TRACES
     }
 
     /// So many traces are sent with all their spans.
@@ -104,7 +118,7 @@ impl Traffic {
 
     fn span(&self, number: u64, span: u64) -> Span {
         let span_id = |span: u64| (number * SPANS + span + 1).to_be_bytes().to_vec();
-        let kind = Any::IntValue((1 + number / OF_A_KIND).cast_signed());
+        let kind = |kind: u64| attribute("kind", Any::IntValue(kind.cast_signed()));
         let start = (START + 1) * 1_000_000_000 + number * 1_000_000;
         Span {
             trace_id: id(number).0.to_vec(),
@@ -117,7 +131,7 @@ impl Traffic {
             name: "work".to_owned(),
             start_time_unix_nano: start,
             end_time_unix_nano: start + 1000,
-            attributes: Vec::from_iter(self.has_kind(number).then(|| attribute("kind", kind))),
+            attributes: Vec::from_iter(self.kind(number).map(kind)),
             status: (failing(number) == Some(span)).then(|| Status {
                 code: 2,
                 ..Status::default()
@@ -171,7 +185,7 @@ impl Traffic {
     /// Finds every trace that was sent so far. The last one that was refused stands for all of those: only so many are remembered.
     pub(super) async fn account(&self, client: &Client) -> anyhow::Result<String> {
         sleep(TICK).await;
-        let sent = self.whole();
+        let sent = self.begun();
         let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
         let found = (kept.len() + dropped.len()) as u64;
         ensure!(
@@ -200,14 +214,18 @@ impl Traffic {
     async fn check(&self, client: &Client) -> anyhow::Result<String> {
         sleep(4 * TICK).await;
         let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
-        let (mut taken, mut firsts, mut mended, mut revived) = (BTreeSet::new(), 0, 0, 0);
+        let (mut examples, mut firsts, mut mended, mut revived) = (BTreeMap::new(), 0, 0, 0);
         for number in (0..self.whole()).filter(|number| !is_refused(*number)) {
             let id = id(number);
-            let home = partition_of(shard_of_trace(&id), &self.partitions);
-            let is_first = self.has_kind(number) && taken.insert((number / OF_A_KIND, home));
-            let is_kept_anyway = failing(number).is_some() || id.0[9] >= 0xc0;
             let spans = [&kept, &dropped].map(|place| place.get(&id).copied().unwrap_or(0));
-            let is_right = match is_first || is_kept_anyway {
+            let is_first = self.kind(number).is_some_and(|kind| {
+                let home = partition_of(shard_of_trace(&id), &self.partitions);
+                let has_example = examples.entry((kind, home)).or_insert(false);
+                let is_first = !*has_example && (!is_job(number) || spans[0] > 0);
+                *has_example |= is_first;
+                is_first
+            });
+            let is_right = match is_first || is_kept_anyway(number) {
                 true => spans[0] == SPANS,
                 false => spans == [0, SPANS],
             };
@@ -215,7 +233,7 @@ impl Traffic {
                 is_right,
                 "of trace {id}, {spans:?} spans are kept and dropped; the first of its kind: {is_first}"
             );
-            firsts += u64::from(is_first && !is_kept_anyway);
+            firsts += u64::from(is_first && !is_kept_anyway(number));
             if !spans.contains(&0) {
                 // While partitions stay as they are, no fault splits a trace; one that is revived has a span that came late.
                 let told = explain(client, number).await?;
@@ -227,6 +245,9 @@ impl Traffic {
                 mended += 1;
                 revived += u64::from(is_revived);
             }
+        }
+        if let Some(((kind, home), _)) = examples.iter().find(|(_, has_example)| !**has_example) {
+            bail!("partition {home:?} has kept no job of kind {kind}");
         }
         let (counted, spans) = (count(client, false).await?, SPANS * kept.len() as u64);
         ensure!(
