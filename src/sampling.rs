@@ -7,6 +7,7 @@ use std::io::Write as _;
 use anyhow::{Result, bail};
 use clap::{Parser, Subcommand, ValueEnum};
 use prost::Message as _;
+use serde_json::Value;
 use takt_dialects::Translated;
 use takt_wire::takt::admin::v1::{Policy, PolicySet};
 
@@ -96,19 +97,11 @@ pub(crate) async fn run(args: Args) -> Result<()> {
                 client.get(&path, &[]).await?.body,
             ))
         }
-        Command::Explain { traces } => {
-            let mut all = String::new();
-            for ids in traces.chunks(IDS_AT_ONCE) {
-                let path = ["api", "sampling", "explain"].map(str::to_owned);
-                let answer = client.get(&path, &[("ids", ids.join(","))]).await?;
-                all.extend(
-                    items(&without_control_characters(answer.body), "traces")
-                        .iter()
-                        .map(explained),
-                );
-            }
-            all
-        }
+        Command::Explain { traces } => fates(&client, &traces)
+            .await?
+            .iter()
+            .map(explained)
+            .collect(),
         Command::Restore {
             traces,
             query,
@@ -119,21 +112,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
                 None => traces,
                 Some(query) => found(&client, &query, since, limit.unwrap_or(usize::MAX)).await?,
             };
-            let (mut restored, mut spans) = (0, 0);
-            for ids in traces.chunks(IDS_AT_ONCE) {
-                let path = ["api", "sampling", "restore"].map(str::to_owned);
-                let answer = client
-                    .post(&path, &[("ids", ids.join(","))], Vec::new())
-                    .await?;
-                restored += number(&answer.body, "traces");
-                spans += number(&answer.body, "spans");
-            }
-            match restored {
-                0 => "nothing to bring back: it is kept already, or not among the dropped ones; `takt sampling explain` tells which\n"
-                    .to_owned(),
-                1 => format!("1 trace brought back, with {spans} spans\n"),
-                _ => format!("{restored} traces brought back, with {spans} spans\n"),
-            }
+            return restore(&client, &traces).await;
         }
         Command::Simulate { file, since } => {
             let path = ["api", "sampling", "simulate"].map(str::to_owned);
@@ -143,6 +122,48 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         }
     };
     write!(std::io::stdout().lock(), "{text}")?;
+    Ok(())
+}
+
+/// What became of each trace.
+async fn fates(client: &Client, traces: &[String]) -> Result<Vec<Value>> {
+    let (path, mut all) = (
+        ["api", "sampling", "explain"].map(str::to_owned),
+        Vec::new(),
+    );
+    for ids in traces.chunks(IDS_AT_ONCE) {
+        let answer = client.get(&path, &[("ids", ids.join(","))]).await?;
+        all.extend_from_slice(items(&without_control_characters(answer.body), "traces"));
+    }
+    Ok(all)
+}
+
+/// Fails if one of the traces is not among the kept ones afterwards.
+async fn restore(client: &Client, traces: &[String]) -> Result<()> {
+    let path = ["api", "sampling", "restore"].map(str::to_owned);
+    let (mut restored, mut spans, mut lacking) = (0, 0, Vec::new());
+    for ids in traces.chunks(IDS_AT_ONCE) {
+        let params = [("ids", ids.join(","))];
+        let answer = client.post(&path, &params, Vec::new()).await?.body;
+        restored += number(&answer, "traces");
+        spans += number(&answer, "spans");
+        if number(&answer, "traces") < ids.len() as u64 {
+            let fates = fates(client, ids).await?.into_iter();
+            lacking.extend(fates.filter(|fate| text(fate, "outcome") != "kept"));
+        }
+    }
+    let mut out = std::io::stdout().lock();
+    match (restored, traces.len()) {
+        (0, 0) => writeln!(out, "nothing to bring back: no dropped trace is found")?,
+        (0, _) if lacking.is_empty() => writeln!(out, "nothing to bring back: it is kept already")?,
+        (0, _) => {}
+        (1, _) => writeln!(out, "1 trace brought back, with {spans} spans")?,
+        _ => writeln!(out, "{restored} traces brought back, with {spans} spans")?,
+    }
+    if !lacking.is_empty() {
+        let told: String = lacking.iter().map(explained).collect();
+        bail!("not brought back:\n{}", told.trim_end());
+    }
     Ok(())
 }
 

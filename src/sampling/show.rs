@@ -59,6 +59,7 @@ fn fate(body: &Value) -> String {
     match text(body, "outcome") {
         "kept" if body["revived"] == true => format!("was dropped, and brought back by policy {name} for a span that came late"),
         "kept" if body["restored"] == true => format!("was dropped{at}{why}, and brought back"),
+        "waiting" if body["waitsForRoot"] == true => "is not decided yet: it waits for its root, as such roots have come late before".to_owned(),
         "waiting" => "is not decided yet".to_owned(),
         "unknown" => "is not known: it never came, was refused unread, or was dropped longer ago than such traces are kept".to_owned(),
         outcome => format!("was {outcome}{at}{why}"),

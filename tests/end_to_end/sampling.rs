@@ -357,6 +357,14 @@ async fn dropped_traces_stay_for_a_while() {
     );
     let again = ctl_sampling(&server, &["restore", dropped]);
     assert!(again.starts_with("nothing to bring back"), "{again}");
+    let unknown = try_sampling(&server, &["restore", dropped, "bad"]);
+    let told = String::from_utf8_lossy(&unknown.stderr);
+    assert!(
+        !unknown.status.success()
+            && told.contains("bad is not known")
+            && !told.contains(dropped.as_str()),
+        "{told}"
+    );
     assert_eq!(explain(dropped).await["restored"], true);
     let after = count("{ } | count_over_time()").await;
     assert!((after - weighed).abs() < 0.5, "others stand for it");
@@ -435,12 +443,16 @@ async fn a_query_that_samplers_cannot_ask_is_refused_when_it_is_written() {
     );
 }
 
-fn ctl_sampling(server: &Server, arguments: &[&str]) -> String {
-    let told = Command::new(env!("CARGO_BIN_EXE_takt"))
+fn try_sampling(server: &Server, arguments: &[&str]) -> std::process::Output {
+    Command::new(env!("CARGO_BIN_EXE_takt"))
         .args(["sampling", "--endpoint", server.client().base()])
         .args(arguments)
         .output()
-        .expect("the binary runs");
+        .expect("the binary runs")
+}
+
+fn ctl_sampling(server: &Server, arguments: &[&str]) -> String {
+    let told = try_sampling(server, arguments);
     let error = String::from_utf8_lossy(&told.stderr);
     assert!(told.status.success(), "{arguments:?}: {error}");
     String::from_utf8_lossy(&told.stdout).into_owned()

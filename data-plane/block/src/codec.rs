@@ -82,14 +82,19 @@ impl<'a> In<'a> {
         Ok(self.array::<1>()?[0])
     }
 
+    #[inline]
     pub(crate) fn number(&mut self) -> Result<u64, Error> {
         // Most numbers are small.
-        if let [byte, rest @ ..] = self.rest
-            && *byte < 0x80
-        {
-            self.rest = rest;
-            return Ok(u64::from(*byte));
+        match self.rest {
+            [byte, rest @ ..] if *byte < 0x80 => {
+                self.rest = rest;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_number(),
         }
+    }
+
+    fn long_number(&mut self) -> Result<u64, Error> {
         let mut number = 0;
         for (at, byte) in self.rest.iter().take(10).enumerate() {
             number |= u64::from(byte & 0x7f) << (7 * at);
@@ -104,6 +109,7 @@ impl<'a> In<'a> {
         Err(self.damaged("a number has no end"))
     }
 
+    #[inline]
     pub(crate) fn number32(&mut self) -> Result<u32, Error> {
         let number = self.number()?;
         u32::try_from(number).map_err(|_| self.damaged("a number is too large"))
@@ -134,13 +140,22 @@ impl<'a> In<'a> {
         std::str::from_utf8(bytes).map_err(|_| self.damaged("a text is not UTF-8"))
     }
 
-    pub(crate) fn numbers32(&mut self, count: usize) -> Result<Vec<u32>, Error> {
-        (0..count).map(|_| self.number32()).collect()
+    /// So many things, each of a byte at least. Collecting results would not know their number, and grow by doubling.
+    pub(crate) fn many<T>(
+        &mut self,
+        count: usize,
+        mut take: impl FnMut(&mut Self) -> Result<T, Error>,
+    ) -> Result<Vec<T>, Error> {
+        let mut all = Vec::with_capacity(count.min(self.left()));
+        for _ in 0..count {
+            all.push(take(self)?);
+        }
+        Ok(all)
     }
 
     /// Numbers that must all be less than `bound`.
     pub(crate) fn codes(&mut self, count: usize, bound: usize) -> Result<Vec<u32>, Error> {
-        let codes = self.numbers32(count)?;
+        let codes = self.many(count, Self::number32)?;
         match codes.iter().all(|code| (*code as usize) < bound) {
             true => Ok(codes),
             false => Err(self.damaged("a code is out of range")),

@@ -46,6 +46,12 @@ impl TraceFilter {
         rest.binary_search_by_key(&wanted, number).is_ok()
     }
 
+    /// Has the processor fetch what [`may_hold`](Self::may_hold) looks at first. Nothing depends on it, so many such reads overlap.
+    pub(crate) fn prefetch(&self, id: TraceId) {
+        let guess = (u128::from(Self::number(id)) * self.0.len() as u128) >> (8 * BYTES);
+        std::hint::black_box(self.0.get(usize::try_from(guess).unwrap_or(0)).copied());
+    }
+
     /// The same number for each trace in every block, and rarely for two.
     pub fn numbers(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
         self.0.iter().map(number)

@@ -1,6 +1,7 @@
 //! `meta.json`: what a block list needs to know of a block, in the keys of Tempo's own meta.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -195,6 +196,17 @@ impl Meta {
     pub fn may_hold(&self, trace: TraceId) -> bool {
         let filter = self.takt.filter.as_ref();
         filter.is_none_or(|filter| filter.may_hold(trace))
+    }
+
+    /// Those that [may hold](Self::may_hold) a trace, in their order.
+    pub fn that_may_hold(all: &[Arc<Self>], trace: TraceId) -> impl Iterator<Item = &Arc<Self>> {
+        /// Asked one after the other, each filter waits for memory by itself.
+        const AT_ONCE: usize = 32;
+        all.chunks(AT_ONCE).flat_map(move |some| {
+            let filters = some.iter().filter_map(|meta| meta.takt.filter.as_ref());
+            filters.for_each(|filter| filter.prefetch(trace));
+            some.iter().filter(move |meta| meta.may_hold(trace))
+        })
     }
 
     /// The same without what is only of use before the block is opened.

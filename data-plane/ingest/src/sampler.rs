@@ -10,6 +10,7 @@
 
 mod allowance;
 mod arrivals;
+mod arriving;
 mod checkpoints;
 mod copy;
 mod learned;
@@ -23,20 +24,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use takt_follower::{View, ViewHandle};
-use takt_journal::{Append, AppendError, Batch, Intake, LogId, Offset, ReadError, Record, Taken};
+use takt_journal::{Append, AppendError, Batch, Intake, Offset, ReadError, Record, Taken};
 use takt_kit::{Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::TenantId;
-use takt_sampling::{Arrival, Copied, Resumed, Window};
-use takt_trace::SpanColumns;
-use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::pick::noted_size;
-use takt_trace::scan::room;
+use takt_sampling::{Copied, Resumed, Window};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use allowance::Allowances;
 pub use arrivals::Arrivals;
+use arriving::Arriving;
 use checkpoints::{Checkpoints, Recalled};
 use copy::{Copier, Copies, Pass};
 pub use metrics::Metrics;
@@ -439,77 +437,4 @@ async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> boo
         pause = (pause * 2).min(RETRY_MOST);
     }
     true
-}
-
-/// What arrivals are taken in with.
-struct Arriving {
-    allowances: Arc<Mutex<Allowances>>,
-    window: Arc<Mutex<Window>>,
-    view: ViewHandle,
-    meter: Option<(LogId, Meter)>,
-    metrics: Metrics,
-    samplers: fn(&View, &TenantId) -> usize,
-    max_record_bytes: usize,
-}
-
-impl Arriving {
-    /// Takes the decoder's time. Returns the records with spans that go ahead.
-    fn take(&self, mut records: Vec<Record>) -> Vec<Record> {
-        let (view, mut ahead) = (self.view.load(), Vec::new());
-        for records in records.chunk_by(|one, next| one.tenant == next.tenant) {
-            let Some(tenant) = records.first().map(|record| &record.tenant) else {
-                continue;
-            };
-            let limits = DecodeLimits {
-                max_attribute_bytes: view.limits(tenant).max_attribute_bytes.as_usize(),
-            };
-            let policies = view.sampling.of(tenant);
-            if policies.is_some() {
-                let (samplers, mut window) = ((self.samplers)(&view, tenant), self.window.lock());
-                window
-                    .learned()
-                    .entry(tenant.clone())
-                    .or_default()
-                    .share(samplers);
-            }
-            let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-            let mut arrivals = Vec::with_capacity(records.len());
-            for record in records {
-                let before = rows(&columns);
-                // Of a malformed record the spans before the bad place are there all the same.
-                let _malformed = decoder.append_within(
-                    &mut columns,
-                    &record.body,
-                    &limits,
-                    room(self.max_record_bytes),
-                );
-                let spans = before..rows(&columns);
-                let count = u64::from(spans.end - spans.start);
-                arrivals.push(Arrival {
-                    offset: record.offset.0,
-                    received: record.received,
-                    rows: spans,
-                    bytes: noted_size(&record.body),
-                });
-                self.metrics.arrived(tenant, count);
-                if let Some((log, meter)) = &self.meter {
-                    meter.record(*log, record, count, &view);
-                }
-            }
-            let (sets, count) = (self.window.lock().sets(tenant, policies), rows(&columns));
-            let spans = self.allowances.lock().spend(tenant, count, |still| {
-                sets.probe(&columns, &arrivals, still)
-            });
-            if spans.are_unjudged() {
-                self.metrics.unjudged(tenant, count.into());
-            }
-            ahead.extend(self.window.lock().arrive(&spans));
-        }
-        records.retain(|record| ahead.binary_search(&record.offset.0).is_ok());
-        records
-    }
-}
-
-fn rows(columns: &SpanColumns) -> u32 {
-    u32::try_from(columns.len()).unwrap_or(u32::MAX)
 }

@@ -102,11 +102,14 @@ impl Frontend {
             let trace = part.columns.traces.find(id)?;
             Some(reorder::select(&part.columns, &[trace]))
         });
-        let parts: Vec<SpanColumns> = parts.collect();
+        let spans = parts.reduce(|mut all, part| {
+            reorder::append(&mut all, &part);
+            all
+        });
         Ok(Read {
             missing: running.missing()?,
             is_held_back: sources.trace.is_held_back,
-            spans: (!parts.is_empty()).then(|| reorder::each_once(reorder::join(&parts))),
+            spans: spans.map(reorder::each_once),
         })
     }
 }

@@ -91,13 +91,12 @@ impl Frontend {
                     near.for_each(|known| running.lacks_unlisted(known));
                     let at_hand: BTreeSet<BlockId> =
                         sources.recent.iter().filter_map(Recent::block).collect();
-                    let stored = listed
-                        .blocks
-                        .metas
-                        .iter()
-                        .filter(|meta| about.is_none_or(|id| meta.may_hold(id)))
-                        .filter(|meta| !at_hand.contains(&meta.block));
-                    sources.blocks = stored.cloned().collect();
+                    let all = &listed.blocks.metas;
+                    sources.blocks = match about {
+                        Some(id) => Meta::that_may_hold(all, id).cloned().collect(),
+                        None => all.to_vec(),
+                    };
+                    sources.blocks.retain(|meta| !at_hand.contains(&meta.block));
                 }
                 Err(error) => running.lacks(format!("no stored span is in this answer: {error}")),
             }

@@ -164,12 +164,10 @@ impl Policies {
     #[must_use]
     pub fn reads(&self) -> Projection {
         use Column::{
-            Duration, Events, Kind, Links, Name, Parent, ParentId, Resource, Rest, Scope, SpanId,
-            Start, Status,
+            Duration, Kind, Name, Parent, ParentId, Resource, Rest, SpanId, Start, Status,
         };
         let fields = [
-            SpanId, ParentId, Parent, Start, Duration, Name, Kind, Status, Resource, Scope, Events,
-            Links, Rest,
+            SpanId, ParentId, Parent, Start, Duration, Name, Kind, Status, Resource, Rest,
         ];
         let asked = self.probes.tests.iter().map(SpanTest::reads);
         asked.fold(Projection::only(fields), Projection::union)

@@ -215,7 +215,7 @@ impl Window {
             return;
         }
         self.watch_roots(tenant, batch);
-        let passed_over = [false, true].map(|is_held| self.passed_over(is_held, batch.turn));
+        let passed_over = self.passed_over();
         let traffic = self.learned.entry(tenant.clone()).or_default();
         let mut counts = BTreeMap::<_, u64>::new();
         let mut count = |effect| *counts.entry(effect).or_default() += 1;
@@ -242,7 +242,7 @@ impl Window {
                 .is_decided
                 .then(|| self.memory.renew(tenant, trace.id))
                 .flatten();
-            let held_until = passed_over[usize::from(trace.held.is_some())];
+            let held_until = passed_over(trace.held.is_some(), batch.turn);
             // An early one is written a second time: that tells the next run that policies have learned from its trace.
             let stands = early.unwrap_or(Decision {
                 from,

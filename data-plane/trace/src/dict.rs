@@ -39,6 +39,16 @@ pub fn hash(bytes: &[u8]) -> u64 {
 }
 
 impl Dict {
+    /// With room to [`intern`](Self::intern) so many values, but for their bytes.
+    #[must_use]
+    pub fn with_capacity(values: usize) -> Self {
+        Self {
+            bytes: Vec::new(),
+            ends: Vec::with_capacity(values),
+            table: HashTable::with_capacity(values).into(),
+        }
+    }
+
     /// The code of `value`, giving it the next free one if it is new.
     ///
     /// # Panics

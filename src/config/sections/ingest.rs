@@ -59,7 +59,7 @@ impl Ingest {
                 max_decision_wait: fields.value(
                     "max_decision_wait",
                     "2m",
-                    "How long a trace waits at most whose root has not come, where the roots of such traces have come late before. Others do not wait for it. With less than twice `decision_wait` and two seconds, none waits longer.",
+                    "How long a trace waits at most whose root has not come, where the roots of such traces have come late before. Only traces that wait like it are found later because of it. With less than twice `decision_wait` and two seconds, none waits longer.",
                 ),
                 kafka: super::kafka::read(fields, server),
             };

@@ -95,7 +95,12 @@ async fn a_recommendation_keeps_what_it_forecast_and_is_not_made_again() {
         &["--recommendation", "errors"],
     );
     assert_eq!(advice()["kept"], first["forecast"]);
-    assert!(ids().contains(&"patterns".to_owned()));
+    // Of so few traces, one an hour of each pattern would be more than one in a hundred.
+    let all = advice()["recommendations"].to_string();
+    assert!(
+        all.contains(r#""id":"patterns-daily""#) && !all.contains(r#""id":"patterns""#),
+        "{all}"
+    );
     policy(
         &server,
         "dismiss-recommendation",

@@ -192,6 +192,8 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     server.stored(2, SOON).await.expect("others do not wait");
     let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
     assert_eq!(told["outcome"], "waiting", "{told}");
+    let told = ctl_sampling(&server, &["explain", TRACE]);
+    assert!(told.contains("waits for its root"), "{told}");
     let held = metric(&server, "takt_sampler_traces_held_total").await;
     assert_eq!(held.expect("a metric"), 1);
 

@@ -99,7 +99,7 @@ pub(crate) fn put_dict(out: &mut Out, dict: &Dict) {
 
 pub(crate) fn take_dict(input: &mut In<'_>) -> Result<Dict, Error> {
     let count = input.count(1)?;
-    let mut dict = Dict::default();
+    let mut dict = Dict::with_capacity(count);
     for code in 0..count {
         let entry = input.bytes()?;
         if dict.intern(entry) as usize != code {
@@ -196,7 +196,7 @@ fn take_sparse<'a, T>(
         at.push(row);
         next = row + 1;
     }
-    let values = (0..count).map(|_| take(input)).collect::<Result<_, _>>()?;
+    let values = input.many(count, take)?;
     Ok(Sparse { rows: at, values })
 }
 

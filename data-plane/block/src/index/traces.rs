@@ -135,9 +135,7 @@ impl Traces {
     pub(crate) fn take(bytes: &[u8]) -> Result<Self, Error> {
         let mut input = In::new("traces", bytes);
         let count = input.count(16)?;
-        let id: Vec<TraceId> = (0..count)
-            .map(|_| Ok(TraceId(input.array()?)))
-            .collect::<Result<_, Error>>()?;
+        let id = input.many(count, |input| input.array().map(TraceId))?;
         let first = sums(&mut input, count)?;
         let mut start = Vec::with_capacity(count);
         let mut before = 0_u64;
@@ -150,9 +148,7 @@ impl Traces {
             end.push(start.wrapping_add(input.number()?));
         }
         let root = take_roots(&mut input, &first)?;
-        let bytes = (0..count)
-            .map(|_| input.number())
-            .collect::<Result<_, _>>()?;
+        let bytes = input.many(count, In::number)?;
         let mut this = Self {
             by_id: by_id(&id),
             id,
@@ -161,9 +157,9 @@ impl Traces {
             end,
             root,
             bytes,
-            root_start: Vec::new(),
-            root_service: Vec::new(),
-            root_name: Vec::new(),
+            root_start: Vec::with_capacity(count),
+            root_service: Vec::with_capacity(count),
+            root_name: Vec::with_capacity(count),
             names: Dict::default(),
             services: Dict::default(),
             counts_at: Vec::new(),
@@ -195,14 +191,16 @@ impl Traces {
         }
         self.counts_at = sums(input, self.id.len())?;
         let total = self.counts_at.last().copied().unwrap_or(0) as usize;
-        let service = input.codes(total, self.services.len())?;
-        let spans = input.numbers32(total)?;
-        let errors = input.numbers32(total)?;
-        self.counts = service
-            .into_iter()
-            .zip(spans.into_iter().zip(errors))
-            .map(|(service, (spans, errors))| (service, spans, errors))
-            .collect();
+        self.counts = input.many(total, |input| match input.number32()? {
+            service if (service as usize) < self.services.len() => Ok((service, 0, 0)),
+            _ => Err(input.damaged("a code is out of range")),
+        })?;
+        for (_, spans, _) in &mut self.counts {
+            *spans = input.number32()?;
+        }
+        for (_, _, errors) in &mut self.counts {
+            *errors = input.number32()?;
+        }
         Ok(())
     }
 

@@ -386,7 +386,7 @@ fn take_counted(
     let values = (0..count).map(|_| take_value(input, kind));
     let values = values.collect::<Result<Vec<_>, _>>()?.into_iter();
     let counted = values.map(|value| {
-        let groups = input.numbers32(groups)?;
+        let groups = input.many(groups, In::number32)?;
         Ok(Counted { value, groups })
     });
     counted.collect::<Result<_, _>>().map(Some)

@@ -64,6 +64,12 @@ impl Arrivals {
         )
     }
 
+    /// Whether a trace was due, and waits on for its root.
+    #[must_use]
+    pub fn holds(&self, tenant: &TenantId, trace: TraceId) -> bool {
+        self.window.lock().is_held(tenant, trace)
+    }
+
     /// Whether the records that a decision was made on are all copied.
     #[must_use]
     pub fn has_copied(&self, decision: &Decision) -> bool {

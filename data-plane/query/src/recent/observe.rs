@@ -27,6 +27,7 @@ pub(crate) struct Observed {
     /// When spans of the trace were refused last, in seconds since the Unix epoch, and why.
     pub(crate) refused: Option<(u64, String)>,
     pub(crate) standing: Option<Standing>,
+    pub(crate) waits_for_root: bool,
     /// Why this may not be all.
     pub(crate) missing: Vec<String>,
 }
@@ -71,6 +72,7 @@ impl Observed {
         }
         self.refused = self.refused.take().max(other.refused);
         self.standing = self.standing.or(other.standing);
+        self.waits_for_root |= other.waits_for_root;
         self.missing.extend(other.missing);
     }
 }
@@ -152,6 +154,7 @@ impl Frontend {
                 .push("the sampler is still reading the journal".to_owned());
         }
         let stays = !view.limits(tenant).dropped_retention.is_zero();
+        observed.waits_for_root = sampler.holds(tenant, id);
         observed.standing = match sampler.about(tenant, id) {
             (_, Some(decision))
                 if !decision.is_kept && (!stays || sampler.has_copied(&decision)) =>

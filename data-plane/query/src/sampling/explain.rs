@@ -31,6 +31,9 @@ pub(crate) struct Explained {
     /// So many of the traces like this one are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     share: Option<f64>,
+    /// It was due without its root, and such roots have come late before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    waits_for_root: bool,
     /// It was dropped, and brought back.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     restored: bool,
@@ -133,6 +136,7 @@ impl Frontend {
         let mut explained = Explained {
             trace_id: id.to_string(),
             refused: observed.refused.map(|(at, reason)| Refused { at, reason }),
+            waits_for_root: observed.waits_for_root,
             missing: observed.missing,
             ..Explained::default()
         };

@@ -275,3 +275,41 @@ async fn targets(State(state): State<ApiState>, headers: HeaderMap, body: Bytes)
 fn reservoir(quota: Quota) -> i32 {
     i32::try_from(quota.per_second).unwrap_or(i32::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_routes_that_overlap_the_narrower_stands_first() {
+        let quota = Quota {
+            share: Share::NONE,
+            per_second: 1,
+        };
+        let names = [
+            "/cart/{id}",
+            "GET /cart/{id}",
+            "GET /cart/all",
+            "GET /cart",
+            "work",
+        ];
+        let strategy = Strategy {
+            rest: quota,
+            operations: names.map(|name| (name.to_owned(), quota)).into(),
+        };
+        let routes = routes(&strategy).into_iter();
+        let routes: Vec<_> = routes
+            .map(|it| format!("{} {}", it.method, it.path))
+            .collect();
+        assert_eq!(
+            routes,
+            [
+                "* /*/*/*",
+                "GET /cart/all",
+                "GET /cart/*",
+                "* /cart/*",
+                "GET /cart"
+            ]
+        );
+    }
+}

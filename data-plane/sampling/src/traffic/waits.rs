@@ -60,6 +60,11 @@ impl Waits {
             .retain(|_, it| now.abs_diff(it.began) <= longest);
     }
 
+    /// From now on no trace waits, until a root comes late again.
+    pub(crate) fn clear(&mut self) {
+        self.learned.clear();
+    }
+
     /// A trace is decided without its root.
     pub(crate) fn watch(&mut self, entry: Operation, trace: TraceId, began: u64) {
         if self.watched.len() < MOST {

@@ -107,7 +107,7 @@ impl Window {
         let (tenant, columns) = (&spans.sets.tenant, spans.columns);
         let turn = self.enter(tenant, record.offset);
         let unjudged = Decision {
-            held_until: self.passed_over(false, turn),
+            held_until: self.passed_over()(false, turn),
             ..Decision::UNTOUCHED
         };
         let waiting = self.tenants.entry(tenant.clone()).or_default();
@@ -154,7 +154,7 @@ impl Window {
         touched: Vec<Place>,
         first_new: Place,
     ) -> bool {
-        let (mut has_early, mut early) = (false, Vec::new());
+        let (mut has_early, mut made, passed_over) = (false, Vec::new(), self.passed_over());
         let Some(waiting) = self.tenants.get_mut(tenant) else {
             return false;
         };
@@ -165,20 +165,16 @@ impl Window {
             {
                 // Of a trace that began with this record, nothing is left behind.
                 let from = if place < first_new { offset } else { 0 };
-                let from = from.max(self.resumed.ahead);
-                let is_held = trace.held.is_some();
-                early.push((trace.id, Decision { from, ..decision }, is_held, turn));
+                let early = Decision {
+                    from: from.max(self.resumed.ahead),
+                    held_until: passed_over(trace.held.is_some(), turn),
+                    ..decision
+                };
+                made.push((trace.id, early));
                 trace.is_decided = true;
             }
             has_early |= trace.is_decided;
         }
-        let made = early
-            .into_iter()
-            .map(|(trace, mut decision, is_held, turn)| {
-                decision.held_until = self.passed_over(is_held, turn);
-                (trace, decision)
-            });
-        let made = made.collect();
         self.memory.make(tenant, made);
         has_early
     }

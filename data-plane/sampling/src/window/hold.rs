@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use takt_model::TenantId;
+use takt_model::{TenantId, TraceId};
 
 use super::waiting::Batch;
 use super::{Second, Turn, Window};
@@ -34,8 +34,17 @@ impl Window {
     /// Ends the holds of tenants who no longer sample: their roots will not come this way.
     pub fn release_unless(&mut self, samples: impl Fn(&TenantId) -> bool) {
         for tenant in self.tenants.keys().filter(|tenant| !samples(tenant)) {
-            self.learned.remove(tenant);
+            if let Some(traffic) = self.learned.get_mut(tenant) {
+                traffic.waits.clear();
+            }
         }
+    }
+
+    /// Whether a trace was due, and waits on for its root.
+    #[must_use]
+    pub fn is_held(&self, tenant: &TenantId, trace: TraceId) -> bool {
+        let found = self.tenants.get(tenant).and_then(|it| it.find(trace));
+        found.is_some_and(|trace| trace.held.is_some() && !trace.has_root)
     }
 
     /// How many traces were held for the first time since this was asked last.
@@ -48,10 +57,12 @@ impl Window {
         self.settings.wait.as_secs() + 1
     }
 
-    /// Before which record the spans of a trace may have been passed over, if it is decided now. An earlier run may have held it, too.
-    pub(super) fn passed_over(&self, is_held: bool, turn: Turn) -> u64 {
-        match is_held || turn.from < self.resumed.due {
-            true => self.resumed.due.max(self.settled.unwrap_or(0)),
+    /// Tells before which record the spans of a trace may have been passed over, if it is decided now: by whether it is held, and
+    /// by its turn, as an earlier run may have held it.
+    pub(super) fn passed_over(&self) -> impl Fn(bool, Turn) -> u64 + use<> {
+        let (resumed, settled) = (self.resumed.due, self.settled.unwrap_or(0));
+        move |is_held, turn| match is_held || turn.from < resumed {
+            true => resumed.max(settled),
             false => 0,
         }
     }
@@ -86,9 +97,8 @@ impl Window {
         let before = waiting.bytes;
         for mut trace in held {
             self.held += u64::from(trace.held.is_none());
-            let mut held = Held::of(&trace, turn.from);
-            held.waited += next.second - turn.second;
-            trace.held = Some(Box::new(held));
+            let first = Held::of(&trace, turn.from);
+            trace.held.get_or_insert_with(|| first.into()).waited += next.second - turn.second;
             waiting.insert(trace, next, &batch.policies);
         }
         self.bytes += waiting.bytes - before;

@@ -90,6 +90,11 @@ impl Waiting {
         self.batches.iter().map(|batch| &batch.policies)
     }
 
+    pub(super) fn find(&self, trace: TraceId) -> Option<&Features> {
+        let (batch, at) = *self.places.get(&trace)?;
+        Some(&self.batches[(batch - self.gone) as usize].traces[at as usize])
+    }
+
     /// A trace, with the policies that it began under, and when it is decided.
     pub(super) fn get(&mut self, (batch, at): Place) -> (&Policies, Turn, &mut Features) {
         let batch = &mut self.batches[(batch - self.gone) as usize];

@@ -35,7 +35,9 @@ fn jobs() -> impl Strategy<Value = Vec<Job>> {
         has_root,
         fails,
     });
-    prop::collection::vec(job, 1..40)
+    // The first teaches to wait, so that the second is held whatever the others are.
+    let sure = [self::job("sure", 0, 30), self::job("sure", 35, 30)];
+    prop::collection::vec(job, 1..40).prop_map(move |jobs| [&sure[..], &jobs].concat())
 }
 
 /// A record comes every half second. Traces are numbered from 1 on.
@@ -165,6 +167,18 @@ fn a_hold_ends_when_decisions_take_all_their_room_or_the_tenant_has_no_policies(
     assert_eq!(kept(keeping_whole(&jobs)), [2]);
 }
 
+#[test]
+fn ending_the_holds_of_a_tenant_leaves_what_else_its_policies_have_learned() {
+    let mut run = keeping_whole(&[job("a", 0, 40), job("a", 45, 40)]);
+    (0..2 * 60).for_each(|_| run.read());
+    let (tenant, trace) = (TenantId::single(), run.stream[2 * 45].1.traces.id[0]);
+    assert!(run.window.is_held(&tenant, trace));
+    run.window.release_unless(|_| false);
+    assert_eq!(run.window.learned[&tenant].days(1060)[0].traces, 1);
+    (0..2 * 12).for_each(|_| run.read());
+    assert!(!run.window.is_held(&tenant, trace));
+}
+
 /// It would be decided after traces that came behind it, and one of those be taken for the first of its kind.
 #[test]
 fn a_trace_with_its_root_is_not_held_where_an_earlier_run_was_ahead_of_the_log() {
@@ -179,7 +193,9 @@ proptest! {
     #[test]
     fn a_restart_changes_nothing_of_held_traces(jobs in jobs(), kills in kills()) {
         let run = || running(&jobs, 1000).following_traffic();
-        prop_assert_eq!(run().killed(&kills).finish().copied, run().finish().copied);
+        let mut unharmed = run().finish();
+        prop_assert!(unharmed.window.take_held() > 0);
+        prop_assert_eq!(run().killed(&kills).finish().copied, unharmed.copied);
     }
 
     /// As when another process goes on from an old file, or with other settings.

@@ -1,0 +1,90 @@
+//! The first reading of arrivals: they are decoded, counted, and shown to the policies.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use takt_follower::{View, ViewHandle};
+use takt_journal::{LogId, Record};
+use takt_meter::Meter;
+use takt_model::TenantId;
+use takt_sampling::{Arrival, Window};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::pick::noted_size;
+use takt_trace::scan::room;
+
+use super::Metrics;
+use super::allowance::Allowances;
+
+/// What arrivals are taken in with.
+pub(super) struct Arriving {
+    pub(super) allowances: Arc<Mutex<Allowances>>,
+    pub(super) window: Arc<Mutex<Window>>,
+    pub(super) view: ViewHandle,
+    pub(super) meter: Option<(LogId, Meter)>,
+    pub(super) metrics: Metrics,
+    pub(super) samplers: fn(&View, &TenantId) -> usize,
+    pub(super) max_record_bytes: usize,
+}
+
+impl Arriving {
+    /// Takes the decoder's time. Returns the records with spans that go ahead.
+    pub(super) fn take(&self, mut records: Vec<Record>) -> Vec<Record> {
+        let (view, mut ahead) = (self.view.load(), Vec::new());
+        for records in records.chunk_by(|one, next| one.tenant == next.tenant) {
+            let Some(tenant) = records.first().map(|record| &record.tenant) else {
+                continue;
+            };
+            let limits = DecodeLimits {
+                max_attribute_bytes: view.limits(tenant).max_attribute_bytes.as_usize(),
+            };
+            let policies = view.sampling.of(tenant);
+            if policies.is_some() {
+                let (samplers, mut window) = ((self.samplers)(&view, tenant), self.window.lock());
+                window
+                    .learned()
+                    .entry(tenant.clone())
+                    .or_default()
+                    .share(samplers);
+            }
+            let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
+            let mut arrivals = Vec::with_capacity(records.len());
+            for record in records {
+                let before = rows(&columns);
+                // Of a malformed record the spans before the bad place are there all the same.
+                let _malformed = decoder.append_within(
+                    &mut columns,
+                    &record.body,
+                    &limits,
+                    room(self.max_record_bytes),
+                );
+                let spans = before..rows(&columns);
+                let count = u64::from(spans.end - spans.start);
+                arrivals.push(Arrival {
+                    offset: record.offset.0,
+                    received: record.received,
+                    rows: spans,
+                    bytes: noted_size(&record.body),
+                });
+                self.metrics.arrived(tenant, count);
+                if let Some((log, meter)) = &self.meter {
+                    meter.record(*log, record, count, &view);
+                }
+            }
+            let (sets, count) = (self.window.lock().sets(tenant, policies), rows(&columns));
+            let spans = self.allowances.lock().spend(tenant, count, |still| {
+                sets.probe(&columns, &arrivals, still)
+            });
+            if spans.are_unjudged() {
+                self.metrics.unjudged(tenant, count.into());
+            }
+            ahead.extend(self.window.lock().arrive(&spans));
+        }
+        records.retain(|record| ahead.binary_search(&record.offset.0).is_ok());
+        records
+    }
+}
+
+fn rows(columns: &SpanColumns) -> u32 {
+    u32::try_from(columns.len()).unwrap_or(u32::MAX)
+}
