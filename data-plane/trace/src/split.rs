@@ -2,21 +2,35 @@
 //! of its spans.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use takt_model::TraceId;
 
 use crate::pick::{note_size, noted_size};
 use crate::scan::RESOURCE_SPANS;
-use crate::wire::{Field, Fields, Malformed, put_message};
+use crate::wire::{Field, Fields, Malformed, message_size, put_head};
 
 /// The field of a resource's spans that holds scopes, and that of a scope's that holds spans.
 const CHILDREN: u32 = 2;
 const TRACE_ID: u32 = 1;
 
-/// The spans of one scope: each with its piece, as it lies on the wire.
-struct Scope<'a> {
-    others: Vec<&'a [u8]>,
-    spans: Vec<(usize, &'a [u8])>,
+/// The spans of one resource, and what stands around them. Its room is used for one after the other.
+#[derive(Default)]
+struct Resource<'a> {
+    /// All fields that are no children, as they lie on the wire.
+    around: Vec<&'a [u8]>,
+    around_spans: Vec<&'a [u8]>,
+    /// Which of `around_spans` each scope has.
+    scopes: Vec<Range<usize>>,
+    /// By piece, and in each as they came.
+    spans: Vec<Span<'a>>,
+}
+
+struct Span<'a> {
+    piece: usize,
+    scope: usize,
+    /// With its tag and length.
+    bytes: &'a [u8],
 }
 
 /// Pieces may be so long together whatever the request's length is, and so many times that.
@@ -87,33 +101,22 @@ fn cut(
         Some((known, piece)) if known == trace => piece,
         _ => last.insert((trace, piece_of(trace))).1,
     };
-    for resource in children(request, RESOURCE_SPANS)?.1 {
-        let (others, scopes) = children(resource.0, CHILDREN)?;
-        let scopes = scopes.iter().map(|scope| read(scope.0, &mut piece_of));
-        let scopes = scopes.collect::<Result<Vec<_>, _>>()?;
-        // Each piece with the scopes that have spans for it.
-        let mut present = Vec::new();
-        for (at, scope) in scopes.iter().enumerate() {
-            for spans in scope.spans.chunk_by(|one, next| one.0 == next.0) {
-                present.push((spans[0].0, at, spans));
-            }
-        }
-        present.sort_unstable_by_key(|(piece, at, _)| (*piece, *at));
-        for of_piece in present.chunk_by(|one, next| one.0 == next.0) {
-            let number = of_piece[0].0;
+    let (mut fields, mut resource) = (Fields::new(request), Resource::default());
+    while let Some(field) = fields.next()? {
+        let (RESOURCE_SPANS, Field::Bytes(message)) = field else {
+            continue;
+        };
+        resource.read(message, &mut piece_of)?;
+        for spans in resource.spans.chunk_by(|one, next| one.piece == next.piece) {
+            let number = spans[0].piece;
             pieces.resize(pieces.len().max(number + 1), Piece::default());
             let Piece { request, weight } = &mut pieces[number];
             let before = request.len();
             if before == 0 {
                 request.reserve(expected);
             }
-            put_message(request, RESOURCE_SPANS, |out| {
-                others.iter().for_each(|field| out.extend_from_slice(field));
-                for (_, at, spans) in of_piece {
-                    *weight += spans.iter().map(|(_, it)| it.len() as u64).sum::<u64>();
-                    scopes[*at].put(out, spans);
-                }
-            });
+            resource.put(request, spans);
+            *weight += spans.iter().map(|it| it.bytes.len() as u64).sum::<u64>();
             match room.checked_sub(request.len() - before) {
                 Some(left) => room = left,
                 None => return Ok(None),
@@ -123,33 +126,76 @@ fn cut(
     Ok(Some(pieces))
 }
 
-/// A child message, and the same with its tag and length.
-type Child<'a> = (&'a [u8], &'a [u8]);
+impl<'a> Resource<'a> {
+    fn read(
+        &mut self,
+        message: &'a [u8],
+        piece_of: &mut impl FnMut(TraceId) -> usize,
+    ) -> Result<(), Malformed> {
+        self.around.clear();
+        self.around_spans.clear();
+        self.scopes.clear();
+        self.spans.clear();
+        each_child(message, &mut self.around, |message, _| {
+            let (scope, first) = (self.scopes.len(), self.around_spans.len());
+            each_child(message, &mut self.around_spans, |span, bytes| {
+                let piece = piece_of(trace_of(span)?);
+                self.spans.push(Span {
+                    piece,
+                    scope,
+                    bytes,
+                });
+                Ok(())
+            })?;
+            self.scopes.push(first..self.around_spans.len());
+            Ok(())
+        })?;
+        self.spans
+            .sort_unstable_by_key(|span| (span.piece, span.bytes.as_ptr()));
+        Ok(())
+    }
 
-/// All other fields of a message, and its children.
-fn children(message: &[u8], field: u32) -> Result<(Vec<&[u8]>, Vec<Child<'_>>), Malformed> {
-    let (mut others, mut children) = (Vec::new(), Vec::new());
+    /// Writes it with these of its spans. Lengths are summed first, so nothing is moved to make room for one.
+    fn put(&self, out: &mut Vec<u8>, spans: &[Span<'a>]) {
+        let scopes = spans
+            .chunk_by(|one, next| one.scope == next.scope)
+            .map(|spans| {
+                let around = &self.around_spans[self.scopes[spans[0].scope].clone()];
+                let fields = around
+                    .iter()
+                    .copied()
+                    .chain(spans.iter().map(|it| it.bytes));
+                (fields.clone().map(<[u8]>::len).sum(), fields)
+            });
+        let own: usize = self.around.iter().map(|field| field.len()).sum();
+        let inner = scopes
+            .clone()
+            .map(|(length, _)| message_size(CHILDREN, length));
+        put_head(out, RESOURCE_SPANS, own + inner.sum::<usize>());
+        self.around
+            .iter()
+            .for_each(|field| out.extend_from_slice(field));
+        for (length, fields) in scopes {
+            put_head(out, CHILDREN, length);
+            fields.for_each(|field| out.extend_from_slice(field));
+        }
+    }
+}
+
+/// Shows each child of a message, without and with its tag and length, and adds all other fields to `others`.
+fn each_child<'a>(
+    message: &'a [u8],
+    others: &mut Vec<&'a [u8]>,
+    mut look: impl FnMut(&'a [u8], &'a [u8]) -> Result<(), Malformed>,
+) -> Result<(), Malformed> {
     let mut fields = Fields::new(message);
     while let Some((number, value, whole)) = fields.next_whole()? {
         match value {
-            Field::Bytes(child) if number == field => children.push((child, whole)),
+            Field::Bytes(child) if number == CHILDREN => look(child, whole)?,
             _ => others.push(whole),
         }
     }
-    Ok((others, children))
-}
-
-fn read<'a>(
-    scope: &'a [u8],
-    piece_of: &mut impl FnMut(TraceId) -> usize,
-) -> Result<Scope<'a>, Malformed> {
-    let (others, spans) = children(scope, CHILDREN)?;
-    let spans = spans
-        .into_iter()
-        .map(|(span, whole)| Ok((piece_of(trace_of(span)?), whole)));
-    let mut spans = spans.collect::<Result<Vec<_>, _>>()?;
-    spans.sort_by_key(|(piece, _)| *piece);
-    Ok(Scope { others, spans })
+    Ok(())
 }
 
 /// The first id counts, which nearly always is the first field. A span that names two may go to another piece than its trace, and is found there.
@@ -161,15 +207,6 @@ fn trace_of(span: &[u8]) -> Result<TraceId, Malformed> {
         }
     }
     Ok(TraceId::default())
-}
-
-impl Scope<'_> {
-    fn put(&self, out: &mut Vec<u8>, spans: &[(usize, &[u8])]) {
-        put_message(out, CHILDREN, |out| {
-            let fields = self.others.iter().chain(spans.iter().map(|(_, span)| span));
-            fields.for_each(|field| out.extend_from_slice(field));
-        });
-    }
 }
 
 #[cfg(test)]

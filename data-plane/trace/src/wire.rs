@@ -196,9 +196,20 @@ pub(crate) fn header(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
 
 /// Appends a length-delimited field.
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    put_tag(out, field, 2);
-    put_varint(out, bytes.len() as u64);
+    put_head(out, field, bytes.len());
     out.extend_from_slice(bytes);
+}
+
+/// Begins a message of so many bytes.
+pub(crate) fn put_head(out: &mut Vec<u8>, field: u32, length: usize) {
+    put_tag(out, field, 2);
+    put_varint(out, length as u64);
+}
+
+/// What such a message takes with its head.
+pub(crate) fn message_size(field: u32, length: usize) -> usize {
+    let varint = |number: usize| (number | 1).ilog2() as usize / 7 + 1;
+    varint((field as usize) << 3) + varint(length) + length
 }
 
 /// Appends a varint field.
