@@ -22,6 +22,7 @@ const BUCKET_MILLIS: u64 = 30;
 /// Fewer than make a block.
 const LIVE_SPANS: usize = 50_000;
 const STORED_SPANS: usize = 500_000;
+const NEVER_CUT: &str = "max_block_age: 1h, max_block_spans: 1000000, max_block_bytes: 1GiB";
 /// Questions are asked for so long: the kernel counts in hundredths of a second.
 const ASK_FOR: Duration = Duration::from_secs(3);
 
@@ -44,10 +45,12 @@ struct Processes {
     _dir: TempDir,
 }
 
-const ROWS: [&str; 10] = [
+const ROWS: [&str; 12] = [
     "processor seconds per million spans, acceptance to block",
+    "the same for as many processes that hand nothing over",
     "processor ms for a whole-trace question, stored",
     "processor ms for a whole-trace question, live",
+    "the same, with as many spans live as were stored",
     "ms until its answer, stored",
     "ms until its answer, live",
     "ms until one of eight senders is acknowledged, median",
@@ -100,14 +103,23 @@ pub(crate) async fn run(
 
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
 async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Result<Figures> {
-    let live = Processes::start(setup, "1h").await?;
+    let live = Processes::start(setup, "max_block_age: 1h").await?;
     let mut acknowledged = live.send(corpus, 0..LIVE_SPANS, 8).await?.acknowledged;
     acknowledged.sort_unstable();
     let within = |part: usize| acknowledged[acknowledged.len() * part / 100].as_secs_f64() * 1e3;
     let (live_cpu, live_wait) = live.ask().await?;
     drop(live);
 
-    let stored = Processes::start(setup, "5s").await?;
+    let many = Processes::start(setup, NEVER_CUT).await?;
+    many.send(corpus, 0..STORED_SPANS, SENDERS).await?;
+    let (many_cpu, _) = many.ask().await?;
+    ensure!(
+        many.metric("takt_ingest_spans_stored").await? < 1.0,
+        "not all spans are live"
+    );
+    drop(many);
+
+    let stored = Processes::start(setup, "max_block_age: 5s").await?;
     let sent = stored.send(corpus, 0..STORED_SPANS, SENDERS).await?;
     eventually(SETTLE_BUDGET, || async {
         let in_blocks = stored.metric("takt_ingest_spans_stored").await?;
@@ -118,26 +130,68 @@ async fn measure(setup: Setup<'_>, corpus: &Corpus, spans: usize) -> anyhow::Res
     let (stored_cpu, stored_wait) = stored.ask().await?;
     drop(stored);
 
-    // Memory costs most when it is first used, so each process has written several blocks before anything counts. From then on as many
-    // spans leave for blocks as come.
-    let busy = Processes::start(setup, "1h").await?;
-    let before = busy.send(corpus, 0..spans, SENDERS).await?;
-    let (cpu, requests) = (busy.cpu()?, busy.bucket.requests());
-    let sent = busy.send(corpus, spans..3 * spans, SENDERS).await?;
-    let (cpu, requests) = (busy.cpu()? - cpu, busy.bucket.requests() - requests);
-    let bytes = (before.bytes + sent.bytes) as f64;
+    let busy = Processes::start(setup, "max_block_age: 1h").await?;
+    let work = Work::of(std::slice::from_ref(&busy), corpus, spans).await?;
+    let put = busy.metric("takt_journal_put_bytes").await?;
+    let handed = busy.metric("takt_distributor_handed_bytes").await?;
+    drop(busy);
+
+    // Processes that share cores and caches slow each other down, also if they have nothing to do with each other.
+    let cpu_apart = match setup {
+        Setup::Alone(_) | Setup::Cluster(_, 1) => work.cpu,
+        Setup::Cluster(binary, count) => {
+            let one = |_| Processes::start(Setup::Cluster(binary, 1), "max_block_age: 1h");
+            let apart = futures::future::try_join_all((0..count).map(one)).await?;
+            Work::of(&apart, corpus, spans).await?.cpu
+        }
+    };
     Ok([
-        cpu / sent.spans as f64 * 1e6,
+        work.cpu,
+        cpu_apart,
         stored_cpu,
         live_cpu,
+        many_cpu,
         stored_wait,
         live_wait,
         within(50),
         within(99),
-        requests as f64 / sent.elapsed.as_secs_f64() / busy.servers.len() as f64,
-        busy.metric("takt_journal_put_bytes").await? / bytes,
-        busy.metric("takt_distributor_handed_bytes").await? / bytes,
+        work.requests,
+        put / work.bytes,
+        handed / work.bytes,
     ])
+}
+
+/// What it takes to bring spans into blocks at full rate.
+struct Work {
+    /// Processor seconds per million spans.
+    cpu: f64,
+    /// To the bucket, a second and process.
+    requests: f64,
+    /// Of all OTLP that was sent.
+    bytes: f64,
+}
+
+impl Work {
+    /// Memory costs most when it is first used, so each process has written several blocks before anything counts. From then on as many
+    /// spans leave for blocks as come.
+    #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
+    async fn of(all: &[Processes], corpus: &Corpus, spans: usize) -> anyhow::Result<Self> {
+        let servers = all.iter().flat_map(|it| &it.servers);
+        let otlp: Vec<String> = servers.map(Server::otlp_grpc).collect();
+        let used = || -> anyhow::Result<(f64, f64)> {
+            let cpu: anyhow::Result<f64> = all.iter().map(Processes::cpu).sum();
+            Ok((cpu?, all.iter().map(|it| it.bucket.requests() as f64).sum()))
+        };
+        let first = load::send(&otlp, corpus, 0..spans, SENDERS, Duration::ZERO).await?;
+        let before = used()?;
+        let sent = load::send(&otlp, corpus, spans..3 * spans, SENDERS, Duration::ZERO).await?;
+        let after = used()?;
+        Ok(Self {
+            cpu: (after.0 - before.0) / sent.spans as f64 * 1e6,
+            requests: (after.1 - before.1) / sent.elapsed.as_secs_f64() / otlp.len() as f64,
+            bytes: (first.bytes + sent.bytes) as f64,
+        })
+    }
 }
 
 fn median(figures: impl Iterator<Item = f64>) -> f64 {
@@ -147,11 +201,11 @@ fn median(figures: impl Iterator<Item = f64>) -> f64 {
 }
 
 impl Processes {
-    async fn start(setup: Setup<'_>, max_block_age: &str) -> anyhow::Result<Self> {
+    async fn start(setup: Setup<'_>, ingest: &str) -> anyhow::Result<Self> {
         let (dir, bucket) = (TempDir::new()?, Bucket::start(0).await?);
         bucket.delay(BUCKET_MILLIS);
         let more = format!(
-            "{OPTIONS}ingest: {{ max_block_age: {max_block_age} }}\ncompaction: {{ enabled: false }}\nquery: {{ job_cache_bytes: 0 }}\n"
+            "{OPTIONS}ingest: {{ {ingest} }}\ncompaction: {{ enabled: false }}\nquery: {{ job_cache_bytes: 0 }}\n"
         );
         let cluster = |binary| Cluster {
             binary,
@@ -197,7 +251,7 @@ impl Processes {
         Ok(sum as f64)
     }
 
-    /// Milliseconds of all processors for a question, and until its answer. Each process is asked in turn, once before it counts.
+    /// Milliseconds of all processors for a question, and until its answer. Each process is asked in turn; it counts once all have read what was sent.
     async fn ask(&self) -> anyhow::Result<(f64, f64)> {
         let now = load::now()?.as_secs();
         let (start, end) = ((now - 3600).to_string(), (now + 60).to_string());
@@ -213,7 +267,7 @@ impl Processes {
             }
             Ok(())
         };
-        round().await?;
+        eventually(SETTLE_BUDGET, || round()).await?;
         let (cpu, began, mut asked) = (self.cpu()?, Instant::now(), 0.0);
         while began.elapsed() < ASK_FOR {
             round().await?;
