@@ -59,7 +59,7 @@ pub(super) fn fit(method: &str, request: &mut Value) -> Result<()> {
     if is_replaced {
         ensure!(
             policies.is_some(),
-            "give the policies with `--file`; one that says `policies: []` deletes them all"
+            "give the policies with `--file`; one that says `policies: []` deletes them all, and `takt sampling import` reads those of the Collector and of Refinery"
         );
         return Ok(());
     }

@@ -112,9 +112,18 @@ pub fn member<'a>(state: &'a str, key: &str) -> Option<&'a str> {
 /// The same trace state with another threshold, or with none where the probability is not known.
 #[must_use]
 pub fn with_threshold(state: &str, threshold: Option<Threshold>) -> String {
-    let th = threshold.and_then(Threshold::digits);
-    let mut own = th.map(|digits| format!("th:{digits}")).unwrap_or_default();
-    for other in fields(state).filter(|field| !field.starts_with("th:")) {
+    with_field(state, "th:", threshold.and_then(Threshold::digits))
+}
+
+/// The same trace state with the 56 bits that samplers are to go by.
+#[must_use]
+pub fn with_randomness(state: &str, randomness: u64) -> String {
+    with_field(state, "rv:", Some(format!("{randomness:014x}")))
+}
+
+fn with_field(state: &str, prefix: &str, value: Option<String>) -> String {
+    let mut own = value.map(|it| format!("{prefix}{it}")).unwrap_or_default();
+    for other in fields(state).filter(|field| !field.starts_with(prefix)) {
         if own.len() + 1 + other.len() <= MAX_BYTES {
             own += if own.is_empty() { "" } else { ";" };
             own += other;

@@ -10,7 +10,9 @@ const SERVICE: &str = "takt-canary";
 /// Every span has its trace's id in this attribute, to be searched by.
 const ATTRIBUTE: &str = "canary.trace";
 /// The 56 bits of an id that samplers go by.
-const RANDOMNESS: u128 = (1 << 56) - 1;
+const HIGHEST: u128 = (1 << 56) - 1;
+/// Below this, samplers take an id for a counter, and go by a hash of it.
+const LOWEST: u128 = 1 << 32;
 
 named! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,9 +50,9 @@ pub(crate) struct Told {
 impl Probe {
     pub(crate) fn new(kind: Kind, seed: u64, now: UnixNano) -> Self {
         let randomness = if kind == Kind::Unlikely {
-            0
+            LOWEST
         } else {
-            RANDOMNESS
+            HIGHEST
         };
         let id = u128::from(seed) << 64 | (kind as u128 + 1) << 56 | randomness;
         let count: u64 = if kind == Kind::Huge { 5000 } else { 6 };

@@ -62,15 +62,15 @@ impl Recent {
         }
     }
 
-    pub(crate) fn traces(&self) -> Vec<Number> {
+    pub(crate) fn traces(&self) -> Arc<[Number]> {
         match &self.place {
             Place::Here(segment) => numbers(segment),
-            Place::There(remote) => remote.traces.to_vec(),
+            Place::There(remote) => Arc::clone(&remote.traces),
         }
     }
 }
 
-fn numbers(segment: &Segment) -> Vec<Number> {
+fn numbers<C: FromIterator<Number>>(segment: &Segment) -> C {
     let ids = segment.columns().traces.id.iter();
     ids.map(|id| TraceFilter::number(*id)).collect()
 }

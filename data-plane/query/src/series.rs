@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use takt_cells::Places;
 use takt_engine::{Bound, Interval, MetricsOptions, MetricsPlan, Partial, Series, Value, evaluate};
 use takt_model::{Route, TenantId, TimeRange, UnixNano};
-use takt_traceql::{Body, Hint, MetricsExpr, Query, Static};
+use takt_traceql::{Body, Function, Hint, MetricsExpr, Query, Static};
 use takt_wire::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample,
     TimeSeries,
@@ -33,6 +33,7 @@ const BOUND: &str = "bound";
 const WEIGHED: &str =
     "traces are sampled, so these are estimates: each span counts for as many as it stands for";
 const SALTED: &str = "a sampling policy has a `hash_salt`: what it keeps has no weight, so counts are too low by what it drops";
+const NO_CHANCE: &str = "no sampling policy keeps a share of all traces: those that none would keep are not counted, nor within any bound";
 const GAPS: &str =
     "where too few traces were kept to bound a quantile there is no value: take a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
@@ -174,12 +175,12 @@ impl Frontend {
         tenants: &[TenantId],
         query: &Query,
         places: &Places,
-    ) -> Result<Option<String>, Invalid> {
+    ) -> Result<Vec<String>, Invalid> {
         let view = self.view();
         let mut sets = tenants.iter().filter_map(|tenant| view.sampling.of(tenant));
         let is_weighed =
             sets.clone().next().is_some() && query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
-        let said = match (query.hint(BOUND), sets.any(|set| set.are_salted())) {
+        let said = match (query.hint(BOUND), sets.clone().any(|set| set.are_salted())) {
             (None, is_salted) => is_weighed.then_some(if is_salted { SALTED } else { WEIGHED }),
             (Some(_), true) => return Err(Invalid::rule(SALTED)),
             (Some(_), _) if !places.elsewhere.is_empty() => {
@@ -187,10 +188,14 @@ impl Frontend {
                     "other cells tell no `bound`: ask each by itself",
                 ));
             }
-            (Some(Static::String(name)), _) if Bound::named(name).is_some() => Some(GAPS),
+            (Some(Static::String(name)), _) if Bound::named(name).is_some() => {
+                has_quantile(query).then_some(GAPS)
+            }
             (Some(_), _) => return Err(Invalid::rule(r#"`bound` is "lower" or "upper""#)),
         };
-        Ok(said.map(str::to_owned))
+        let is_short = is_weighed && sets.any(|set| !set.give_all_a_chance(self.now()));
+        let said = said.into_iter().chain(is_short.then_some(NO_CHANCE));
+        Ok(said.map(str::to_owned).collect())
     }
 
     /// Who is asked. Where two cells have the same spans, it is those that have the newest alone.
@@ -475,6 +480,16 @@ fn shown(series: Series, start: u64, step: u64, within: &Range<u64>) -> TimeSeri
             })
             .collect(),
     }
+}
+
+fn has_quantile(query: &Query) -> bool {
+    let mut has = false;
+    if let Body::Metrics(expr) = &query.body {
+        expr.for_each_query(&mut |one| {
+            has |= matches!(one.function, Function::QuantileOverTime(..))
+        });
+    }
+    has
 }
 
 /// Of the query within an expression that may be off most.

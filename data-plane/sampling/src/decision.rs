@@ -1,10 +1,14 @@
 //! What was decided about a trace, and what its spans say of that.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 use takt_model::{TraceId, UnixNano, named};
 use takt_policy::sampling::{PolicyId, Threshold};
 use takt_policy::trace_state::{self, Back, Told};
 use takt_trace::pick::Choice;
+
+use crate::hash::{fnv, mix};
 
 /// Bytes of a trace and its decision in a log.
 const BYTES: usize = 44;
@@ -168,20 +172,28 @@ impl Decision {
     fn kept(&self, span: Stamp<'_>) -> Choice {
         let Stamp { trace, state, .. } = span;
         let before = trace_state::threshold(state);
+        let brought = trace_state::randomness(state);
         let after = match (self.weight, before) {
             (Weight::Untouched, _) => return Choice::AsItIs,
             // A span that should not have come by its own threshold does not know its probability.
-            (Weight::Known, Some(before)) if !before.keeps(randomness(trace, state)) => None,
+            (Weight::Known, Some(before))
+                if !before.keeps(brought.unwrap_or_else(|| last_bits(trace))) =>
+            {
+                None
+            }
             (Weight::Known, before) => {
                 Some(before.map_or(self.threshold, |before| before.max(self.threshold)))
             }
             (Weight::Unknown, _) => None,
         };
-        let told = self.told(span, None);
-        Choice::With(match after == before {
-            true => told.within(state),
-            false => told.within(&trace_state::with_threshold(state, after)),
-        })
+        let mut state = Cow::Borrowed(state);
+        if let (Some(_), None, Some(derived)) = (after, brought, derived(trace)) {
+            state = trace_state::with_randomness(&state, derived).into();
+        }
+        if after != before {
+            state = trace_state::with_threshold(&state, after).into();
+        }
+        Choice::With(self.told(span, None).within(&state))
     }
 
     /// What becomes of it among those that are dropped, which stay for a while.
@@ -205,12 +217,19 @@ impl Decision {
     }
 }
 
-/// The 56 bits by which all samplers judge a trace: as its spans say, or the last of its id.
-fn randomness(trace: TraceId, state: &str) -> u64 {
-    trace_state::randomness(state).unwrap_or_else(|| of_id(trace))
+/// The 56 bits by which a trace is judged whose spans say no others.
+pub(crate) fn randomness(trace: TraceId) -> u64 {
+    derived(trace).unwrap_or_else(|| last_bits(trace))
 }
 
-pub(crate) fn of_id(trace: TraceId) -> u64 {
+/// A hash of an id that ends like a counter, with 24 zeros where one random id in 17 million has them. No share would keep it (ADR 69).
+fn derived(trace: TraceId) -> Option<u64> {
+    let [.., a, b, c, d] = trace.0;
+    let low = u64::from(u32::from_be_bytes([a, b, c, d]));
+    (last_bits(trace) == low).then(|| mix(fnv(&trace.0), low) >> 8)
+}
+
+pub(crate) fn last_bits(trace: TraceId) -> u64 {
     let [.., a, b, c, d, e, f, g] = trace.0;
     u64::from_be_bytes([0, a, b, c, d, e, f, g])
 }
@@ -331,6 +350,29 @@ mod tests {
         assert_eq!(decode(&followed), (all.to_vec(), &b"more"[..]));
         let short = [&[1; 16][..], &(KEPT | 1 << 55).to_le_bytes(), &[3, 0, 0, 0]].concat();
         assert_eq!(decode(&short.repeat(2)).0, [all[0]; 2]);
+    }
+
+    #[test]
+    fn ids_that_are_counted_are_kept_as_often_as_random_ones_and_say_by_what() {
+        for shift in [0, 64, 100] {
+            let ids = (1..=10_000_u128).map(|n| TraceId((n << shift).to_be_bytes()));
+            let kept: Vec<_> = ids
+                .filter(|id| half().threshold.keeps(randomness(*id)))
+                .collect();
+            assert!((4_800..5_200).contains(&kept.len()), "{}", kept.len());
+            let span = Stamp {
+                trace: kept[0],
+                state: "a=1",
+                offset: 0,
+                at: UnixNano::from_secs(7),
+            };
+            let state = format!(
+                "takt=at:7;th:8;p:3,ot=th:8;rv:{:014x},a=1",
+                randomness(kept[0])
+            );
+            assert_eq!(half().due(span), Choice::With(state));
+        }
+        assert_eq!(randomness(TraceId((1_u128 << 32).to_be_bytes())), 1 << 32);
     }
 
     #[test]

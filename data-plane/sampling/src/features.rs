@@ -6,7 +6,7 @@ use takt_policy::sampling::Threshold;
 use takt_policy::trace_state;
 use takt_trace::{Dict, SpanColumns, Status, ValueRef};
 
-use crate::decision::of_id;
+use crate::decision::randomness;
 use crate::hash::{fnv, mix};
 use crate::span::{Prepared, SpanTest, attribute, state};
 
@@ -129,7 +129,7 @@ impl Probes {
             end: 0,
             spans: 0,
             bytes: 0,
-            randomness: of_id(id),
+            randomness: randomness(id),
             sampled_by: Threshold::NEVER,
             entry: 0,
             has_root: false,

@@ -151,6 +151,13 @@ impl Policies {
             .any(|policy| !policy.is_shadow && policy.rule.is_salted())
     }
 
+    /// Whether one policy gives every trace a chance that is not vetoed. Traces without one are in no estimate.
+    #[must_use]
+    pub fn give_all_a_chance(&self, at: UnixNano) -> bool {
+        let mut policies = self.in_force(at);
+        policies.any(|policy| !policy.is_shadow && policy.rule.gives_all_a_chance())
+    }
+
     /// What a policy is called.
     #[must_use]
     pub fn name(&self, id: PolicyId) -> Option<&str> {

@@ -170,6 +170,21 @@ impl Rule {
             .any(|(_, action)| matches!(action, Action::Keep(keep) if !keep.salted.is_empty()))
     }
 
+    /// Whether every trace that it does not drop has a chance.
+    pub(crate) fn gives_all_a_chance(&self) -> bool {
+        for (condition, action) in &self.cases {
+            match action {
+                Action::Keep(keep) if keep.is_by_chance() => {}
+                Action::Drop => continue,
+                Action::Keep(_) | Action::Pass => return false,
+            }
+            if condition.is_always() {
+                return true;
+            }
+        }
+        false
+    }
+
     pub(crate) fn may_drop(&self) -> bool {
         self.cases
             .iter()
@@ -179,6 +194,10 @@ impl Rule {
 
 impl Condition {
     const ALWAYS: Self = Self::All(Vec::new());
+
+    fn is_always(&self) -> bool {
+        matches!(self, Self::All(all) if all.iter().all(Self::is_always))
+    }
 
     fn holds(&self, trace: &Features) -> bool {
         match self {
@@ -232,6 +251,14 @@ impl Keep {
             salted: Vec::new(),
             adaptive: Vec::new(),
         }
+    }
+
+    /// Rather than by picking some.
+    fn is_by_chance(&self) -> bool {
+        let picks = |(_, rule): &(Slot, Adaptive)| {
+            matches!(rule, Adaptive::Diversity(_) | Adaptive::Anomaly(_))
+        };
+        self.threshold != Threshold::NEVER && !self.adaptive.iter().any(picks)
     }
 }
 

@@ -267,7 +267,7 @@ impl Processes {
             }
             Ok(())
         };
-        eventually(SETTLE_BUDGET, || round()).await?;
+        eventually(SETTLE_BUDGET, &round).await?;
         let (cpu, began, mut asked) = (self.cpu()?, Instant::now(), 0.0);
         while began.elapsed() < ASK_FOR {
             round().await?;

@@ -96,11 +96,9 @@ async fn a_recommendation_keeps_what_it_forecast_and_is_not_made_again() {
     );
     assert_eq!(advice()["kept"], first["forecast"]);
     // Of so few traces, one an hour of each pattern would be more than one in a hundred.
-    let all = advice()["recommendations"].to_string();
-    assert!(
-        all.contains(r#""id":"patterns-daily""#) && !all.contains(r#""id":"patterns""#),
-        "{all}"
-    );
+    let all = advice().to_string();
+    assert!(all.contains(r#""patterns-daily""#), "{all}");
+    assert_eq!(ids().iter().filter(|id| *id == "patterns").count(), 1);
     policy(
         &server,
         "dismiss-recommendation",

@@ -165,6 +165,64 @@ async fn a_trace_that_was_brought_back_is_billed_and_followed_by_its_late_spans(
     );
 }
 
+#[tokio::test]
+async fn asking_for_a_trace_that_is_being_revived_changes_nothing_of_its_weight() {
+    let dir = directory();
+    let server = start(&dir, QUICK).await;
+    sample_by(
+        &server,
+        &[("errors", "{status_code: {status_codes: [ERROR]}}")],
+    )
+    .await;
+    send_span(&server, 1, false).await;
+    becomes(&server, "dropped", 1).await;
+    send_span(&server, 2, true).await;
+    get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+    ctl_sampling(&server, &["restore", TRACE]);
+    assert_eq!(becomes(&server, "kept", 2).await["revived"], true);
+    let count = get(
+        &server,
+        "/api/metrics/query?q={}|count_over_time()&since=87600h",
+    )
+    .await;
+    assert_eq!(count["series"][0]["value"].as_f64(), Some(2.0), "{count}");
+    assert!(
+        count["message"]
+            .to_string()
+            .contains("no sampling policy keeps a share of all"),
+        "{count}"
+    );
+}
+
+#[tokio::test]
+async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
+    let dir = directory();
+    let server = start(&dir, QUICK).await;
+    let never = "sampling.dropped_retention=0s";
+    ctl(
+        &server,
+        &["overrides", "change", "--defaults", "--set", never],
+    );
+    send_span(&server, 1, false).await;
+    keep_errors_and_half(&server).await;
+    let lacks = async |why: &str| {
+        let told = eventually(SOON, || async {
+            let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+            ensure!(told["missing"].to_string().contains(why), "{told}");
+            Ok(told)
+        });
+        told.await.expect("it is said")
+    };
+    send_span(&server, 2, false).await;
+    let told = lacks("judged in two parts").await;
+    assert!(
+        told["outcome"] == "kept" && told["policy"].is_null(),
+        "{told}"
+    );
+    send_span(&server, 3, true).await;
+    lacks("earlier spans were dropped").await;
+}
+
 /// A policy with a budget revives nothing, so it keeps only what it has seen whole.
 #[tokio::test]
 async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash() {

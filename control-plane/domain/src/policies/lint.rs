@@ -167,7 +167,26 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
             format!("`{text}` is compared exactly; say that values are regular expressions");
         findings.push(found(spec, Oddity::PatternAsText, message));
     }
+    if let Some((key, bare)) = said(&spec.rule).find_map(key_with_scope) {
+        let message = format!(
+            "keys have no scope here: it matches only an attribute that is called `{key}`; write `{bare}`"
+        );
+        findings.push(found(spec, Oddity::Unreachable, message));
+    }
     Ok(findings)
+}
+
+/// A key that is written as in TraceQL, and what is meant. `span.kind` and `resource.name` are keys that some send.
+fn key_with_scope(rule: &Rule) -> Option<(&str, &str)> {
+    let key = match rule {
+        Rule::StringAttribute(rule) => &rule.key,
+        Rule::NumericAttribute(rule) => &rule.key,
+        Rule::BooleanAttribute(rule) => &rule.key,
+        _ => return inner(rule).into_iter().find_map(key_with_scope),
+    };
+    let (scope, bare) = key.split_once('.')?;
+    (scope.is_empty() || ["resource", "span"].contains(&scope) && bare.contains('.'))
+        .then_some((key, bare))
 }
 
 /// A share that somebody took for a percentage.

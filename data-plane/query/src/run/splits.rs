@@ -137,14 +137,17 @@ fn of_live(
     places: &HashMap<BlockId, Place>,
     wanted: Wanted,
 ) -> Vec<Split> {
+    let traces: Vec<_> = segments.iter().map(Recent::traces).collect();
+    let may_repeat = may_repeat(&traces);
     let mut all: Vec<(Number, Place)> = Vec::new();
-    for (place, segment) in (0..).zip(segments) {
-        all.extend(segment.traces().into_iter().map(|trace| (trace, place)));
+    for (place, traces) in (0..).zip(&traces) {
+        let suspects = traces
+            .iter()
+            .filter(|trace| may_repeat(**trace) || table.blocks_of(**trace).next().is_some());
+        all.extend(suspects.map(|trace| (*trace, place)));
     }
-    if segments.len() > 1 {
-        all.sort_unstable();
-        all.dedup();
-    }
+    all.sort_unstable();
+    all.dedup();
     let mut splits = Vec::new();
     for live in all.chunk_by(|one, next| one.0 == next.0) {
         let (trace, first) = (live[0].0, &segments[live[0].1 as usize]);
@@ -163,4 +166,44 @@ fn of_live(
         }
     }
     splits
+}
+
+/// Tells of a trace whether it may stand in the lists more than once; false is certain. Few do, and sorting all would take a tenth
+/// of a question.
+fn may_repeat(lists: &[Arc<[Number]>]) -> impl Fn(Number) -> bool + use<> {
+    /// So one in 32 seems to, at most.
+    const BITS_A_TRACE: usize = 32;
+    let count: usize = lists.iter().map(|list| list.len()).sum();
+    let words = (count * BITS_A_TRACE / 64).next_power_of_two();
+    // The numbers are hashes.
+    let bit = move |trace: Number| {
+        let word = usize::try_from((trace / 64) & (words as u64 - 1)).expect("fewer than words");
+        (word, 1_u64 << (trace % 64))
+    };
+    let mut once_and_again = vec![(0, 0); words];
+    for (word, bit) in lists.iter().flat_map(|list| list.iter().copied().map(bit)) {
+        let (once, again) = &mut once_and_again[word];
+        *again |= *once & bit;
+        *once |= bit;
+    }
+    move |trace| {
+        let (word, bit) = bit(trace);
+        once_and_again[word].1 & bit != 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_trace_that_repeats_is_missed_and_few_others_seem_to() {
+        let number =
+            |n: u128| takt_block::TraceFilter::number(takt_model::TraceId(n.to_be_bytes()));
+        let lists = [0..4000, 3990..8000, 8000..8000].map(|list| list.map(number).collect());
+        let may_repeat = may_repeat(&lists);
+        assert!((3990..4000).map(number).all(&may_repeat));
+        assert!((0..8000).filter(|n| may_repeat(number(*n))).count() < 400);
+        assert!(!super::may_repeat(&[])(number(1)));
+    }
 }

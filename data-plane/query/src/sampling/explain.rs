@@ -16,6 +16,10 @@ use crate::recent::{Observed, Standing};
 use crate::trace_by_id::HELD_BACK;
 use crate::work::QueryContext;
 
+const SPLIT: &str = "it was judged in two parts, and one was dropped; that follows unless a policy has vetoed it, or dropped traces do not stay";
+const GONE: &str =
+    "its earlier spans were dropped, and dropped traces do not stay (`sampling.dropped_retention`)";
+
 /// What became of a trace.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -165,8 +169,8 @@ impl Frontend {
             explained
                 .missing
                 .extend(read.is_held_back.then(|| HELD_BACK.to_owned()));
-            explained.found(outcome, &spans, policies);
             let retention = view.limits(tenant).dropped_retention.as_secs();
+            explained.found(outcome, &spans, policies, retention > 0);
             explained.kept_until = explained
                 .decided_at
                 .filter(|_| outcome == Outcome::Dropped)
@@ -221,7 +225,18 @@ impl Frontend {
 }
 
 impl Explained {
-    fn found(&mut self, outcome: Outcome, spans: &SpanColumns, policies: Option<&Policies>) {
+    /// What the spans say counts for more than what a sampler remembers. `dropped_stay` is whether there is a place for dropped ones.
+    fn found(
+        &mut self,
+        outcome: Outcome,
+        spans: &SpanColumns,
+        policies: Option<&Policies>,
+        dropped_stay: bool,
+    ) {
+        let is_split = (self.outcome, outcome) == (Outcome::Dropped, Outcome::Kept);
+        if is_split {
+            (self.policy, self.share, self.version) = (None, None, None);
+        }
         self.outcome = outcome;
         self.trace = Some(outline(spans));
         if let Some(first) = told(spans, 0).min_by_key(|told| told.at) {
@@ -229,6 +244,12 @@ impl Explained {
             self.decided_at = Some(first.at);
             self.restored = first.back.is_some();
             self.revived = first.back == Some(Back::Revived);
+        }
+        let is_whole_again = told(spans, 0).any(|told| told.back.is_some());
+        if self.revived && !dropped_stay {
+            self.missing.push(GONE.to_owned());
+        } else if is_split && !is_whole_again {
+            self.missing.push(SPLIT.to_owned());
         }
     }
 

@@ -13,7 +13,7 @@ use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold};
 use takt_policy::trace_state::{self, Back, Told};
-use takt_sampling::Decision;
+use takt_sampling::{Decision, Timing};
 use takt_trace::dict::Dict;
 use takt_trace::{Projection, SpanColumns, reorder};
 
@@ -53,10 +53,10 @@ impl Frontend {
         tenants: &[TenantId],
         ids: &[TraceId],
     ) -> Result<Restored, Failure> {
-        let traces = BTreeSet::from_iter(ids).into_iter();
-        let traces = traces.map(|id| (*id, Cause::Asked)).collect();
         let tenant = self.one(tenants)?;
         let _alone = self.lanes().restoring(tenant).lock_owned().await;
+        let traces = BTreeSet::from_iter(ids).into_iter();
+        let traces = traces.map(|id| (*id, self.cause(tenant, *id))).collect();
         let restored = Box::pin(self.bring_back(tenant, traces)).await?;
         for sampler in self.samplers() {
             ids.iter().for_each(|id| sampler.restored(tenant, *id));
@@ -65,6 +65,16 @@ impl Frontend {
             self.all_here(tenants)?;
         }
         Ok(restored)
+    }
+
+    /// That somebody asks changes nothing of a trace that a policy brings back anyway: its spans count as the late one does.
+    fn cause(&self, tenant: &TenantId, id: TraceId) -> Cause {
+        let mut decisions = self
+            .samplers()
+            .into_iter()
+            .filter_map(|it| it.about(tenant, id).1);
+        let revived = decisions.find(|it| it.timing == Timing::Reviving && !it.is_asked_for);
+        revived.map_or(Cause::Asked, Cause::Revived)
     }
 
     /// Brings back the earlier spans of revived traces, until stopped.

@@ -439,3 +439,25 @@ fn a_policy_counts_when_it_is_in_force() {
         );
     }
 }
+
+#[test]
+fn all_traces_have_a_chance_only_by_a_share_without_conditions() {
+    let give = |set: &[PolicySpec]| policies(set).give_all_a_chance(UnixNano(0));
+    let and = |parts: &[Stored]| {
+        let policies = parts.iter().cloned().map(rule).collect();
+        policy(Stored::And(AndRule { policies }))
+    };
+    assert!(give(&[policy(errors()), policy(share(1))]));
+    assert!(give(&[and(&[share(50), share(10)])]));
+    let first = Stored::Diversity(takt_stored::DiversityRule::default());
+    let shadow = PolicySpec {
+        shadow: true,
+        ..policy(share(1))
+    };
+    assert!(!give(&[
+        and(&[errors(), share(1)]),
+        policy(first),
+        policy(share(0)),
+        shadow
+    ]));
+}

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use takt_model::TraceId;
 
 use super::anomaly::HOUR;
-use crate::decision::of_id;
+use crate::decision::last_bits;
 use crate::features::Operation;
 
 /// So many operations of a tenant wait longer, and so many are watched for a late root.
@@ -68,7 +68,7 @@ impl Waits {
     /// A trace is decided without its root.
     pub(crate) fn watch(&mut self, entry: Operation, trace: TraceId, began: u64) {
         if self.watched.len() < MOST {
-            let trace = of_id(trace);
+            let trace = last_bits(trace);
             self.watched
                 .entry(entry)
                 .or_insert(Watched { trace, began });
@@ -85,7 +85,7 @@ impl Waits {
 
     /// The root of a trace has come after its decision. Nobody waits for one that takes more than `longest`.
     pub(crate) fn learn(&mut self, trace: TraceId, now: u64, longest: u64) {
-        let trace = of_id(trace);
+        let trace = last_bits(trace);
         let found = self.watched.extract_if(.., |_, it| it.trace == trace);
         for (entry, Watched { began, .. }) in found {
             let before = self.learned.get(&entry).filter(|wait| wait.holds(now));

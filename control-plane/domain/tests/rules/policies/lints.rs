@@ -234,6 +234,15 @@ fn broad_and_mistaken_policies_are_pointed_out() {
         findings(&[rule("p", route(&["^/api/.*"]))]),
         ["p: PATTERN_AS_TEXT"]
     );
+    let of = |key: &str| {
+        let flag = Rule::BooleanAttribute(BooleanAttributeRule {
+            key: key.to_owned(),
+            ..Default::default()
+        });
+        findings(&[rule("p", flag)])
+    };
+    assert_eq!(of("resource.service.name"), ["p: UNREACHABLE"]);
+    assert_eq!(of("span.kind"), Vec::<String>::new());
 }
 
 #[test]
