@@ -33,13 +33,21 @@ pub(crate) struct Args {
 enum Command {
     /// What became of traces, which policy decided, and what today's policies make of them.
     Explain {
+        /// Their ids; `-` reads them from standard input.
         #[arg(required = true)]
         traces: Vec<String>,
+        /// Only what the decision index knows, which takes no reading: for long lists.
+        #[arg(long)]
+        brief: bool,
+        /// One JSON document a line.
+        #[arg(long)]
+        json: bool,
     },
     /// What policies of the type `anomaly` found, why, and until when more is kept for it.
     Anomalies,
     /// Brings dropped traces back for good: by their ids, or those that match a query.
     Restore {
+        /// Their ids; `-` reads them from standard input.
         #[arg(required_unless_present = "query")]
         traces: Vec<String>,
         /// A TraceQL search, asked of what was dropped.
@@ -97,11 +105,22 @@ pub(crate) async fn run(args: Args) -> Result<()> {
                 client.get(&path, &[]).await?.body,
             ))
         }
-        Command::Explain { traces } => fates(&client, &traces)
-            .await?
-            .iter()
-            .map(explained)
-            .collect(),
+        Command::Explain {
+            traces,
+            brief,
+            json,
+        } => {
+            let route = if brief { "decisions" } else { "explain" };
+            let fates = fates(&client, route, &listed(traces)?).await?;
+            let line = |fate: &Value| {
+                if json {
+                    format!("{fate}\n")
+                } else {
+                    explained(fate)
+                }
+            };
+            fates.iter().map(line).collect()
+        }
         Command::Restore {
             traces,
             query,
@@ -109,7 +128,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
             limit,
         } => {
             let traces = match query {
-                None => traces,
+                None => listed(traces)?,
                 Some(query) => found(&client, &query, since, limit.unwrap_or(usize::MAX)).await?,
             };
             return restore(&client, &traces).await;
@@ -125,12 +144,18 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-/// What became of each trace.
-async fn fates(client: &Client, traces: &[String]) -> Result<Vec<Value>> {
-    let (path, mut all) = (
-        ["api", "sampling", "explain"].map(str::to_owned),
-        Vec::new(),
-    );
+/// The ids that are given, or for `-` those on standard input, with white space between them.
+fn listed(traces: Vec<String>) -> Result<Vec<String>> {
+    if traces != ["-"] {
+        return Ok(traces);
+    }
+    let text = std::io::read_to_string(std::io::stdin())?;
+    Ok(text.split_whitespace().map(str::to_owned).collect())
+}
+
+/// What became of each trace, by a route below `/api/sampling`.
+async fn fates(client: &Client, route: &str, traces: &[String]) -> Result<Vec<Value>> {
+    let (path, mut all) = (["api", "sampling", route].map(str::to_owned), Vec::new());
     for ids in traces.chunks(IDS_AT_ONCE) {
         let answer = client.get(&path, &[("ids", ids.join(","))]).await?;
         all.extend_from_slice(items(&without_control_characters(answer.body), "traces"));
@@ -148,7 +173,7 @@ async fn restore(client: &Client, traces: &[String]) -> Result<()> {
         restored += number(&answer, "traces");
         spans += number(&answer, "spans");
         if number(&answer, "traces") < ids.len() as u64 {
-            let fates = fates(client, ids).await?.into_iter();
+            let fates = fates(client, "decisions", ids).await?.into_iter();
             lacking.extend(fates.filter(|fate| text(fate, "outcome") != "kept"));
         }
     }

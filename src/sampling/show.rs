@@ -88,6 +88,8 @@ fn remarks(body: &Value) -> Vec<String> {
             )
         }),
         (trace["hasRoot"] == false).then(|| "its root span has not come".to_owned()),
+        (trace.is_null() && body["complete"] == false)
+            .then(|| "it lacks its root, or the parent of a span".to_owned()),
         spans("lateSpans", "came after the decision"),
         spans("missingParents", "lack their parent"),
     ];

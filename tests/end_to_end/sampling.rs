@@ -2,6 +2,7 @@
 
 mod canary;
 mod craft;
+mod decisions;
 mod head;
 mod isolation;
 mod timing;

@@ -29,21 +29,27 @@ impl TraceFilter {
     /// False is certain.
     #[must_use]
     pub fn may_hold(&self, id: TraceId) -> bool {
+        self.position(id).is_some()
+    }
+
+    /// Where among the [numbers](Self::numbers) that of a trace is.
+    pub(crate) fn position(&self, id: TraceId) -> Option<usize> {
         // Hashes are spread evenly, so each guess is off by about the root of the one before. A trace is looked for in thousands
         // of filters, and halving would miss the processor's cache with nearly every step.
         let (wanted, mut rest) = (Self::number(id), &self.0[..]);
-        let (mut low, mut high) = (0, 1 << (8 * BYTES));
+        let (mut low, mut high, mut before) = (0, 1 << (8 * BYTES), 0);
         for _ in 0..GUESSES {
             let guess = u128::from(wanted - low) * rest.len() as u128 / u128::from(high - low);
             let at = usize::try_from(guess).unwrap_or(usize::MAX);
-            match rest.get(at).map(number) {
-                None => return false,
-                Some(found) if found < wanted => (low, rest) = (found + 1, &rest[at + 1..]),
-                Some(found) if found > wanted => (high, rest) = (found, &rest[..at]),
-                Some(_) => return true,
+            match number(rest.get(at)?) {
+                found if found < wanted => {
+                    (low, rest, before) = (found + 1, &rest[at + 1..], before + at + 1);
+                }
+                found if found > wanted => (high, rest) = (found, &rest[..at]),
+                _ => return Some(before + at),
             }
         }
-        rest.binary_search_by_key(&wanted, number).is_ok()
+        Some(before + rest.binary_search_by_key(&wanted, number).ok()?)
     }
 
     /// Has the processor fetch what [`may_hold`](Self::may_hold) looks at first. Nothing depends on it, so many such reads overlap.
@@ -63,8 +69,7 @@ impl TraceFilter {
         hash(id) >> 24
     }
 
-    #[must_use]
-    pub fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.0.len() * BYTES
     }
 }
@@ -148,6 +153,10 @@ mod tests {
         let is_low = |id: &&TraceId| TraceFilter::number(**id) < 1 << 35;
         let uneven = TraceFilter::of(ids.iter().filter(is_low));
         assert!(ids.iter().all(|id| uneven.may_hold(*id) == is_low(&id)));
+        let numbers: Vec<u64> = uneven.numbers().collect();
+        let found = |id: &TraceId| uneven.position(*id).map(|at| numbers[at]);
+        let mut low = ids.iter().filter(is_low);
+        assert!(low.all(|id| found(id) == Some(TraceFilter::number(*id))));
         assert!(!TraceFilter::default().may_hold(ids[0]));
     }
 }

@@ -14,6 +14,7 @@
 //! Start reading at [`write`](write()), then [`Opened`].
 
 mod codec;
+mod decisions;
 mod error;
 mod filter;
 mod index;
@@ -24,6 +25,7 @@ mod read;
 mod text;
 mod write;
 
+pub use decisions::{Completeness, Decision, Decisions, Verdict};
 pub use error::Error;
 pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};

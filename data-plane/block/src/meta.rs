@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
 use uuid::Uuid;
 
-use crate::{Error, TraceFilter};
+use crate::{Decision, Decisions, Error, TraceFilter};
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
@@ -137,6 +137,9 @@ pub struct Native {
     /// Absent in early blocks: those may hold any trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<TraceFilter>,
+    /// Absent where no sampler has seen a span, and in early blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decisions: Option<Decisions>,
 }
 
 impl Meta {
@@ -209,11 +212,25 @@ impl Meta {
         })
     }
 
+    /// What sampling decided about a trace that it may hold; none if only the spans can tell.
+    #[must_use]
+    pub fn decision(&self, trace: TraceId) -> Option<Decision> {
+        let decisions = self.takt.decisions.as_ref()?;
+        decisions.get(self.takt.filter.as_ref()?, trace)
+    }
+
+    /// Bytes held for its traces.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        self.takt.filter.as_ref().map_or(0, TraceFilter::memory)
+            + self.takt.decisions.as_ref().map_or(0, Decisions::memory)
+    }
+
     /// The same without what is only of use before the block is opened.
     #[must_use]
     pub fn without_filter(&self) -> Self {
         let mut meta = self.clone();
-        meta.takt.filter = None;
+        (meta.takt.filter, meta.takt.decisions) = (None, None);
         meta
     }
 

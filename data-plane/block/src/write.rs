@@ -20,7 +20,7 @@ use crate::index::groups::{self, Group, Seal};
 use crate::index::{self, Header, tables, traces, values};
 use crate::layout::Layout;
 use crate::meta::{FORMAT, Meta, Native, Spec, version};
-use crate::{Error, TraceFilter, pages};
+use crate::{Decisions, Error, TraceFilter, pages};
 use arrays::{Column, Present, Source, table};
 use chunks::Chunks;
 
@@ -260,6 +260,7 @@ fn meta(
     let mut footer_size = [0; 4];
     footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
     let (times, strays) = times(columns, spec.arrived);
+    let filter = TraceFilter::of(&columns.traces.id);
     Ok(Meta {
         format: FORMAT.to_owned(),
         block: spec.block,
@@ -284,7 +285,8 @@ fn meta(
             strays,
             replaces: spec.replaces.clone(),
             expires: spec.expires,
-            filter: Some(TraceFilter::of(&columns.traces.id)),
+            decisions: Decisions::of(columns, &filter),
+            filter: Some(filter),
         },
     })
 }

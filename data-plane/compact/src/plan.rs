@@ -249,6 +249,7 @@ mod tests {
                 replaces: Vec::new(),
                 expires: None,
                 filter: None,
+                decisions: None,
             },
         })
     }

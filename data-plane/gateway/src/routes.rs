@@ -42,6 +42,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/sampling/simulate", READS),
     ("/api/sampling/anomalies", READS),
     ("/api/sampling/days", READS),
+    ("/api/sampling/decisions", READS),
     ("/api/sampling/explain", READS),
     ("/api/sampling/restore", WRITES),
     ("/api/sampling/restore/*", WRITES),

@@ -1,5 +1,6 @@
 //! What sampling did and would do. Dropped traces can be read like others for a while, explained, brought back, and have policies tried on them.
 
+mod decision;
 mod explain;
 pub(crate) mod head;
 mod mend;
@@ -7,6 +8,8 @@ mod recommend;
 mod restore;
 mod simulate;
 mod trial;
+
+use std::collections::HashSet;
 
 use takt_ingest::Refusals;
 use takt_model::{TenantId, TraceId};
@@ -23,6 +26,7 @@ use crate::request::trace::TraceById;
 
 /// `with (dropped=true)` asks for what was dropped.
 const HINT: &str = "dropped";
+const SPLIT: &str = "it was judged in two parts, and one was dropped; that follows unless a policy has vetoed it, or dropped traces do not stay";
 
 /// Where dropped traces are stored, and those that were refused.
 #[derive(Debug, Clone)]
@@ -79,6 +83,28 @@ impl Frontend {
             .into()),
             None => Ok(()),
         }
+    }
+
+    /// What to say of a kept trace if spans that are not among `kept` are among the dropped ones.
+    pub(crate) async fn dropped_part(
+        &self,
+        tenant: &TenantId,
+        id: TraceId,
+        kept: &[&SpanColumns],
+    ) -> Option<String> {
+        self.view().sampling.of(tenant)?;
+        let dropped = self.dropped()?;
+        let spans = match Box::pin(dropped.spans_of(tenant, id, &Projection::All)).await {
+            Ok(read) => read.spans?,
+            Err(error) => {
+                return Some(format!(
+                    "whether spans of it were dropped is not known: {error}"
+                ));
+            }
+        };
+        let kept: HashSet<_> = kept.iter().flat_map(|part| &part.span_id).collect();
+        let lacks = spans.span_id.iter().any(|span| !kept.contains(span));
+        lacks.then(|| SPLIT.to_owned())
     }
 
     /// The spans of a trace that this process can read.

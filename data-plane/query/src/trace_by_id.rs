@@ -136,6 +136,12 @@ impl Frontend {
         if sees_all && sources.trace.is_held_back {
             missing.push(HELD_BACK.to_owned());
         }
+        if sees_all {
+            let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
+            for tenant in &places.here {
+                missing.extend(self.dropped_part(tenant, request.id, &kept).await);
+            }
+        }
         let cost = metrics(&fragments);
         self.inspected(tenants, cost.inspected_bytes);
         let metrics = match sees_all {

@@ -5,6 +5,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::{get, post};
+use futures::{FutureExt as _, TryStreamExt as _};
 use http::{Extensions, HeaderMap, Uri};
 use serde::Serialize;
 use serde_json::json;
@@ -16,14 +17,18 @@ use crate::answer;
 use crate::failure::Failure;
 use crate::params::Invalid;
 use crate::request::time;
+use crate::work::in_order;
 
 /// So many traces are asked about in one request.
 const MOST_IDS: usize = 1000;
+/// So many of them at once: in a cluster each waits for the other processes.
+const IDS_AT_ONCE: usize = 8;
 
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
         .route("/api/refusals", get(refusals))
         .route("/api/sampling/days", get(days))
+        .route("/api/sampling/decisions", get(decisions).post(decisions))
         .route(
             "/api/sampling/explain",
             get(explain_many).post(explain_many),
@@ -64,16 +69,37 @@ async fn restore(Path(id): Path<String>, query: Query) -> Response {
         .await
 }
 
+async fn decisions(query: Query) -> Response {
+    query
+        .answer(Op::Traces, async |asked: QueryRequest| {
+            of_each(&asked, |id| {
+                asked.state.frontend.decision(&asked.tenants, id)
+            })
+            .await
+        })
+        .await
+}
+
 async fn explain_many(query: Query) -> Response {
     query
         .answer(Op::Traces, async |asked: QueryRequest| {
-            let mut traces = Vec::new();
-            for id in ids(&asked)? {
-                traces.push(Box::pin(asked.state.frontend.explain(&asked.tenants, id)).await?);
-            }
-            document(&asked, &json!({ "traces": traces })).await
+            of_each(&asked, |id| {
+                asked.state.frontend.explain(&asked.tenants, id)
+            })
+            .await
         })
         .await
+}
+
+/// An answer for each of the `ids`, in their order.
+async fn of_each<T: Serialize + Send, F: Future<Output = Result<T, Failure>> + Send>(
+    asked: &QueryRequest,
+    ask: impl Fn(TraceId) -> F,
+) -> Result<Response, Failure> {
+    let each = ids(asked)?.into_iter().map(|id| ask(id).boxed()).collect();
+    let traces: Vec<T> = in_order(each, IDS_AT_ONCE).try_collect().await?;
+    let traces = json!({ "traces": traces });
+    document(asked, &traces).await
 }
 
 async fn restore_many(query: Query) -> Response {

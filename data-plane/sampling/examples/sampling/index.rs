@@ -21,8 +21,8 @@ overrides: { defaults: { ingestion: { rate_limit_bytes: 1GB, burst_size_bytes: 1
 ";
 const ASKED: usize = 2000;
 
-/// Prints what it measures after a restart, when nothing is cached, and returns the 99th percentile. One id in ten was never sent.
-pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
+/// Prints what it measures after a restart, when no block is open, and returns the 99th percentile of the decision index.
+pub(crate) async fn measure(takt: &Path, corpus: &Corpus) -> Duration {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(takt, dir.path(), CONFIG).await.unwrap();
     for command in [
@@ -44,37 +44,50 @@ pub(crate) async fn explain(takt: &Path, corpus: &Corpus) -> Duration {
         sleep(PAUSE).await;
     }
     sleep(10 * PAUSE).await;
-    server.stop().await.unwrap();
-    server.run().await.unwrap();
     ids.sort_unstable();
     ids.dedup();
     ids.shuffle(&mut StdRng::seed_from_u64(1));
+    let blocks = std::fs::read_dir(server.data("blocks/@dropped/single-tenant"));
+    println!(
+        "\nAmong {} traces, the dropped ones in about {} blocks:\n\n| | the first answer, which waits for the list of blocks | median | 99 % | slowest of the others |\n|---|---|---|---|---|",
+        ids.len(),
+        blocks.unwrap().count()
+    );
+    let index = ask(&mut server, "decisions", &ids).await;
+    let list: Vec<_> = ids[ASKED..][..1000]
+        .iter()
+        .map(TraceId::to_string)
+        .collect();
+    let (client, began) = (server.client(), Instant::now());
+    let all = [("ids", &*list.join(","))];
+    let told = client.get_with("/api/sampling/decisions", &all).await;
+    let bulk = began.elapsed();
+    assert!(told.unwrap().json().unwrap()["traces"][999]["policy"].is_object());
+    ask(&mut server, "explain", &ids).await;
+    println!("\n1,000 decisions in one request: {bulk:.1?}");
+    index
+}
+
+/// One id after the other, of a server that has just started; one in ten was never sent.
+async fn ask(server: &mut Server, route: &str, ids: &[TraceId]) -> Duration {
+    server.stop().await.unwrap();
+    server.run().await.unwrap();
     let (client, mut times) = (server.client(), Vec::new());
     for (at, id) in ids[..ASKED].iter().enumerate() {
         let was_sent = at % 10 > 0;
-        let id = if was_sent {
-            *id
-        } else {
-            TraceId(id.0.map(|byte| !byte))
+        let id = match was_sent {
+            true => *id,
+            false => TraceId(id.0.map(|byte| !byte)),
         };
         let began = Instant::now();
-        let told = client
-            .get(&format!("/api/sampling/explain/{id}"))
-            .await
-            .unwrap()
-            .json()
-            .unwrap();
+        let told = client.get(&format!("/api/sampling/{route}?ids={id}")).await;
+        let told = told.unwrap().json().unwrap();
         times.push(began.elapsed());
-        assert_eq!(told["trace"].is_object(), was_sent, "{told}");
+        assert_eq!(told["traces"][0]["version"].is_number(), was_sent, "{told}");
     }
+    let first = times.remove(0);
     times.sort_unstable();
-    let [median, high, worst] = [ASKED / 2, ASKED * 99 / 100, ASKED - 1].map(|at| times[at]);
-    let blocks = std::fs::read_dir(server.data("blocks/@dropped/single-tenant"))
-        .unwrap()
-        .count();
-    println!(
-        "\nexplain among {} traces, the dropped ones in about {blocks} blocks: median {median:.1?}, 99 % within {high:.1?}, all within {worst:.1?}",
-        ids.len()
-    );
+    let [median, high, worst] = [ASKED / 2, ASKED * 99 / 100, ASKED - 2].map(|at| times[at]);
+    println!("| `{route}` | {first:.1?} | {median:.1?} | {high:.1?} | {worst:.1?} |");
     high
 }

@@ -77,7 +77,7 @@ async fn main() -> ExitCode {
         exit = ExitCode::FAILURE;
     }
     if let Some(takt) = arguments.first()
-        && index::explain(takt, &corpus).await > Duration::from_millis(5)
+        && index::measure(takt, &corpus).await > Duration::from_millis(5)
     {
         exit = ExitCode::FAILURE;
     }

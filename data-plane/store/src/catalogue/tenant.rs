@@ -145,11 +145,7 @@ impl Entry {
     /// Bytes held, roughly, as the cache counts.
     pub(super) fn weight(&self) -> u32 {
         let blocks = self.blocks.load();
-        let filter = |meta: &Arc<Meta>| {
-            let filter = meta.takt.filter.as_ref();
-            1000 + filter.map_or(0, takt_block::TraceFilter::memory)
-        };
-        let bytes: usize = blocks.metas.iter().map(filter).sum();
+        let bytes: usize = blocks.metas.iter().map(|it| 1000 + it.memory()).sum();
         u32::try_from(bytes + 1000).unwrap_or(u32::MAX)
     }
 

@@ -1,0 +1,305 @@
+//! The decision index: what sampling decided about each trace of a block, in a byte or two beside its [`TraceFilter`].
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
+use serde::{Deserialize, Serialize};
+use takt_model::TraceId;
+use takt_policy::trace_state::{Back, Told};
+use takt_trace::SpanColumns;
+
+use crate::TraceFilter;
+
+/// What all spans of a trace say of its fate, and how much of it they are.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Decision {
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    pub completeness: Completeness,
+}
+
+/// All is absent for a trace that no sampler has seen.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Verdict {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<u32>,
+    /// Of the set of policies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<u64>,
+    /// The probability of being kept, to three digits: budgets have another one each second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub share: Option<f64>,
+    /// It was dropped, and brought back.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
+    /// By `policy`, for a span that came late.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub revived: bool,
+}
+
+/// What spans show to be missing. That a leaf is, none shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Completeness {
+    Complete,
+    /// The root is there, and the parent of another span is not.
+    LacksParents,
+    LacksRoot,
+}
+
+impl Verdict {
+    #[must_use]
+    pub fn of(told: &Told) -> Self {
+        Self {
+            policy: told.by.map(|by| by.0),
+            version: Some(told.version).filter(|version| *version > 0),
+            share: format!("{:.2e}", told.threshold.share()).parse().ok(),
+            restored: told.back.is_some(),
+            revived: told.back == Some(Back::Revived),
+        }
+    }
+}
+
+impl Completeness {
+    /// Of a trace by its ordinal.
+    #[must_use]
+    pub fn of(columns: &SpanColumns, trace: u32) -> Self {
+        let rows = || columns.rows_of(trace).map(|row| row as usize);
+        let mut parents = rows().map(|row| columns.parent_id[row]);
+        if !rows().any(|row| columns.parent_id[row].is_zero()) {
+            return Self::LacksRoot;
+        }
+        let mut ids: Vec<_> = rows().map(|row| columns.span_id[row]).collect();
+        ids.sort_unstable();
+        match parents.all(|parent| parent.is_zero() || ids.binary_search(&parent).is_ok()) {
+            true => Self::Complete,
+            false => Self::LacksParents,
+        }
+    }
+}
+
+impl Decision {
+    /// Of a trace by its ordinal; none if its spans differ in what they say, as when it was judged in two parts.
+    #[must_use]
+    pub fn of(columns: &SpanColumns, trace: u32) -> Option<Self> {
+        let states = columns.rows_of(trace);
+        let mut states: Vec<_> = states.map(|row| columns.trace_state.get(row)).collect();
+        states.sort_unstable();
+        states.dedup();
+        let mut verdicts = states.into_iter().map(|code| {
+            let told = code.and_then(|code| Told::of(columns.trace_states.text(code)));
+            told.as_ref().map(Verdict::of).unwrap_or_default()
+        });
+        let verdict = verdicts.next()?;
+        verdicts.all(|other| other == verdict).then(|| Self {
+            verdict,
+            completeness: Completeness::of(columns, trace),
+        })
+    }
+}
+
+/// For each entry of a block's [`TraceFilter`], in its order, the number of one of a few decisions.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "Written", into = "Written")]
+pub struct Decisions {
+    distinct: Arc<[Decision]>,
+    /// Little-endian, of [`width`] bytes each; from 1 on, and 0 for a trace that has to be read.
+    codes: Arc<[u8]>,
+}
+
+/// JSON has no share that is not a number.
+impl Eq for Decisions {}
+
+/// Bytes of a code.
+fn width(distinct: usize) -> usize {
+    1 + usize::from(distinct > usize::from(u8::MAX))
+}
+
+impl Decisions {
+    /// None if no sampler has seen any of the spans. `filter` is that of `columns`.
+    pub(crate) fn of(columns: &SpanColumns, filter: &TraceFilter) -> Option<Self> {
+        let states = &columns.trace_states;
+        let mut codes = (0..).take(states.len());
+        codes.find_map(|code| Told::of(states.text(code)))?;
+
+        let (mut distinct, mut known) = (Vec::new(), HashMap::new());
+        let mut code_of = |decision: Decision| {
+            let it = decision.verdict;
+            let key = (it.policy, it.version, it.share.map(f64::to_bits));
+            let key = (key, it.restored, it.revived, decision.completeness);
+            *known.entry(key).or_insert_with(|| {
+                let code = u16::try_from(distinct.len() + 1);
+                code.inspect(|_| distinct.push(decision)).unwrap_or(0)
+            })
+        };
+        let mut codes = vec![None; filter.numbers().len()];
+        for (trace, id) in (0..).zip(&columns.traces.id) {
+            let code = Decision::of(columns, trace).map_or(0, &mut code_of);
+            let entry = &mut codes[filter.position(*id)?];
+            // Two traces can have one entry.
+            let is_alone = entry.is_none_or(|other| other == code);
+            *entry = Some(if is_alone { code } else { 0 });
+        }
+        let width = width(distinct.len());
+        let bytes = |code: Option<u16>| code.unwrap_or(0).to_le_bytes().into_iter().take(width);
+        Some(Self {
+            distinct: distinct.into(),
+            codes: codes.into_iter().flat_map(bytes).collect(),
+        })
+    }
+
+    /// None if `filter` does not have the trace, or only its spans can tell.
+    pub(crate) fn get(&self, filter: &TraceFilter, id: TraceId) -> Option<Decision> {
+        let (width, mut code) = (width(self.distinct.len()), [0; 2]);
+        let bytes = self.codes.chunks_exact(width).nth(filter.position(id)?)?;
+        code[..width].copy_from_slice(bytes);
+        let at = u16::from_le_bytes(code).checked_sub(1)?;
+        self.distinct.get(usize::from(at)).copied()
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.codes.len() + size_of_val(&*self.distinct)
+    }
+}
+
+impl fmt::Debug for Decisions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Decisions({})", self.distinct.len())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Written {
+    distinct: Vec<Decision>,
+    /// Base64.
+    codes: String,
+}
+
+impl From<Decisions> for Written {
+    fn from(decisions: Decisions) -> Self {
+        Self {
+            distinct: decisions.distinct.to_vec(),
+            codes: BASE64_STANDARD_NO_PAD.encode(&decisions.codes),
+        }
+    }
+}
+
+impl TryFrom<Written> for Decisions {
+    type Error = base64::DecodeError;
+
+    fn try_from(written: Written) -> Result<Self, Self::Error> {
+        Ok(Self {
+            distinct: written.distinct.into(),
+            codes: BASE64_STANDARD_NO_PAD.decode(written.codes)?.into(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+    use prost::Message as _;
+    use takt_model::{BlockId, TenantId};
+    use takt_trace::decode::{DecodeLimits, Decoder};
+
+    use super::*;
+    use crate::{Meta, Spec};
+
+    fn id(trace: u128) -> TraceId {
+        TraceId(trace.to_be_bytes())
+    }
+
+    /// The meta, as it is read again, of a block of (trace, span, parent, trace state).
+    fn meta<S: ToString>(spans: impl IntoIterator<Item = (u128, u64, u64, S)>) -> Meta {
+        let spans = spans.into_iter().map(|(trace, span, parent, state)| Span {
+            trace_id: id(trace).0.into(),
+            span_id: span.to_be_bytes().into(),
+            parent_span_id: parent.to_be_bytes().into(),
+            trace_state: state.to_string(),
+            ..Span::default()
+        });
+        let scope_spans = vec![ScopeSpans {
+            spans: spans.collect(),
+            ..ScopeSpans::default()
+        }];
+        let resource_spans = vec![ResourceSpans {
+            scope_spans,
+            ..ResourceSpans::default()
+        }];
+        let request = TracesData { resource_spans }.encode_to_vec();
+        let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
+        let limits = DecodeLimits {
+            max_attribute_bytes,
+        };
+        Decoder::default()
+            .append(&mut columns, &request, &limits)
+            .unwrap();
+        let spec = Spec::new(BlockId(uuid::Uuid::nil()), TenantId::single());
+        Meta::from_json(&crate::write(&columns, &spec).unwrap().meta.to_json()).unwrap()
+    }
+
+    #[test]
+    fn a_meta_tells_what_all_spans_of_a_trace_say() {
+        let third = "takt=at:5;th:aaab;p:3;v:17";
+        let meta = meta([
+            (1, 1, 0, third),
+            (1, 2, 1, "takt=at:9;th:aaab;p:3;v:17;late:1,ot=th:aaab"),
+            (2, 1, 0, third),
+            (2, 3, 2, third),
+            (3, 2, 1, "takt=at:5;back:late"),
+            (4, 1, 0, ""),
+            (5, 1, 0, ""),
+            (5, 2, 1, third),
+        ]);
+        let told = |trace| serde_json::to_string(&meta.decision(id(trace))).unwrap();
+        let expected = [
+            r#"{"policy":3,"version":17,"share":0.333,"completeness":"complete"}"#,
+            r#"{"policy":3,"version":17,"share":0.333,"completeness":"lacksParents"}"#,
+            r#"{"share":0.0,"restored":true,"revived":true,"completeness":"lacksRoot"}"#,
+            r#"{"completeness":"complete"}"#,
+            "null",
+            "null",
+        ];
+        assert_eq!([1, 2, 3, 4, 5, 6].map(told), expected);
+    }
+
+    #[test]
+    fn without_sampling_there_is_no_index() {
+        assert_eq!(meta([(1, 1, 0, "ot=th:8")]).takt.decisions, None);
+    }
+
+    #[test]
+    fn codes_grow_with_the_decisions_and_what_has_none_is_read() {
+        for (traces, bytes) in [(255, 255), (256, 512), (66_000, 132_000)] {
+            let state = |trace| (trace, 1, 0, format!("takt=at:1;v:{trace}"));
+            let meta = meta((1..=traces).map(state));
+            assert_eq!(meta.takt.decisions.as_ref().unwrap().codes.len(), bytes);
+            let told = (1..=traces).filter_map(|trace| {
+                let version = meta.decision(id(trace))?.verdict.version;
+                assert_eq!(version.map(u128::from), Some(trace));
+                Some(())
+            });
+            assert_eq!(told.count() as u128, traces.min(65_535));
+        }
+    }
+
+    #[test]
+    fn traces_that_share_an_entry_have_no_decision_unless_it_is_the_same() {
+        // The halves of an id are multiplied by these and added, so the two have one hash.
+        let (high, low) = (0x9e37_79b9_7f4a_7c15_u128, 0xbb67_ae85_84ca_a73b_u128);
+        let twins = [low << 64, high];
+        assert_eq!(
+            TraceFilter::number(id(twins[0])),
+            TraceFilter::number(id(twins[1]))
+        );
+        for (other, is_told) in [("takt=at:2;p:1", true), ("takt=at:1;p:2", false)] {
+            let meta = meta([(twins[0], 1, 0, "takt=at:1;p:1"), (twins[1], 1, 0, other)]);
+            let told = twins.map(|trace| meta.decision(id(trace)).is_some());
+            assert_eq!(told, [is_told; 2]);
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The decision index: what `explain` reads from a trace, it knows without.
+
+use std::collections::BTreeMap;
+
+use anyhow::ensure;
+use serde_json::Value;
+use takt_testkit::{Server, eventually};
+
+use super::{SOON, Sent, ctl_sampling, get, keep_errors_and_half, send};
+use crate::{directory, shop, start};
+
+/// The answers of a route for all that was sent, and for one trace that was not.
+async fn ask(server: &Server, route: &str, sent: &BTreeMap<String, Sent>) -> Vec<Value> {
+    let ids: Vec<&str> = sent.keys().map(String::as_str).chain(["1234"]).collect();
+    let mut all = Vec::new();
+    for ids in ids.chunks(200) {
+        let path = format!("/api/sampling/{route}?ids={}", ids.join(","));
+        let told = get(server, &path).await;
+        all.extend_from_slice(told["traces"].as_array().expect("a list"));
+    }
+    all
+}
+
+/// What the index says once everything is decided.
+async fn agrees_with_explain(server: &Server, sent: &BTreeMap<String, Sent>) -> Vec<Value> {
+    let agreed = eventually(SOON, || async {
+        let (brief, whole) =
+            tokio::join!(ask(server, "decisions", sent), ask(server, "explain", sent));
+        ensure!(brief.len() == sent.len() + 1 && brief[sent.len()]["outcome"] == "unknown");
+        for ((brief, whole), trace) in brief.iter().zip(&whole).zip(sent.values()) {
+            let outcome = if trace.kept() > 0 { "kept" } else { "dropped" };
+            ensure!(
+                brief["outcome"] == outcome && whole["trace"]["spanCount"] == trace.spans,
+                "{brief} {whole} {trace:?}"
+            );
+            for field in [
+                "traceID", "outcome", "policy", "share", "version", "restored", "missing",
+            ] {
+                ensure!(brief[field] == whole[field], "{brief} {whole}");
+            }
+            ensure!(brief["complete"].is_null() || brief["complete"] == whole["complete"]);
+        }
+        Ok(brief)
+    });
+    let agreed = agreed.await.expect("both say the same");
+    let with = |complete: bool| {
+        agreed
+            .iter()
+            .filter(|it| it["complete"] == complete)
+            .count()
+    };
+    assert!(with(true) > sent.len() / 2 && with(false) > 0, "{agreed:?}");
+    agreed
+}
+
+#[tokio::test]
+async fn the_index_tells_what_became_of_each_trace_and_reads_no_block() {
+    let dir = directory();
+    // Until the first stop, spans are live.
+    let config = "ingest: { decision_wait: 2s }\ncompaction: { enabled: false }\n";
+    let mut server = start(&dir, config).await;
+    keep_errors_and_half(&server).await;
+    let mut sent = BTreeMap::new();
+    send(&server, &shop(), 1, &mut sent).await;
+    agrees_with_explain(&server, &sent).await;
+
+    let mut dropped = sent.iter().filter(|(_, trace)| trace.kept() == 0);
+    let [restored, dropped] = [(); 2].map(|()| dropped.next().expect("half are").0.clone());
+    ctl_sampling(&server, &["restore", &restored]);
+    sent.entry(restored.clone()).or_default().is_in_half = true;
+    agrees_with_explain(&server, &sent).await;
+    server.stop().await.expect("the server stops");
+    server.run().await.expect("the server starts again");
+    let stored = agrees_with_explain(&server, &sent).await;
+
+    server.stop().await.expect("the server stops");
+    for place in ["blocks/single-tenant", "blocks/@dropped/single-tenant"] {
+        let blocks = std::fs::read_dir(server.data(place)).expect("blocks");
+        let files = blocks.map(|block| block.expect("a block").path().join("data.parquet"));
+        assert!(
+            files
+                .filter(|file| std::fs::remove_file(file).is_ok())
+                .count()
+                > 0
+        );
+    }
+    server.run().await.expect("the server starts again");
+    assert_eq!(ask(&server, "decisions", &sent).await, stored);
+    let told = ctl_sampling(&server, &["explain", "--brief", &dropped, &restored]);
+    let fate = "was dropped by policy `half`, which keeps 50 % of traces like it";
+    assert!(told.starts_with(&format!("{dropped} {fate}\n")), "{told}");
+    assert!(
+        told.contains(&format!("{restored} {fate}, and brought back")),
+        "{told}"
+    );
+}
