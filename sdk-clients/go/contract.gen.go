@@ -23,7 +23,8 @@ type Services struct {
 	Policy v1.PolicyServiceClient
 	// What somebody should look at.
 	Attention v1.AttentionServiceClient
-	// Where decisions about traces are found: segments of the decision index, registered by samplers.
+	// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+	// blocks, and `takt sampling explain --brief` asks it.
 	Decision v1.DecisionServiceClient
 	// Work for workers: compaction, retention, redaction and the like.
 	//

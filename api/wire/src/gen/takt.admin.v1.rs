@@ -4768,7 +4768,8 @@ pub mod decision_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Where decisions about traces are found: segments of the decision index, registered by samplers.
+    /// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+    /// blocks, and `takt sampling explain --brief` asks it.
     #[derive(Debug, Clone)]
     pub struct DecisionServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4970,7 +4971,8 @@ pub mod decision_service_server {
             tonic::Status,
         >;
     }
-    /// Where decisions about traces are found: segments of the decision index, registered by samplers.
+    /// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+    /// blocks, and `takt sampling explain --brief` asks it.
     #[derive(Debug)]
     pub struct DecisionServiceServer<T> {
         inner: Arc<T>,

@@ -420,7 +420,8 @@ class Services:
         self.cost = CostService(caller)
         """What a month costs, tenant by tenant."""
         self.decision = DecisionService(caller)
-        """Where decisions about traces are found: segments of the decision index, registered by samplers."""
+        """Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+        blocks, and `takt sampling explain --brief` asks it."""
         self.job = JobService(caller)
         """Work for workers: compaction, retention, redaction and the like.
 

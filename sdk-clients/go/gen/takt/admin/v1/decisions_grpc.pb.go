@@ -28,7 +28,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Where decisions about traces are found: segments of the decision index, registered by samplers.
+// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+// blocks, and `takt sampling explain --brief` asks it.
 type DecisionServiceClient interface {
 	// The segments of a tenant, page by page.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
@@ -81,7 +82,8 @@ func (c *decisionServiceClient) RetireSegment(ctx context.Context, in *RetireSeg
 // All implementations must embed UnimplementedDecisionServiceServer
 // for forward compatibility.
 //
-// Where decisions about traces are found: segments of the decision index, registered by samplers.
+// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+// blocks, and `takt sampling explain --brief` asks it.
 type DecisionServiceServer interface {
 	// The segments of a tenant, page by page.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)

@@ -301,7 +301,8 @@ export const SegmentStateSchema: GenEnum<SegmentState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_decisions, 0);
 
 /**
- * Where decisions about traces are found: segments of the decision index, registered by samplers.
+ * Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
+ * blocks, and `takt sampling explain --brief` asks it.
  *
  * @generated from service takt.admin.v1.DecisionService
  */
