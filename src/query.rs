@@ -87,7 +87,7 @@ pub(crate) struct Server {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Output {
+pub(crate) enum Output {
     /// Tables, trees and charts.
     Text,
     /// The server's answer as it came.

@@ -12,10 +12,10 @@ use takt_dialects::Translated;
 use takt_wire::takt::admin::v1::{Policy, PolicySet};
 
 use crate::ctl;
-use crate::query::Server;
 use crate::query::client::Client;
 use crate::query::json::{items, number, text, without_control_characters};
-use show::{anomalies, explained, simulated};
+use crate::query::{Output, Server};
+use show::{anomalies, explained, in_one_line, simulated};
 
 /// So many ids fit into the address of a request.
 const IDS_AT_ONCE: usize = 200;
@@ -39,9 +39,9 @@ enum Command {
         /// Only what the decision index knows, which takes no reading: for long lists.
         #[arg(long)]
         brief: bool,
-        /// One JSON document a line.
-        #[arg(long)]
-        json: bool,
+        /// How answers are printed; as JSON, one a line.
+        #[arg(short, long, value_enum, default_value_t = Output::Text)]
+        output: Output,
     },
     /// What policies of the type `anomaly` found, why, and until when more is kept for it.
     Anomalies,
@@ -59,6 +59,9 @@ enum Command {
         /// So many at most, the newest; all if nothing is said.
         #[arg(long)]
         limit: Option<usize>,
+        /// Only lists the ids that a query finds.
+        #[arg(long, requires = "query", conflicts_with = "traces")]
+        dry_run: bool,
     },
     /// Prints the policies of a Collector's `tail_sampling` or of Refinery's rules as those of Takt.
     Import {
@@ -108,30 +111,32 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         Command::Explain {
             traces,
             brief,
-            json,
+            output,
         } => {
             let route = if brief { "decisions" } else { "explain" };
             let fates = fates(&client, route, &listed(traces)?).await?;
-            let line = |fate: &Value| {
-                if json {
-                    format!("{fate}\n")
-                } else {
-                    explained(fate)
-                }
+            let show = |fate: &Value| match output {
+                Output::Json => format!("{fate}\n"),
+                Output::Text if brief => in_one_line(fate),
+                Output::Text => explained(fate),
             };
-            fates.iter().map(line).collect()
+            fates.iter().map(show).collect()
         }
         Command::Restore {
             traces,
             query,
             since,
             limit,
+            dry_run,
         } => {
             let traces = match query {
                 None => listed(traces)?,
                 Some(query) => found(&client, &query, since, limit.unwrap_or(usize::MAX)).await?,
             };
-            return restore(&client, &traces).await;
+            if !dry_run {
+                return restore(&client, &traces).await;
+            }
+            traces.into_iter().map(|id| id + "\n").collect()
         }
         Command::Simulate { file, since } => {
             let path = ["api", "sampling", "simulate"].map(str::to_owned);
@@ -180,7 +185,9 @@ async fn restore(client: &Client, traces: &[String]) -> Result<()> {
     let mut out = std::io::stdout().lock();
     match (restored, traces.len()) {
         (0, 0) => writeln!(out, "nothing to bring back: no dropped trace is found")?,
-        (0, _) if lacking.is_empty() => writeln!(out, "nothing to bring back: it is kept already")?,
+        (0, _) if lacking.is_empty() => {
+            writeln!(out, "nothing to bring back: all is kept already")?
+        }
         (0, _) => {}
         (1, _) => writeln!(out, "1 trace brought back, with {spans} spans")?,
         _ => writeln!(out, "{restored} traces brought back, with {spans} spans")?,

@@ -78,9 +78,6 @@ fn remarks(body: &Value) -> Vec<String> {
         })
     };
     let remarks = [
-        body["version"]
-            .as_u64()
-            .map(|version| format!("the policies were those of revision {version}")),
         moment(&refused["at"]).map(|at| {
             format!(
                 "spans of it were refused at {at}: {}",
@@ -101,9 +98,17 @@ fn remarks(body: &Value) -> Vec<String> {
         .collect()
 }
 
+pub(super) fn in_one_line(body: &Value) -> String {
+    let all: Vec<_> = [fate(body)].into_iter().chain(remarks(body)).collect();
+    format!("{} {}\n", text(body, "traceID"), all.join("; "))
+}
+
 pub(super) fn explained(body: &Value) -> String {
     let id = text(body, "traceID");
     let mut out = format!("{id} {}\n", fate(body));
+    if let Some(version) = body["version"].as_u64() {
+        let _infallible = writeln!(out, "  the policies were those of revision {version}");
+    }
     for remark in remarks(body) {
         let _infallible = writeln!(out, "  {remark}");
     }

@@ -373,11 +373,21 @@ async fn dropped_traces_stay_for_a_while() {
     assert!((after - plain - of.spans as f64).abs() < 0.5);
 
     simulates_what_happened(&server, &sent);
-    let rest = ctl_sampling(&server, &["restore", "--query", "{ }", "--since", "87600h"]);
-    assert!(
-        rest.ends_with(&format!(" {} spans\n", all_dropped - of.spans)),
-        "{rest}"
-    );
+    restores_the_rest(&server, all_dropped - of.spans);
+}
+
+fn restores_the_rest(server: &Server, spans: usize) {
+    let all = [
+        "restore",
+        "--query",
+        "{ }",
+        "--since",
+        "87600h",
+        "--dry-run",
+    ];
+    assert!(ctl_sampling(server, &all).lines().count() > 1);
+    let rest = ctl_sampling(server, &all[..5]);
+    assert!(rest.ends_with(&format!(" {spans} spans\n")), "{rest}");
 }
 
 fn simulates_what_happened(server: &Server, sent: &BTreeMap<String, Sent>) {

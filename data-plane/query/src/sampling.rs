@@ -13,7 +13,7 @@ use std::collections::HashSet;
 
 use takt_ingest::Refusals;
 use takt_model::{TenantId, TraceId};
-use takt_policy::trace_state::Told;
+use takt_policy::trace_state::{Back, Told};
 use takt_store::Catalogue;
 use takt_trace::{Projection, SpanColumns, reorder};
 use takt_traceql::Static;
@@ -27,6 +27,9 @@ use crate::request::trace::TraceById;
 /// `with (dropped=true)` asks for what was dropped.
 const HINT: &str = "dropped";
 const SPLIT: &str = "it was judged in two parts, and one was dropped; that follows unless a policy has vetoed it, or dropped traces do not stay";
+const REVIVING: &str = "it was dropped, and kept for a late span; the earlier ones follow";
+const GONE: &str =
+    "its earlier spans were dropped, and dropped traces do not stay (`sampling.dropped_retention`)";
 
 /// Where dropped traces are stored, and those that were refused.
 #[derive(Debug, Clone)]
@@ -85,15 +88,22 @@ impl Frontend {
         }
     }
 
-    /// What to say of a kept trace if spans that are not among `kept` are among the dropped ones.
+    /// What to say of a kept trace if it has dropped spans that are not among `kept`.
     pub(crate) async fn dropped_part(
         &self,
         tenant: &TenantId,
         id: TraceId,
         kept: &[&SpanColumns],
     ) -> Option<String> {
-        self.view().sampling.of(tenant)?;
-        let dropped = self.dropped()?;
+        let (view, dropped) = (self.view(), self.dropped()?);
+        view.sampling.of(tenant)?;
+        let told = kept
+            .iter()
+            .filter_map(|part| Some(told(part, part.traces.find(id)?)));
+        let is_revived = told.flatten().any(|told| told.back == Some(Back::Revived));
+        if is_revived && view.limits(tenant).dropped_retention.is_zero() {
+            return Some(GONE.to_owned());
+        }
         let spans = match Box::pin(dropped.spans_of(tenant, id, &Projection::All)).await {
             Ok(read) => read.spans?,
             Err(error) => {
@@ -102,9 +112,16 @@ impl Frontend {
                 ));
             }
         };
-        let kept: HashSet<_> = kept.iter().flat_map(|part| &part.span_id).collect();
-        let lacks = spans.span_id.iter().any(|span| !kept.contains(span));
-        lacks.then(|| SPLIT.to_owned())
+        // Zipkin's clients and servers share an id.
+        let kept = kept
+            .iter()
+            .flat_map(|part| part.span_id.iter().zip(&part.kind));
+        let (kept, mut dropped) = (
+            HashSet::<_>::from_iter(kept),
+            spans.span_id.iter().zip(&spans.kind),
+        );
+        let lacks = dropped.any(|span| !kept.contains(&span));
+        lacks.then(|| if is_revived { REVIVING } else { SPLIT }.to_owned())
     }
 
     /// The spans of a trace that this process can read.

@@ -88,9 +88,14 @@ async fn the_index_tells_what_became_of_each_trace_and_reads_no_block() {
     assert_eq!(ask(&server, "decisions", &sent).await, stored);
     let told = ctl_sampling(&server, &["explain", "--brief", &dropped, &restored]);
     let fate = "was dropped by policy `half`, which keeps 50 % of traces like it";
-    assert!(told.starts_with(&format!("{dropped} {fate}\n")), "{told}");
-    assert!(
-        told.contains(&format!("{restored} {fate}, and brought back")),
-        "{told}"
+    assert_eq!(
+        told,
+        format!("{dropped} {fate}\n{restored} {fate}, and brought back\n")
     );
+    let wrong = server
+        .client()
+        .get("/api/sampling/decisions?ids=1&ids=2,nope")
+        .await;
+    let wrong = wrong.expect("an answer").text();
+    assert!(wrong.contains("`nope` is no trace id"), "{wrong}");
 }

@@ -221,6 +221,10 @@ async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
     );
     send_span(&server, 3, true).await;
     lacks("earlier spans were dropped").await;
+    assert_eq!(
+        says(&server, TRACE, "earlier spans were dropped").await,
+        [true; 3]
+    );
 }
 
 /// A policy with a budget revives nothing, so it keeps only what it has seen whole.
@@ -264,12 +268,12 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     assert_eq!(waiting.expect("a metric"), 0);
 }
 
-/// Whether the trace by its id, `explain` and the decision index say that a part of it was dropped.
-async fn says_split(server: &Server, trace: &str) -> Vec<bool> {
+/// Whether the trace by its id, `explain` and the decision index say something.
+async fn says(server: &Server, trace: &str, what: &str) -> Vec<bool> {
     let mut says = Vec::new();
     for route in ["v2/traces/", "sampling/explain/", "sampling/decisions?ids="] {
         let told = get(server, &format!("/api/{route}{trace}")).await;
-        says.push(told.to_string().contains("in two parts"));
+        says.push(told.to_string().contains(what));
     }
     says
 }
@@ -320,8 +324,9 @@ async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vet
         server.stored(3, SOON).await.expect("three are kept").spans,
         3
     );
-    assert_eq!(says_split(&server, TRACE).await, [false; 3]);
-    assert_eq!(says_split(&server, &"02".repeat(16)).await, [true; 3]);
+    assert_eq!(says(&server, TRACE, "two parts").await, [false; 3]);
+    let vetoed = "02".repeat(16);
+    assert_eq!(says(&server, &vetoed, "two parts").await, [true; 3]);
     let count = get(
         &server,
         "/api/metrics/query?start=1699999000&end=1700001000&q={}|count_over_time()",

@@ -153,18 +153,21 @@ async fn simulate(
 }
 
 fn ids(asked: &QueryRequest) -> Result<Vec<TraceId>, Failure> {
-    let ids = asked.params.get("ids").map(|ids| ids.split(','));
-    let ids = ids.filter(|ids| ids.clone().nth(MOST_IDS).is_none());
-    let wrong = || {
-        Invalid::rule(format!(
+    let lists = asked.params.iter().filter(|(name, _)| *name == "ids");
+    let ids = lists.flat_map(|(_, list)| list.split(','));
+    let ids: Vec<_> = ids.take(MOST_IDS + 1).collect();
+    if ids.is_empty() || ids.len() > MOST_IDS {
+        return Err(Invalid::rule(format!(
             "give `ids`: up to {MOST_IDS} trace ids with commas between them"
         ))
-    };
-    ids.ok_or_else(wrong)?.map(trace).collect()
+        .into());
+    }
+    ids.into_iter().map(trace).collect()
 }
 
 fn trace(id: &str) -> Result<TraceId, Failure> {
-    TraceId::parse(id).map_err(|error| Invalid::rule(error.to_string()).into())
+    TraceId::parse(id)
+        .map_err(|error| Invalid::rule(format!("`{id:.64}` is no trace id: {error}")).into())
 }
 
 async fn document(asked: &QueryRequest, told: &impl Serialize) -> Result<Response, Failure> {

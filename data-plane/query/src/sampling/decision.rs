@@ -8,14 +8,12 @@ use takt_policy::trace_state::Told;
 use takt_sampling::Policies;
 use takt_trace::SpanColumns;
 
+use super::GONE;
 use crate::failure::Failure;
 use crate::frontend::{Frontend, in_segment};
 use crate::recent::Standing;
 use crate::request::time::Window;
 use crate::trace_by_id::HELD_BACK;
-
-const GONE: &str =
-    "its earlier spans were dropped, and dropped traces do not stay (`sampling.dropped_retention`)";
 
 /// What became of a trace.
 #[derive(Debug, Default, Serialize)]
@@ -127,6 +125,9 @@ impl Frontend {
         match agreed {
             Some((verdict, complete)) => {
                 self.settle(tenant, &mut decided, outcome, verdict, complete);
+                if verdict.revived && self.limits(tenants).dropped_retention.is_zero() {
+                    decided.missing.push(GONE.to_owned());
+                }
             }
             None if kept.parts.is_empty() && dropped.parts.is_empty() => {
                 self.not_found(tenants, &mut decided)?;
@@ -186,9 +187,6 @@ impl Frontend {
         let policy = verdict.policy.take();
         decided.policy = policy.map(|id| Named::among(policies, PolicyId(id)));
         (decided.outcome, decided.verdict, decided.complete) = (outcome, verdict, complete);
-        if verdict.revived && view.limits(tenant).dropped_retention.is_zero() {
-            decided.missing.push(GONE.to_owned());
-        }
     }
 
     /// For a trace of which no span is found.

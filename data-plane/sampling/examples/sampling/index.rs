@@ -21,7 +21,7 @@ overrides: { defaults: { ingestion: { rate_limit_bytes: 1GB, burst_size_bytes: 1
 ";
 const ASKED: usize = 2000;
 
-/// Prints what it measures after a restart, when no block is open, and returns the 99th percentile of the decision index.
+/// Prints what it measures after a restart, when no block is open, and returns the higher 99th percentile of the decision index and `explain`.
 pub(crate) async fn measure(takt: &Path, corpus: &Corpus) -> Duration {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(takt, dir.path(), CONFIG).await.unwrap();
@@ -63,9 +63,9 @@ pub(crate) async fn measure(takt: &Path, corpus: &Corpus) -> Duration {
     let told = client.get_with("/api/sampling/decisions", &all).await;
     let bulk = began.elapsed();
     assert!(told.unwrap().json().unwrap()["traces"][999]["policy"].is_object());
-    ask(&mut server, "explain", &ids).await;
+    let explain = ask(&mut server, "explain", &ids).await;
     println!("\n1,000 decisions in one request: {bulk:.1?}");
-    index
+    index.max(explain)
 }
 
 /// One id after the other, of a server that has just started; one in ten was never sent.
