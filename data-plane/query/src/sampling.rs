@@ -96,14 +96,18 @@ impl Frontend {
         kept: &[&SpanColumns],
     ) -> Option<String> {
         let (view, dropped) = (self.view(), self.dropped()?);
-        view.sampling.of(tenant)?;
-        let told = kept
-            .iter()
-            .filter_map(|part| Some(told(part, part.traces.find(id)?)));
-        let is_revived = told.flatten().any(|told| told.back == Some(Back::Revived));
-        if is_revived && view.limits(tenant).dropped_retention.is_zero() {
+        let is_revived = || {
+            let mut told = kept
+                .iter()
+                .filter_map(|part| Some(told(part, part.traces.find(id)?)))
+                .flatten();
+            told.any(|told| told.back == Some(Back::Revived))
+        };
+        // That stays true when the tenant's last policy has gone.
+        if view.limits(tenant).dropped_retention.is_zero() && is_revived() {
             return Some(GONE.to_owned());
         }
+        view.sampling.of(tenant)?;
         let spans = match Box::pin(dropped.spans_of(tenant, id, &Projection::All)).await {
             Ok(read) => read.spans?,
             Err(error) => {
@@ -113,15 +117,13 @@ impl Frontend {
             }
         };
         // Zipkin's clients and servers share an id.
-        let kept = kept
+        let known = kept
             .iter()
             .flat_map(|part| part.span_id.iter().zip(&part.kind));
-        let (kept, mut dropped) = (
-            HashSet::<_>::from_iter(kept),
-            spans.span_id.iter().zip(&spans.kind),
-        );
-        let lacks = dropped.any(|span| !kept.contains(&span));
-        lacks.then(|| if is_revived { REVIVING } else { SPLIT }.to_owned())
+        let known: HashSet<_> = known.collect();
+        let mut dropped = spans.span_id.iter().zip(&spans.kind);
+        let lacks = dropped.any(|span| !known.contains(&span));
+        lacks.then(|| if is_revived() { REVIVING } else { SPLIT }.to_owned())
     }
 
     /// The spans of a trace that this process can read.

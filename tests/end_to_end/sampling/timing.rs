@@ -221,10 +221,19 @@ async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
     );
     send_span(&server, 3, true).await;
     lacks("earlier spans were dropped").await;
-    assert_eq!(
-        says(&server, TRACE, "earlier spans were dropped").await,
-        [true; 3]
-    );
+    let gone = "earlier spans were dropped";
+    assert_eq!(says(&server, TRACE, gone).await, [true; 3]);
+
+    for name in ["errors", "half"] {
+        ctl(&server, &["policy", "delete", "single-tenant", name]);
+    }
+    let has_no_policies = eventually(SOON, || async {
+        let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
+        ensure!(told["policy"]["name"].is_null() && !told.to_string().contains("half"));
+        Ok(())
+    });
+    has_no_policies.await.expect("the data plane hears of it");
+    assert_eq!(says(&server, TRACE, gone).await, [true; 3]);
 }
 
 /// A policy with a budget revives nothing, so it keeps only what it has seen whole.
