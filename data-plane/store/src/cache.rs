@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::ops::Range;
 use std::sync::Arc;
 
 use moka::future::Cache;
@@ -12,7 +13,11 @@ use takt_trace::{Column, SpanColumns};
 
 use crate::Error;
 
-type ColumnsKey = (BlockId, usize, BTreeSet<Column>);
+/// Block, row group, its rows unless they are all, and columns.
+type ColumnsKey = (BlockId, usize, Option<Range<u32>>, BTreeSet<Column>);
+
+/// What an entry takes beside its values, its key included: of a single trace, that is most of it.
+const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 
 /// Indexes and footers get a quarter of the bytes, columns the rest.
 #[derive(Debug, Clone)]
@@ -32,7 +37,7 @@ impl Caches {
         let columns = Cache::builder()
             .eviction_policy(EvictionPolicy::lru())
             .max_capacity(bytes - bytes / 4)
-            .weigher(|_, columns: &Arc<SpanColumns>| weight(columns.memory()))
+            .weigher(|_, columns: &Arc<SpanColumns>| weight(ENTRY_BYTES + columns.memory()))
             .build();
         Self { opened, columns }
     }

@@ -438,8 +438,8 @@ impl Store {
         Ok(ranges.pop().unwrap_or_default())
     }
 
-    /// Spans of a row group, with the columns that were named. Whole groups are kept in memory for the
-    /// next query; a range of rows (of whole traces) is read anew. Decoding takes a processor: it begins when `turn` comes,
+    /// Spans of a row group, or of a range of its rows (of whole traces). Columns that were named are kept in memory for the
+    /// next query; all columns are read anew. Decoding takes a processor: it begins when `turn` comes,
     /// calls what that is on the thread that works, and drops what it returns when it is done.
     ///
     /// # Errors
@@ -453,13 +453,12 @@ impl Store {
         turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
     ) -> Result<Arc<SpanColumns>, Error> {
         let read = self.read_columns(opened, group, projection, rows.clone(), turn);
-        match (projection, rows) {
-            (Projection::Only(columns), None) => {
-                self.caches
-                    .columns((opened.meta().block, group, columns.clone()), read)
-                    .await
+        match projection {
+            Projection::Only(columns) => {
+                let key = (opened.meta().block, group, rows, columns.clone());
+                self.caches.columns(key, read).await
             }
-            _ => read.await,
+            Projection::All => read.await,
         }
     }
 
@@ -473,7 +472,7 @@ impl Store {
         match projection {
             Projection::All => None,
             Projection::Only(columns) => {
-                let key = (opened.meta().block, group, columns.clone());
+                let key = (opened.meta().block, group, None, columns.clone());
                 self.caches.columns_at_hand(&key).await
             }
         }

@@ -62,7 +62,7 @@ async fn suite(store: Store) {
             &opened,
             found.group,
             &Projection::All,
-            Some(found.rows),
+            Some(found.rows.clone()),
             ready(|| ()),
         )
         .await
@@ -72,16 +72,12 @@ async fn suite(store: Store) {
         (1, "span 2")
     );
     let names = Projection::only([Column::Name]);
-    let columns = store
-        .columns(&opened, 0, &names, None, ready(|| ()))
-        .await
-        .unwrap();
-    assert_eq!(columns.len(), 3);
-    let again = store
-        .columns(&opened, 0, &names, None, ready(|| ()))
-        .await
-        .unwrap();
-    assert!(Arc::ptr_eq(&columns, &again), "kept in memory");
+    for (rows, spans) in [(None, 3), (Some(found.rows), 1)] {
+        let read = || store.columns(&opened, 0, &names, rows.clone(), ready(|| ()));
+        let (columns, again) = (read().await.unwrap(), read().await.unwrap());
+        assert_eq!(columns.len(), spans);
+        assert!(Arc::ptr_eq(&columns, &again), "kept in memory");
+    }
 
     store.delete_block(&tenant, id).await.unwrap();
     store.delete_block(&tenant, id).await.unwrap();

@@ -1,9 +1,12 @@
 //! Traces put together from all their places, and asked there.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
-use takt_block::{Located, Meta, TraceFilter};
+use futures::future::try_join_all;
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::{Meta, TraceFilter};
 use takt_model::{BlockId, TimeRange};
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
@@ -13,15 +16,18 @@ use super::splits::{Place, Split, Splits};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::{Metrics, Question};
-use crate::recent::{self, Recent};
+use crate::recent;
 use crate::trace_index::Number;
-use crate::work::{Lease, QueryContext};
+use crate::work::{Lease, QueryContext, in_order};
 
 /// How many traces are put together at once.
 pub(super) const BATCH: usize = 512;
 
 /// So many traces of a row group are read one by one; of more, the whole group is read.
 const ONE_BY_ONE: usize = 4;
+
+/// So many places are read at once: each may wait for a bucket, and have a row group in memory.
+const PLACES_AT_ONCE: usize = 4;
 
 /// What tells a span from its copies.
 const IDENTITY: [Column; 4] = [
@@ -149,79 +155,89 @@ async fn parts(
         Source::Live(_) => (true, None),
         Source::Block(meta) => (false, Some(meta.came())),
     });
-    for (place, mut traces) in by_place {
+    let each = by_place.into_iter().map(|(place, mut traces)| {
         traces.sort_unstable();
-        match &places[place as usize] {
-            Source::Live(Recent {
-                place: recent::Place::There(remote),
-                ..
-            }) => {
-                parts
-                    .fragments
-                    .push(remote.fetch(frontend, traces, context).await?);
-            }
-            Source::Live(Recent {
-                place: recent::Place::Here(segment),
-                ..
-            }) => {
-                let projected = in_segment(frontend, segment, context, move |columns, _| {
-                    Ok(reorder::select(columns, &ordinals(columns, &traces)))
-                });
-                parts.fragments.push(projected.await?);
-            }
-            Source::Block(meta) => {
-                let stored = stored(
-                    frontend,
-                    meta,
-                    &traces,
-                    projection,
-                    context,
-                    &mut parts.cost,
-                );
-                let fragments = context.on_block(meta.block, stored).await?;
-                parts.fragments.extend(fragments);
-            }
-        }
+        part(
+            frontend,
+            &places[place as usize],
+            traces,
+            projection,
+            context,
+        )
+        .boxed()
+    });
+    let mut each = in_order(each.collect(), PLACES_AT_ONCE);
+    while let Some((fragments, groups)) = each.try_next().await? {
+        parts.fragments.extend(fragments);
+        parts.cost.groups += groups;
         let bytes = parts.fragments.iter().map(SpanColumns::memory).sum();
         parts.held.hold(bytes)?;
     }
     Ok(parts)
 }
 
-/// What a block has of the traces.
+/// What one place has of some traces, and how many row groups were read for it.
+async fn part(
+    frontend: &Frontend,
+    place: &Source,
+    traces: Vec<Number>,
+    projection: &Projection,
+    context: &QueryContext,
+) -> Result<(Vec<SpanColumns>, u64), Failure> {
+    let live = match place {
+        Source::Live(recent) => &recent.place,
+        Source::Block(meta) => {
+            let stored = stored(frontend, meta, &traces, projection, context);
+            return context.on_block(meta.block, stored).await;
+        }
+    };
+    let spans = match live {
+        recent::Place::There(remote) => remote.fetch(frontend, traces, context).await?,
+        recent::Place::Here(segment) => {
+            let selected = in_segment(frontend, segment, context, move |columns, _| {
+                Ok(reorder::select(columns, &ordinals(columns, &traces)))
+            });
+            selected.await?
+        }
+    };
+    Ok((vec![spans], 0))
+}
+
+/// What a block has of the traces, and in how many row groups.
 async fn stored(
     frontend: &Frontend,
     meta: &Arc<Meta>,
     traces: &[Number],
     projection: &Projection,
     context: &QueryContext,
-    cost: &mut Cost,
-) -> Result<Vec<SpanColumns>, Failure> {
+) -> Result<(Vec<SpanColumns>, u64), Failure> {
     let opened = frontend.store().opened(meta).await?;
-    let mut fragments = Vec::new();
-    let mut by_group = BTreeMap::<usize, Vec<Located>>::new();
+    let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
     for (_, located) in opened.numbered(traces) {
-        by_group.entry(located.group).or_default().push(located);
+        by_group
+            .entry(located.group)
+            .or_default()
+            .push(located.rows);
     }
-    for (group, located) in by_group {
-        cost.groups += 1;
-        if located.len() <= ONE_BY_ONE {
-            for located in located {
-                let (rows, turn) = (Some(located.rows), frontend.workers().turn(context));
-                let columns = frontend
-                    .store()
-                    .columns(&opened, group, projection, rows, turn)
-                    .await?;
-                fragments.push((*columns).clone());
-            }
+    let (mut fragments, groups) = (Vec::new(), by_group.len() as u64);
+    let read = |group, rows| {
+        let turn = frontend.workers().turn(context);
+        frontend
+            .store()
+            .columns(&opened, group, projection, rows, turn)
+    };
+    for (group, each) in by_group {
+        if each.len() <= ONE_BY_ONE {
+            let each: Vec<_> = each
+                .into_iter()
+                .map(|rows| read(group, Some(rows)))
+                .collect();
+            let each = try_join_all(each).await?;
+            fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
         } else {
-            let turn = frontend.workers().turn(context);
-            let columns = frontend
-                .store()
-                .columns(&opened, group, projection, None, turn)
-                .await?;
+            let columns = read(group, None).await?;
             fragments.push(reorder::select(&columns, &ordinals(&columns, traces)));
         }
     }
-    Ok(fragments)
+    Ok((fragments, groups))
 }
