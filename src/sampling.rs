@@ -80,8 +80,11 @@ enum Command {
         /// Policies as `takt ctl policy get-policy-set TENANT -o yaml` prints them; `-` is standard input.
         file: String,
         /// Of the traces since then.
-        #[arg(long, default_value = "1h")]
+        #[arg(long, default_value = "24h")]
         since: String,
+        /// Of more spans, about so many are looked at, in stretches all over that time; 0 is all. The server takes 4 million.
+        #[arg(long)]
+        spans: Option<u32>,
     },
 }
 
@@ -138,10 +141,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
             }
             traces.into_iter().map(|id| id + "\n").collect()
         }
-        Command::Simulate { file, since } => {
+        Command::Simulate { file, since, spans } => {
             let path = ["api", "sampling", "simulate"].map(str::to_owned);
             let set = ctl::policy_set(&file)?;
-            let answer = client.post(&path, &[("since", since)], set).await?;
+            let mut asked = vec![("since", since)];
+            asked.extend(spans.map(|spans| ("spans", spans.to_string())));
+            let answer = client.post(&path, &asked, set).await?;
             simulated(&without_control_characters(answer.body))
         }
     };

@@ -410,6 +410,11 @@ impl<'a> Server<'a> {
     fn distributor(&mut self, storage: &Storage) -> Arc<Distributor> {
         let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
         let distributor = Distributor::new(storage.lanes.clone(), view, clock, &mut self.registry);
+        let (refusals, tasks) = (distributor.refusals().clone(), &self.stages.api);
+        let file = self.settings.journal.dir.join("refused.txt");
+        refusals.load(&file);
+        let parts = (storage.view.clone(), Arc::clone(&self.clock));
+        tasks.spawn("refusals", refusals.keep(file, parts, tasks.clone()));
         Arc::new(distributor.among(storage.peers.clone()))
     }
 

@@ -190,7 +190,7 @@ pub(super) fn simulated(body: &Value) -> String {
     if let Some(share) = percent(body).filter(|share| share != "100 %") {
         let _infallible = writeln!(
             out,
-            "the newest {share} of the spans were looked at, and the numbers scaled up"
+            "{share} of the spans were looked at, and all numbers but those of patterns scaled up; `--spans 0` looks at all"
         );
     }
     let lost = items(body, "kinds")

@@ -2,6 +2,7 @@
 
 mod canary;
 mod craft;
+mod day;
 mod decisions;
 mod head;
 mod isolation;

@@ -53,7 +53,7 @@ impl Recommendation {
 
     /// Examples of patterns are to cost no more than [`Share`](Self::Share) does. One an hour of each would be `hourly` of `all` traces.
     #[must_use]
-    pub fn of_patterns(hourly: usize, all: usize) -> Self {
+    pub fn of_patterns(hourly: u64, all: u64) -> Self {
         if hourly * 100 <= all {
             Self::Patterns
         } else {

@@ -18,6 +18,8 @@ use takt_store::Catalogue;
 use takt_trace::{Projection, SpanColumns, reorder};
 use takt_traceql::Static;
 
+pub(crate) use trial::USUAL_SPANS;
+
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::params::Invalid;

@@ -1,4 +1,4 @@
-//! Policies over traces that are stored: gathered in any order and from any number of places, then decided as a sampler would have.
+//! Policies over traces that are stored: gathered from any number of places, then decided as a sampler would have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use takt_policy::sampling::{PolicyId, Threshold, Vote};
 use takt_trace::SpanColumns;
 
 use crate::features::{Features, fingerprint};
-use crate::{Decision, Policies, Traffic};
+use crate::{Policies, Traffic};
 
 /// Begins with nothing learned.
 #[derive(Debug)]
@@ -20,17 +20,27 @@ pub struct Backtest {
     heap: usize,
 }
 
-/// What would have become of a trace.
-#[derive(Debug, Clone)]
+/// What would have become of a trace. Many have the same.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Outcome {
-    pub trace: TraceId,
-    pub decision: Decision,
+    pub is_kept: bool,
+    /// Whether any policy would keep some of the traces like it.
+    pub had_a_chance: bool,
+    pub vetoed_by: Option<PolicyId>,
     /// All policies with an effect that would keep it, were it not for vetoes.
     pub kept_by: Vec<PolicyId>,
     /// The shadows that would keep or drop it.
     pub shadows: Vec<PolicyId>,
     /// A hash of who calls whom in it, with [`Policies::for_backtest`].
     pub pattern: u64,
+}
+
+impl Outcome {
+    /// Bytes that it takes.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.kept_by) + size_of_val(&*self.shadows)
+    }
 }
 
 impl Backtest {
@@ -54,7 +64,11 @@ impl Backtest {
         let probed = self.policies.probes.over(columns, still);
         for (ordinal, came) in traces {
             let id = columns.traces.id[*ordinal as usize];
-            let begin = || (u64::MAX, self.policies.probes.begin(id));
+            let begin = || {
+                let trace = self.policies.probes.begin(id);
+                self.heap += trace.heap();
+                (u64::MAX, trace)
+            };
             let (second, trace) = self.traces.entry(id).or_insert_with(begin);
             *second = came.as_secs().min(*second);
             let before = trace.heap();
@@ -76,10 +90,14 @@ impl Backtest {
         self.heap + 2 * self.traces.len() * size_of::<(TraceId, u64, Features)>()
     }
 
-    /// Decides second by second.
-    pub fn run(mut self) -> impl Iterator<Item = Outcome> {
+    /// Decides about the traces that came before a time, second by second, and forgets them. What policies learn from them stays.
+    pub fn decide(&mut self, before: UnixNano) -> impl Iterator<Item = (TraceId, Outcome)> {
         let mut seconds: BTreeMap<u64, Vec<Features>> = BTreeMap::new();
-        for (second, trace) in self.traces.into_values() {
+        // Nothing comes later than the end of time.
+        let before = Some(before.as_secs()).filter(|_| before < UnixNano::MAX);
+        let is_due = |_: &TraceId, it: &mut (u64, Features)| before.is_none_or(|end| it.0 < end);
+        for (_, (second, trace)) in self.traces.extract_if(.., is_due) {
+            self.heap -= trace.heap();
             seconds.entry(second).or_default().push(trace);
         }
         seconds.into_iter().flat_map(move |(second, traces)| {
@@ -94,12 +112,16 @@ impl Backtest {
                         }
                     });
             let outcomes = traces.into_iter().zip(decisions).zip(kept_by);
-            outcomes.map(|((trace, decision), [kept_by, shadows])| Outcome {
-                trace: trace.id,
-                decision,
-                kept_by,
-                shadows,
-                pattern: fingerprint(&trace.edges(), false),
+            outcomes.map(|((trace, decision), [kept_by, shadows])| {
+                let outcome = Outcome {
+                    is_kept: decision.is_kept,
+                    had_a_chance: decision.threshold != Threshold::NEVER,
+                    vetoed_by: decision.by.filter(|_| decision.is_vetoed()),
+                    kept_by,
+                    shadows,
+                    pattern: fingerprint(&trace.edges(), false),
+                };
+                (trace.id, outcome)
             })
         })
     }

@@ -1,20 +1,22 @@
-//! Conditions in the OpenTelemetry Transformation Language, as far as sampling policies use it.
+//! Conditions in the OpenTelemetry Transformation Language, as far as they are about one span and its events.
 //!
-//! Values compare as its "Comparison Rules" say: numbers with numbers, and otherwise what has different types is unequal. What is not known here is
-//! refused when it is read, so nothing fails later and `error_mode` has nothing to say.
+//! What is not known here is refused when it is read. A condition that fails on a span, as by adding to a text, does not hold of it, and
+//! neither does its negation: that is the Collector's `error_mode: ignore`.
 
+mod functions;
 mod parse;
+mod paths;
+mod value;
 
 use std::cmp::Ordering;
 
 use regex::Regex;
-use takt_policy::trace_state;
-use takt_trace::{SpanColumns, ValueRef};
+use takt_trace::SpanColumns;
 
-use crate::matching::{number, text};
-use crate::span::state;
-
+use functions::Function;
 pub(crate) use parse::parse;
+use paths::{At, Field, Table};
+use value::Value;
 
 /// What paths without a prefix are of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,143 +28,105 @@ pub(crate) enum Context {
 #[derive(Debug)]
 pub(crate) struct Condition(Context, Expr);
 
+/// What stands in a row is a list here, so a long row is no deep tree.
 #[derive(Debug)]
 enum Expr {
-    Nil,
-    Bool(bool),
-    /// Times and durations are nanoseconds.
-    Int(i64),
-    Float(f64),
-    Text(String),
-    Path(Path),
-    Minus(Box<[Expr; 2]>),
-    Compare(fn(Option<Ordering>) -> bool, Box<[Expr; 2]>),
-    IsMatch(Box<Expr>, Regex),
-    Not(Box<Expr>),
+    Literal(Value<'static>),
+    List(Vec<Expr>),
+    Field(Field),
+    /// With the keys and places that follow the first key.
+    Lookup(Table, String, Vec<Value<'static>>),
+    Convert(&'static Function, Vec<Expr>),
+    Reckon(Box<Expr>, Vec<(char, Expr)>),
+    Test(Box<Test>),
+}
+
+/// What is true or false.
+#[derive(Debug)]
+enum Test {
+    Is(Expr),
+    Compare(fn(Option<Ordering>) -> bool, [Expr; 2]),
+    IsMatch(Expr, Regex),
+    Not(Expr),
     All(Vec<Expr>),
     Any(Vec<Expr>),
-}
-
-#[derive(Debug)]
-enum Path {
-    Name,
-    Kind,
-    Status,
-    Message,
-    Start,
-    End,
-    IsRoot,
-    State(String),
-    Attribute(String),
-    Resource(String),
-    ScopeName,
-    EventName,
-    EventAttribute(String),
-}
-
-/// A span, and one of its events if that is the context.
-#[derive(Clone, Copy)]
-struct At<'a> {
-    columns: &'a SpanColumns,
-    row: u32,
-    event: Option<u32>,
 }
 
 impl Condition {
     /// Of a span, or of any of its events.
     pub(crate) fn holds(&self, columns: &SpanColumns, row: u32) -> bool {
-        let holds = |event| {
+        let mut events = match self.0 {
+            Context::Span => 0..1,
+            Context::Event => columns.events_of(row),
+        };
+        events.any(|event| {
             self.1.holds(At {
                 columns,
                 row,
                 event,
-            })
-        };
-        match self.0 {
-            Context::Span => holds(None),
-            Context::Event => columns.events_of(row).map(Some).any(holds),
-        }
+            }) == Some(true)
+        })
     }
 }
 
 impl Expr {
-    fn holds(&self, at: At<'_>) -> bool {
-        matches!(self.value(at), Some(ValueRef::Bool(true)))
+    fn holds(&self, at: At<'_>) -> Option<bool> {
+        Some(matches!(self.value(at)?, Value::Bool(true)))
     }
 
-    fn value<'a>(&'a self, at: At<'a>) -> Option<ValueRef<'a>> {
-        use ValueRef::{Bool, Float, Int};
-        Some(match self {
-            Self::Nil => return None,
-            Self::Bool(flag) => Bool(*flag),
-            Self::Int(number) => Int(*number),
-            Self::Float(number) => Float(*number),
-            Self::Text(text) => ValueRef::String(text),
-            Self::Path(path) => path.value(at)?,
-            Self::Minus(sides) => match (sides[0].value(at)?, sides[1].value(at)?) {
-                (Int(left), Int(right)) => Int(left.wrapping_sub(right)),
-                (left, right) => Float(number(left)? - number(right)?),
-            },
-            Self::Compare(holds, sides) => {
-                Bool(holds(order(sides[0].value(at), sides[1].value(at))))
+    /// None if it fails.
+    fn value<'a>(&'a self, at: At<'a>) -> Option<Value<'a>> {
+        let each = |all: &'a [Self]| {
+            all.iter()
+                .map(|one| one.value(at))
+                .collect::<Option<Vec<_>>>()
+        };
+        match self {
+            Self::Literal(value) => Some(value.borrowed()),
+            Self::List(all) => each(all).map(Value::List),
+            Self::Field(field) => Some(field(at)),
+            Self::Lookup(table, key, keys) => keys
+                .iter()
+                .try_fold(table(at, key), |value, key| value.at(key)),
+            Self::Convert((_, _, convert), arguments) => convert(&each(arguments)?),
+            Self::Reckon(first, steps) => steps
+                .iter()
+                .try_fold(first.value(at)?, |left, (sign, right)| {
+                    left.reckon(*sign, &right.value(at)?)
+                }),
+            Self::Test(test) => test.holds(at).map(Value::Bool),
+        }
+    }
+}
+
+impl Test {
+    fn holds(&self, at: At<'_>) -> Option<bool> {
+        // The first that fails or is not as `usual` ends it.
+        let unless = |all: &[Expr], usual| {
+            let mut each = all.iter().map(|one| one.holds(at));
+            each.find(|holds| *holds != Some(usual))
+                .unwrap_or(Some(usual))
+        };
+        match self {
+            Self::Is(expr) => expr.holds(at),
+            Self::Compare(holds, [left, right]) => {
+                Some(holds(left.value(at)?.order(&right.value(at)?)))
             }
-            Self::IsMatch(target, pattern) => Bool(
+            Self::IsMatch(target, pattern) => Some(
                 target
-                    .value(at)
-                    .and_then(text)
+                    .value(at)?
+                    .text()
                     .is_some_and(|text| pattern.is_match(&text)),
             ),
-            Self::Not(other) => Bool(!other.holds(at)),
-            Self::All(all) => Bool(all.iter().all(|one| one.holds(at))),
-            Self::Any(any) => Bool(any.iter().any(|one| one.holds(at))),
-        })
+            Self::Not(other) => other.holds(at).map(|holds| !holds),
+            Self::All(all) => unless(all, true),
+            Self::Any(any) => unless(any, false),
+        }
     }
 }
 
-fn order(left: Option<ValueRef<'_>>, right: Option<ValueRef<'_>>) -> Option<Ordering> {
-    if left.is_none() && right.is_none() {
-        return Some(Ordering::Equal);
-    }
-    match (left?, right?) {
-        (ValueRef::Int(left), ValueRef::Int(right)) => Some(left.cmp(&right)),
-        (ValueRef::String(left), ValueRef::String(right)) => Some(left.cmp(right)),
-        (ValueRef::Bool(left), ValueRef::Bool(right)) => Some(left.cmp(&right)),
-        (left, right) => number(left)?.partial_cmp(&number(right)?),
-    }
-}
-
-impl Path {
-    fn value<'a>(
-        &self,
-        At {
-            columns,
-            row,
-            event,
-        }: At<'a>,
-    ) -> Option<ValueRef<'a>> {
-        use ValueRef::{Bool, Int, String as Text};
-        let (at, scopes, events) = (row as usize, &columns.scopes, &columns.events);
-        Some(match self {
-            Self::Name => Text(columns.names.text(columns.name[at])),
-            Self::Kind => Int(columns.kind[at].into()),
-            Self::Status => Int(columns.status[at].into()),
-            Self::Message => Text(
-                columns
-                    .status_message
-                    .get(row)
-                    .map_or("", |code| columns.messages.text(code)),
-            ),
-            Self::Start => Int(columns.start[at].cast_signed()),
-            Self::End => Int(columns.end(row).cast_signed()),
-            Self::IsRoot => Bool(columns.parent_id[at].is_zero()),
-            Self::State(key) => {
-                Text(trace_state::member(state(columns, row), key).unwrap_or_default())
-            }
-            Self::Attribute(key) => columns.attrs.get(row, key)?,
-            Self::Resource(key) => columns.resources.attrs.get(columns.resource[at], key)?,
-            Self::ScopeName => Text(scopes.names.text(scopes.name[columns.scope[at] as usize])),
-            Self::EventName => Text(events.names.text(events.name[event? as usize])),
-            Self::EventAttribute(key) => events.attrs.get(event?, key)?,
-        })
+impl From<Test> for Expr {
+    fn from(test: Test) -> Self {
+        Self::Test(Box::new(test))
     }
 }

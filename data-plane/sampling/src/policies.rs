@@ -12,7 +12,7 @@ use takt_trace::{Column, Projection, SpanColumns};
 use crate::decision::{Decision, Timing, Weight};
 use crate::features::{Features, Probes};
 use crate::rule::{Ballot, Reader, Rule};
-use crate::span::SpanTest;
+use crate::span::{SpanTest, reads};
 use crate::traffic::{Slot, Traffic};
 
 /// A policy that is not carried out, so that the whole set is not: nothing is dropped because of a set that is known in part.
@@ -167,7 +167,7 @@ impl Policies {
             .map(|policy| policy.name.as_str())
     }
 
-    /// The columns that [`opinions`](Self::opinions) go by: all but the attributes that no policy asks for.
+    /// The columns that they go by: all but the attributes that no policy asks for.
     #[must_use]
     pub fn reads(&self) -> Projection {
         use Column::{
@@ -177,7 +177,11 @@ impl Policies {
             SpanId, ParentId, Parent, Start, Duration, Name, Kind, Status, Resource, Rest,
         ];
         let asked = self.probes.tests.iter().map(SpanTest::reads);
-        asked.fold(Projection::only(fields), Projection::union)
+        let keys = self.probes.attributes.iter();
+        let keys = keys.map(|key| reads(key.strip_prefix(carried_out::OF_ROOT).unwrap_or(key)));
+        asked
+            .chain(keys)
+            .fold(Projection::only(fields), Projection::union)
     }
 
     /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep. Worthless once `still` says no.

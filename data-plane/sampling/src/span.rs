@@ -179,6 +179,17 @@ pub(crate) fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Op
         .or_else(|| intrinsic(columns, row, key))
 }
 
+/// What [`attribute`] reads beside the fields that every span has.
+pub(crate) fn reads(key: &str) -> Projection {
+    let intrinsic = match key {
+        "status_message" => vec![Column::StatusMessage],
+        "library.name" => vec![Column::Scope],
+        _ if key.starts_with("exception.") => vec![Column::Events, Column::EventAttr(key.into())],
+        _ => Vec::new(),
+    };
+    Projection::only(intrinsic.into_iter().chain([Column::Attr(key.into())]))
+}
+
 /// The fields that Honeycomb makes of a span itself.
 fn intrinsic<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
     use ValueRef::{Bool, Float, Int, Other, String as Text};

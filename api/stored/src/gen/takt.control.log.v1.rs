@@ -3038,7 +3038,7 @@ pub struct BytesLimitingRule {
 /// Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OttlConditionRule {
-    /// What an error while evaluating comes to. What Takt takes of the language has none.
+    /// What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
     #[prost(enumeration = "OttlErrorMode", tag = "1")]
     pub error_mode: i32,
     /// Conditions on spans, any of which is enough.

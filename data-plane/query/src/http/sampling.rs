@@ -17,6 +17,7 @@ use crate::answer;
 use crate::failure::Failure;
 use crate::params::Invalid;
 use crate::request::time;
+use crate::sampling::USUAL_SPANS;
 use crate::work::in_order;
 
 /// So many traces are asked about in one request.
@@ -146,7 +147,13 @@ async fn simulate(
         .answer(Op::Search, async |asked: QueryRequest| {
             let frontend = &asked.state.frontend;
             let window = time::lookup(&asked.params, frontend.now())?.range();
-            let simulated = frontend.simulate(&asked.tenants, window, body).await?;
+            let most_spans = match asked.params.count("spans")? {
+                None => USUAL_SPANS,
+                Some(0) => u64::MAX,
+                Some(spans) => spans.into(),
+            };
+            let within = (window, most_spans);
+            let simulated = frontend.simulate(&asked.tenants, within, body).await?;
             document(&asked, &simulated).await
         })
         .await

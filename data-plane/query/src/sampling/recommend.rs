@@ -6,13 +6,13 @@ use std::time::Duration;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::carried_out::has_a_say;
 use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
-use takt_policy::sampling::{PolicyId, Threshold};
+use takt_policy::sampling::PolicyId;
 use takt_sampling::Policies;
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
 use takt_wire::takt::control::log::v1::policy_rule::Rule;
 
-use super::trial::{Trace, counts};
+use super::trial::{Class, Tried, USUAL_SPANS};
 use crate::failure::{self, Failure};
 use crate::frontend::Frontend;
 use crate::params::Invalid;
@@ -20,9 +20,9 @@ use crate::work::Deadline;
 
 const DAY: Duration = Duration::from_hours(24);
 /// Fewer traces tell nothing.
-const LEAST_TRACES: usize = 100;
+const LEAST_TRACES: u64 = 100;
 /// Slow is what one trace in so many is, at most.
-const SLOW_ONE_IN: usize = 50;
+const SLOW_ONE_IN: u64 = 50;
 
 /// The policies of a tenant that have a say and, behind them, those that could be added.
 struct Candidates {
@@ -72,9 +72,9 @@ impl Frontend {
         let start = UnixNano::from_secs(end.as_secs().saturating_sub(since.as_secs()));
         self.trial(
             &tenant,
-            TimeRange { start, end },
+            (TimeRange { start, end }, USUAL_SPANS),
             vec![Arc::new(tried)],
-            move |traces, _| candidates.advice(traces),
+            move |tried| candidates.advice(tried),
         )
         .await
     }
@@ -116,7 +116,7 @@ impl Candidates {
     }
 
     /// Tells of a trace whether a recommendation would keep or drop it.
-    fn concerns(&self, recommendation: Recommendation) -> impl Fn(&Trace) -> bool + use<> {
+    fn concerns(&self, recommendation: Recommendation) -> impl Fn(&Class) -> bool + use<> {
         let policies = recommendation.policies();
         let shadows: Vec<_> = policies
             .iter()
@@ -130,30 +130,25 @@ impl Candidates {
         }
     }
 
-    fn advice(&self, traces: &[Trace]) -> wire::ListRecommendationsResponse {
+    fn advice(&self, tried: &Tried) -> wire::ListRecommendationsResponse {
+        let seen = tried.counts(|_| true);
         let is_rare = |millis: &u64| {
-            let is_slow = self.concerns(Recommendation::Slow(*millis));
-            traces.iter().filter(|trace| is_slow(trace)).count() * SLOW_ONE_IN <= traces.len()
+            tried.traces(self.concerns(Recommendation::Slow(*millis))) * SLOW_ONE_IN <= seen.traces
         };
         let [.., slowest] = SLOW_MILLIS;
         let all = Recommendation::all(SLOW_MILLIS.into_iter().find(is_rare).unwrap_or(slowest));
-        let kept = counts(
-            traces
-                .iter()
-                .filter(|trace| trace.outcomes[0].decision.is_kept),
-        );
-        let is_example = self.concerns(Recommendation::Patterns);
-        let hourly = traces.iter().filter(|trace| is_example(trace)).count();
-        let patterns = Recommendation::of_patterns(hourly, traces.len());
+        let kept = tried.counts(|class| class.outcomes[0].is_kept);
+        let hourly = tried.traces(self.concerns(Recommendation::Patterns));
+        let patterns = Recommendation::of_patterns(hourly, seen.traces);
         let open = all
             .into_iter()
             .filter(|one| one.kind() != patterns.kind() || *one == patterns)
-            .filter(|one| traces.len() >= LEAST_TRACES && self.is_open(*one));
+            .filter(|one| seen.traces >= LEAST_TRACES && self.is_open(*one));
         let recommendations = open.filter_map(|one| {
-            let forecast = self.forecast(one, traces);
+            let forecast = self.forecast(one, tried);
             Some(wire::Recommendation {
                 id: one.to_string(),
-                message: reason(one, traces, kept, forecast)?,
+                message: reason(one, tried, kept, forecast)?,
                 policies: one.policies(),
                 forecast: Some(forecast),
                 dismissed: false,
@@ -161,7 +156,7 @@ impl Candidates {
         });
         wire::ListRecommendationsResponse {
             recommendations: recommendations.collect(),
-            seen: Some(counts(traces)),
+            seen: Some(seen),
             kept: Some(kept),
         }
     }
@@ -185,23 +180,23 @@ impl Candidates {
         recommendation.suits(self.own > 0) && !recommendation.policies().iter().any(is_there)
     }
 
-    fn forecast(&self, recommendation: Recommendation, traces: &[Trace]) -> wire::TraceCounts {
+    fn forecast(&self, recommendation: Recommendation, tried: &Tried) -> wire::TraceCounts {
         let concerns = self.concerns(recommendation);
-        counts(traces.iter().filter(|trace| {
-            let now = trace.outcomes[0].decision;
+        tried.counts(|class| {
+            let now = &class.outcomes[0];
             match recommendation {
-                Recommendation::Start(_) => concerns(trace),
-                Recommendation::HealthChecks => now.is_kept && !concerns(trace),
-                _ => now.is_kept || concerns(trace) && !now.is_vetoed(),
+                Recommendation::Start(_) => concerns(class),
+                Recommendation::HealthChecks => now.is_kept && !concerns(class),
+                _ => now.is_kept || concerns(class) && now.vetoed_by.is_none(),
             }
-        }))
+        })
     }
 }
 
 /// Why it is worth it, if it is.
 fn reason(
     recommendation: Recommendation,
-    traces: &[Trace],
+    tried: &Tried,
     now: wire::TraceCounts,
     then: wire::TraceCounts,
 ) -> Option<String> {
@@ -230,10 +225,10 @@ fn reason(
             ),
         ),
         Recommendation::Share => {
-            let decisions = traces.iter().map(|trace| trace.outcomes[0].decision);
-            let hopeless = decisions
-                .filter(|one| one.threshold == Threshold::NEVER && !one.is_vetoed())
-                .count() as u64;
+            let hopeless = tried.traces(|class| {
+                let now = &class.outcomes[0];
+                !now.had_a_chance && now.vetoed_by.is_none()
+            });
             (
                 hopeless,
                 format!(
@@ -255,7 +250,7 @@ fn reason(
             )
         }
         Recommendation::Anomalies => (
-            traces.len() as u64 - now.traces,
+            tried.traces(|class| !class.outcomes[0].is_kept),
             "Keep more while an operation is slower, fails more or calls less than usual."
                 .to_owned(),
         ),

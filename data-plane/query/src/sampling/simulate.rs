@@ -10,11 +10,11 @@ use serde::Serialize;
 use takt_model::{TenantId, TimeRange};
 use takt_policy::sampling::PolicyId;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
-use takt_sampling::{Decision, Policies};
+use takt_sampling::{Outcome, Policies};
 use takt_wire::takt::admin::v1::{PolicySet, TraceCounts};
 use takt_wire::takt::control::log::v1::PolicyStage;
 
-use super::trial::{Trace, counts, scaled};
+use super::trial::{Tried, rounded};
 use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::params::Invalid;
@@ -35,7 +35,7 @@ struct Patterns {
     kept: u64,
 }
 
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Serialize)]
 struct Part {
     traces: u64,
     kept: u64,
@@ -84,26 +84,22 @@ pub(crate) struct Simulated {
 }
 
 impl Frontend {
-    /// Asks the policies of an encoded `PolicySet` about the traces that began within a time.
+    /// Asks the policies of an encoded `PolicySet` about the traces that began within a time; of more than so many spans, about a sample.
     ///
     /// # Errors
     /// When a policy is not carried out, the caller sees a part of the spans only, or a block cannot be read.
     pub(crate) async fn simulate(
         &self,
         tenants: &[TenantId],
-        window: TimeRange,
+        within: (TimeRange, u64),
         set: Bytes,
     ) -> Result<Simulated, Failure> {
         let tenant = self.one(tenants)?;
         let (tried, policies) = takt_kit::blocking(move || read(&set)).await?;
         let now = self.view().sampling.of(tenant).cloned().unwrap_or_default();
-        self.trial(
-            tenant,
-            window,
-            vec![Arc::new(tried), now],
-            |traces, share| Simulated::of(traces, policies, share),
-        )
-        .await
+        let tell = |tried: &Tried| Simulated::of(tried, policies);
+        self.trial(tenant, within, vec![Arc::new(tried), now], tell)
+            .await
     }
 }
 
@@ -144,82 +140,71 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
     Ok((policies, each.collect()))
 }
 
-impl Simulated {
-    fn of(traces: &[Trace], policies: Vec<OfPolicy>, share: f64) -> Self {
-        let all = |part| scaled(part, 1.0 / share);
-        let amount = |of: TraceCounts| Amount {
-            traces: all(of.traces),
-            spans: all(of.spans),
-            bytes: all(of.bytes),
-        };
-        let part = |traces, kept| Part {
-            traces: all(traces),
-            kept: all(kept),
-        };
-        let kept_by = |set: usize| {
-            traces
-                .iter()
-                .filter(move |trace| trace.outcomes[set].decision.is_kept)
-        };
-        let (seen, kept) = (counts(traces), counts(kept_by(0)));
-        let vetoes = traces
-            .iter()
-            .map(|trace| trace.outcomes[0].decision)
-            .filter(Decision::is_vetoed);
-        let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {
-            let would = traces
-                .iter()
-                .filter(|it| it.outcomes[0].shadows.contains(&id));
-            let own = kept_by(0)
-                .map(|trace| &trace.outcomes[0].kept_by)
-                .filter(|policies| policies.contains(&id));
-            let (kept, alone) = own.fold((0, 0), |(kept, alone), policies| {
-                (kept + 1, alone + u64::from(policies.len() == 1))
-            });
-            OfPolicy {
-                would: policy.would.map(|_| all(would.count() as u64)),
-                kept: all(kept),
-                alone: all(alone),
-                dropped: all(vetoes
-                    .clone()
-                    .filter(|decision| decision.by == Some(id))
-                    .count() as u64),
-                ..policy
-            }
-        });
-        let kinds = kinds(traces)
-            .into_iter()
-            .take(MOST_KINDS)
-            .map(|((service, name), of)| Kind {
-                root_service_name: service.clone(),
-                root_trace_name: name.clone(),
-                part: part(of.traces, of.kept),
-            });
+impl From<TraceCounts> for Amount {
+    fn from(counts: TraceCounts) -> Self {
         Self {
-            seen: amount(seen),
-            kept: amount(kept),
-            now: amount(counts(kept_by(1))),
-            errors: part(seen.errors, kept.errors),
-            patterns: Patterns {
-                seen: seen.patterns,
-                kept: kept.patterns,
-            },
-            kinds: kinds.collect(),
-            policies: policies.collect(),
-            share,
+            traces: counts.traces,
+            spans: counts.spans,
+            bytes: counts.bytes,
         }
     }
 }
 
-/// The most frequent first.
-fn kinds(traces: &[Trace]) -> Vec<(&(String, String), Part)> {
-    let mut kinds = BTreeMap::<_, Part>::new();
-    for trace in traces {
-        let part = kinds.entry(&trace.kind).or_default();
-        part.traces += 1;
-        part.kept += u64::from(trace.outcomes[0].decision.is_kept);
+impl Simulated {
+    fn of(tried: &Tried, policies: Vec<OfPolicy>) -> Self {
+        let kept_by = |set: usize| tried.counts(|class| class.outcomes[set].is_kept);
+        let (seen, kept) = (tried.counts(|_| true), kept_by(0));
+        let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {
+            let count = |is: &dyn Fn(&Outcome) -> bool| tried.traces(|it| is(&it.outcomes[0]));
+            OfPolicy {
+                would: policy.would.map(|_| count(&|it| it.shadows.contains(&id))),
+                kept: count(&|it| it.is_kept && it.kept_by.contains(&id)),
+                alone: count(&|it| it.is_kept && it.kept_by == [id]),
+                dropped: count(&|it| it.vetoed_by == Some(id)),
+                ..policy
+            }
+        });
+        Self {
+            seen: seen.into(),
+            kept: kept.into(),
+            now: kept_by(1).into(),
+            errors: Part {
+                traces: seen.errors,
+                kept: kept.errors,
+            },
+            patterns: Patterns {
+                seen: seen.patterns,
+                kept: kept.patterns,
+            },
+            kinds: kinds(tried),
+            policies: policies.collect(),
+            share: tried.share,
+        }
+    }
+}
+
+/// The most frequent ones.
+fn kinds(tried: &Tried) -> Vec<Kind> {
+    let mut kinds = BTreeMap::<_, (f64, f64)>::new();
+    for (class, traces) in tried.classes() {
+        let (all, kept) = kinds.entry(&class.kind).or_default();
+        *all += traces;
+        *kept += if class.outcomes[0].is_kept {
+            traces
+        } else {
+            0.0
+        };
     }
     let mut kinds = Vec::from_iter(kinds);
-    kinds.sort_by_key(|(_, part)| Reverse(part.traces));
-    kinds
+    kinds.sort_by_key(|(_, (all, _))| Reverse(rounded(*all)));
+    let kinds = kinds.into_iter().take(MOST_KINDS);
+    let kinds = kinds.map(|((service, name), (all, kept))| Kind {
+        root_service_name: service.clone(),
+        root_trace_name: name.clone(),
+        part: Part {
+            traces: rounded(all),
+            kept: rounded(kept),
+        },
+    });
+    kinds.collect()
 }

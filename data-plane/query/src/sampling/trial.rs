@@ -1,166 +1,304 @@
-//! Sets of policies, asked about the traces of some hours, kept and dropped.
+//! Sets of policies, asked about the traces of some hours, kept and dropped. They are read oldest first and decided on the way, so only
+//! those of a few minutes are in memory (ADR 71).
 
-use std::cmp::Reverse;
+mod slices;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::Meta;
+use takt_live::Segment;
 use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
 use takt_policy::trace_state::{self, Told};
 use takt_sampling::{Backtest, Outcome, Policies};
-use takt_trace::SpanColumns;
+use takt_trace::{Projection, SpanColumns};
 use takt_wire::takt::admin::v1::TraceCounts;
 
 use super::told;
 use crate::failure::Failure;
 use crate::frontend::{Frontend, in_segment};
 use crate::params::Invalid;
-use crate::work::QueryContext;
+use crate::work::{Lease, QueryContext, in_order};
+use slices::{Extent, Slice, slices};
 
-/// Of more spans or traces than this, those of the newest blocks are looked at.
-const MOST_SPANS: u64 = 1_000_000;
-const MOST_TRACES: u64 = 100_000;
-/// The columns of a block may take so many times its bytes.
-const EXPANSION: usize = 8;
+/// So many spans are looked at, unless somebody asks for another number.
+pub(crate) const USUAL_SPANS: u64 = 4_000_000;
+/// A trace takes as much work as so many spans.
+const TRACE_EFFORT: u64 = 10;
+/// So long after its beginning a trace may have spans in blocks that are still to be read; less where more than so many bytes wait for that.
+const WAIT: Duration = Duration::from_mins(5);
+const SHORT_WAIT: Duration = Duration::from_secs(15);
+const WAITING_BYTES: usize = 32 << 20;
+/// Dropped traces outlast their retention by at least the time that a trial takes to begin.
+const GRACE: Duration = Duration::from_mins(1);
+/// One is read while the one before it is looked at.
+const GROUPS_AT_ONCE: usize = 2;
 
-/// A trace, put together from wherever its spans lie.
-#[derive(Debug, Default)]
-pub(super) struct Trace {
-    spans: u64,
-    bytes: u64,
+/// What is alike in traces that are counted together.
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Class {
     has_error: bool,
-    /// Service and name of its root.
+    /// Service and name of the root.
     pub(super) kind: (String, String),
     /// One for each set.
     pub(super) outcomes: Vec<Outcome>,
+    slice: usize,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Sum {
+    traces: u64,
+    spans: u64,
+    bytes: u64,
+}
+
+/// What became of the traces.
+#[derive(Debug)]
+pub(super) struct Tried {
+    classes: HashMap<Class, Sum>,
+    /// For how many a trace of each slice stands.
+    weights: Vec<f64>,
+    /// Which part of the spans was looked at.
+    pub(super) share: f64,
 }
 
 #[derive(Debug)]
 struct Trial {
     backtests: Vec<Backtest>,
-    window: TimeRange,
-    traces: HashMap<TraceId, Trace>,
-    names_bytes: usize,
+    slices: Vec<Slice>,
+    /// What was decided before then is here only if it was kept.
+    whole_since: UnixNano,
+    waiting: HashMap<TraceId, (Class, Sum)>,
+    classes: HashMap<Class, Sum>,
+    /// What the two have beyond their tables.
+    heap: usize,
+}
+
+/// Where spans lie, and whose they are.
+struct Piece<'a> {
+    extent: Extent,
+    place: &'a Frontend,
+    spans: Spans<'a>,
+}
+
+enum Spans<'a> {
+    Live(&'a Segment),
+    Stored(&'a Meta),
 }
 
 impl Frontend {
-    /// Asks sets about the traces that began within a time. `tell` gets them on a worker, and which part of the spans they are.
+    /// Asks sets about the traces that began within a time: all of them, or about `most_spans` in stretches all over it. `tell` runs on a worker.
     ///
     /// # Errors
     /// When not all traces are here, or a block cannot be read.
     pub(super) async fn trial<T: Send + 'static>(
         &self,
         tenant: &TenantId,
-        window: TimeRange,
+        (window, most_spans): (TimeRange, u64),
         sets: Vec<Arc<Policies>>,
-        tell: impl FnOnce(&[Trace], f64) -> T + Send + 'static,
+        tell: impl FnOnce(&Tried) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let (tenants, view) = (std::slice::from_ref(tenant), self.view());
+        let tenants = std::slice::from_ref(tenant);
         self.all_here(tenants)?;
-        if view.sampling.of(tenant).is_some() && view.limits(tenant).dropped_retention.is_zero() {
-            let text = "policies are tried on all traces, and the dropped ones are gone: raise `sampling.dropped_retention` above 0";
-            return Err(Invalid::rule(text).into());
-        }
-        let mut trial = Trial {
-            backtests: sets.into_iter().map(Backtest::new).collect(),
-            window,
-            traces: HashMap::new(),
-            names_bytes: 0,
-        };
-        let mut pictures = Vec::new();
+        let whole_since = self.whole_since(tenant)?;
+        let mut places = Vec::new();
         for place in [Some(self.clone()), self.dropped()].into_iter().flatten() {
             let (sources, running) = place.sources(tenants, window, None).await?;
-            pictures.push((place, sources, running));
-        }
-        let blocks = pictures.iter().flat_map(|(_, sources, _)| &sources.blocks);
-        let from = fitting(blocks.map(|meta| &**meta).collect());
-        trial.window.start = window.start.max(from);
-        let context = pictures[0].2.context();
-        let (mut held, mut passed_over) = (context.lease(), 0);
-        for (place, sources, running) in &pictures {
-            for segment in &sources.segments(place, running.context()).await? {
-                let gather = move |columns: &SpanColumns, context: &QueryContext| {
-                    Ok(trial.with(columns, context))
-                };
-                trial = in_segment(place, segment, context, gather).await?;
-                held.hold(trial.memory())?;
-            }
-            for meta in &sources.blocks {
-                passed_over += spans_within(meta, window.start, from);
-                if meta.end < from {
-                    continue;
-                }
-                let size = usize::try_from(meta.size).unwrap_or(usize::MAX);
-                held.hold(
-                    size.saturating_mul(EXPANSION)
-                        .saturating_add(trial.memory()),
-                )?;
-                let columns = place.store().spans(meta).await?;
-                trial = self
-                    .workers()
-                    .run(context, move |context| Ok(trial.with(&columns, context)))
-                    .await?;
-            }
+            let segments = sources.segments(&place, running.context()).await?;
             running.missing()?;
+            places.push((place, segments, sources.blocks, running));
         }
-        let decide = move |context: &QueryContext| {
-            let traces = trial.decide(context)?;
-            let looked_at = counts(&traces).spans.max(1);
-            Ok(tell(
-                &traces,
-                looked_at as f64 / (looked_at + passed_over) as f64,
-            ))
+        let mut pieces = Vec::new();
+        for (place, segments, blocks, _) in &places {
+            pieces.extend(segments.iter().filter_map(|it| Piece::live(place, it)));
+            pieces.extend(blocks.iter().map(|meta| Piece::stored(place, meta)));
+        }
+        let extents: Vec<_> = pieces.iter().map(|piece| piece.extent).collect();
+        let slices = slices(&extents, window, most_spans);
+        pieces.retain(|piece| {
+            let TimeRange { start, end } = piece.extent.times;
+            slices.iter().any(|slice| slice.times.overlaps(start, end))
+        });
+        pieces.sort_by_key(|piece| piece.extent.times.start);
+        let reads = sets.iter().map(|set| set.reads());
+        let projection = reads.fold(Projection::only([]), Projection::union);
+        let mut trial = Trial {
+            backtests: sets.into_iter().map(Backtest::new).collect(),
+            slices,
+            whole_since,
+            waiting: HashMap::new(),
+            classes: HashMap::new(),
+            heap: 0,
         };
-        self.workers().run(context, decide).await
+        let context = places[0].3.context();
+        let mut held = context.lease();
+        for piece in &pieces {
+            let before = piece.extent.times.start.minus(trial.wait());
+            let decide = move |context: &QueryContext| trial.decided(before, context);
+            trial = self.workers().run(context, decide).await?;
+            trial = piece.add(trial, &projection, context, &mut held).await?;
+        }
+        let end =
+            move |context: &QueryContext| Ok(tell(&trial.decided(UnixNano::MAX, context)?.into()));
+        self.workers().run(context, end).await
+    }
+
+    /// Since when the dropped traces are all there.
+    fn whole_since(&self, tenant: &TenantId) -> Result<UnixNano, Invalid> {
+        let view = self.view();
+        match view.limits(tenant).dropped_retention {
+            _ if view.sampling.of(tenant).is_none() => Ok(UnixNano::MIN),
+            Duration::ZERO => Err(Invalid::rule(
+                "policies are tried on all traces, and the dropped ones are gone: raise `sampling.dropped_retention` above 0",
+            )),
+            retention => Ok(self.now().minus(retention).minus(GRACE)),
+        }
     }
 }
 
-/// Patterns are as the first set tells them.
-pub(super) fn counts<'a>(traces: impl IntoIterator<Item = &'a Trace>) -> TraceCounts {
-    let (mut counts, mut patterns) = (TraceCounts::default(), HashSet::new());
-    for trace in traces {
-        counts.traces += 1;
-        counts.spans += trace.spans;
-        counts.bytes += trace.bytes;
-        counts.errors += u64::from(trace.has_error);
-        counts.patterns += u64::from(patterns.insert(trace.outcomes[0].pattern));
+impl<'a> Piece<'a> {
+    fn live(place: &'a Frontend, segment: &'a Segment) -> Option<Self> {
+        let columns = segment.columns();
+        let starts = || columns.traces.start.iter().copied().map(UnixNano);
+        let (start, end) = (starts().min()?, starts().max()?);
+        let size = (columns.len() as u64, columns.traces.len() as u64);
+        Some(Self::new(place, Spans::Live(segment), (start, end), size))
     }
-    counts
+
+    fn stored(place: &'a Frontend, meta: &'a Meta) -> Self {
+        let size = (meta.takt.spans, meta.traces);
+        Self::new(place, Spans::Stored(meta), (meta.start, meta.end), size)
+    }
+
+    fn new(
+        place: &'a Frontend,
+        spans: Spans<'a>,
+        (start, end): (UnixNano, UnixNano),
+        (count, traces): (u64, u64),
+    ) -> Self {
+        let end = end.max(start);
+        let extent = Extent {
+            times: TimeRange { start, end },
+            spans: count,
+            effort: count.max(traces.saturating_mul(TRACE_EFFORT)),
+        };
+        Self {
+            extent,
+            place,
+            spans,
+        }
+    }
+
+    async fn add(
+        &self,
+        mut trial: Trial,
+        projection: &Projection,
+        context: &QueryContext,
+        held: &mut Lease,
+    ) -> Result<Trial, Failure> {
+        let (store, workers) = (self.place.store(), self.place.workers());
+        let opened = match self.spans {
+            Spans::Stored(meta) => &store.opened(meta).await?,
+            Spans::Live(segment) => {
+                let add =
+                    |columns: &SpanColumns, context: &QueryContext| trial.with(columns, context);
+                let trial = in_segment(self.place, segment, context, add).await?;
+                return held.hold(trial.memory()).map(|()| trial);
+            }
+        };
+        let groups = (0..opened.groups()).map(|group| {
+            let turn = workers.turn(context);
+            store
+                .columns(opened, group, projection, None, turn)
+                .map(|it| Ok(it?))
+                .boxed()
+        });
+        let mut groups = in_order(groups.collect(), GROUPS_AT_ONCE);
+        while let Some(columns) = groups.try_next().await? {
+            held.hold(trial.memory() + GROUPS_AT_ONCE * columns.memory())?;
+            let add = move |context: &QueryContext| trial.with(&columns, context);
+            trial = workers.run(context, add).await?;
+        }
+        Ok(trial)
+    }
+}
+
+impl Tried {
+    /// Each class with the number of traces that it stands for.
+    pub(super) fn classes(&self) -> impl Iterator<Item = (&Class, f64)> {
+        let weighed = |class: &Class, sum: &Sum| sum.traces as f64 * self.weights[class.slice];
+        self.classes
+            .iter()
+            .map(move |(class, sum)| (class, weighed(class, sum)))
+    }
+
+    /// How many traces of the whole time are so.
+    pub(super) fn traces(&self, is: impl Fn(&Class) -> bool) -> u64 {
+        let traces = self.classes().filter(|(class, _)| is(class));
+        rounded(traces.map(|(_, traces)| traces).sum())
+    }
+
+    /// The same with more numbers. Patterns are those that were seen, as the first set tells them.
+    pub(super) fn counts(&self, is: impl Fn(&Class) -> bool) -> TraceCounts {
+        let classes = || self.classes.iter().filter(|(class, _)| is(class));
+        let total = |of: fn(&Sum) -> u64| {
+            let each = classes().map(|(class, sum)| of(sum) as f64 * self.weights[class.slice]);
+            rounded(each.sum())
+        };
+        let patterns: HashSet<_> = classes().map(|(it, _)| it.outcomes[0].pattern).collect();
+        TraceCounts {
+            traces: total(|sum| sum.traces),
+            spans: total(|sum| sum.spans),
+            bytes: total(|sum| sum.bytes),
+            errors: self.traces(|class| class.has_error && is(class)),
+            patterns: patterns.len() as u64,
+        }
+    }
+}
+
+impl From<Trial> for Tried {
+    fn from(
+        Trial {
+            slices, classes, ..
+        }: Trial,
+    ) -> Self {
+        let mut seen = vec![0.0; slices.len()];
+        for (class, sum) in &classes {
+            seen[class.slice] += sum.spans as f64;
+        }
+        // What is around a slice without traces is taken to be like all the rest.
+        let (mut all, mut stood_for) = (0.0, 0.0);
+        for (slice, seen) in slices.iter().zip(&seen) {
+            all += seen + slice.passed_over;
+            stood_for += if *seen > 0.0 {
+                seen + slice.passed_over
+            } else {
+                0.0
+            };
+        }
+        let weight =
+            |(slice, seen): (&Slice, &f64)| (1.0 + slice.passed_over / seen) * (all / stood_for);
+        Self {
+            classes,
+            weights: slices.iter().zip(&seen).map(weight).collect(),
+            share: if all > 0.0 {
+                seen.iter().sum::<f64>() / all
+            } else {
+                1.0
+            },
+        }
+    }
 }
 
 #[expect(
-    clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     reason = "an estimate of what is never negative"
 )]
-pub(super) fn scaled(part: u64, scale: f64) -> u64 {
-    (part as f64 * scale).round() as u64
-}
-
-/// From when on there are few enough spans. Budgets need all traces of a time, so it is no use to look at a block here and there.
-fn fitting(mut blocks: Vec<&Meta>) -> UnixNano {
-    blocks.sort_by_key(|meta| Reverse(meta.end));
-    let (mut spans, mut traces, mut from) = (0, 0, UnixNano::MIN);
-    for meta in blocks {
-        if spans >= MOST_SPANS || traces >= MOST_TRACES {
-            return from;
-        }
-        spans += meta.takt.spans;
-        traces += meta.traces;
-        from = meta.start;
-    }
-    UnixNano::MIN
-}
-
-/// About so many of a block's spans began between two times.
-fn spans_within(meta: &Meta, start: UnixNano, end: UnixNano) -> u64 {
-    let behind = UnixNano(meta.end.0.saturating_add(1));
-    let within = behind.min(end).since(meta.start.max(start));
-    scaled(
-        meta.takt.spans,
-        within.div_duration_f64(behind.since(meta.start)),
-    )
+pub(super) fn rounded(count: f64) -> u64 {
+    count.round() as u64
 }
 
 /// Without what a sampler has written into trace states.
@@ -185,55 +323,89 @@ fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
     columns.traces.bytes[trace as usize].saturating_sub(written.sum())
 }
 
+impl Class {
+    fn heap(&self) -> usize {
+        let outcomes = self.outcomes.iter().map(Outcome::memory);
+        self.kind.0.len() + self.kind.1.len() + outcomes.sum::<usize>()
+    }
+}
+
 impl Trial {
-    fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Self {
+    fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Result<Self, Failure> {
         let mut within = Vec::new();
-        for (ordinal, start) in (0..).zip(&columns.traces.start) {
+        for (ordinal, start) in (0..).zip(columns.traces.start.iter().copied().map(UnixNano)) {
+            let Some(slice) = self.slices.iter().position(|it| it.times.contains(start)) else {
+                continue;
+            };
             let told = told(columns, ordinal).next();
             // What was brought back is among the dropped ones as well.
-            let is_copy = told.is_some_and(|told| told.back.is_some());
-            if is_copy || *start < self.window.start.0 || *start > self.window.end.0 {
+            if told.is_some_and(|told| told.back.is_some()) {
                 continue;
             }
+            let judged = told.map(|told| UnixNano::from_secs(told.at));
+            if judged.is_some_and(|at| at < self.whole_since) {
+                return Err(Invalid::rule(
+                    "policies are tried on all traces, and what was dropped that long ago is gone: ask for a time within `sampling.dropped_retention`",
+                )
+                .into());
+            }
             // As it was judged: schedules and budgets go by when it came.
-            within.push((
-                ordinal,
-                told.map_or(UnixNano(*start), |told| UnixNano::from_secs(told.at)),
-            ));
+            within.push((ordinal, judged.unwrap_or(start)));
             let summary = columns.summary(ordinal);
-            let trace = self.traces.entry(summary.id).or_default();
-            trace.spans += u64::from(columns.traces.spans[ordinal as usize]);
-            trace.bytes += bytes_as_sent(columns, ordinal);
-            trace.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
+            let (class, sum) = self.waiting.entry(summary.id).or_default();
+            sum.spans += u64::from(columns.traces.spans[ordinal as usize]);
+            sum.bytes += bytes_as_sent(columns, ordinal);
+            class.slice = slice;
+            class.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
             if summary.root_start.is_some() {
-                self.names_bytes += summary.root_service.len() + summary.root_name.len();
-                trace.kind = (summary.root_service, summary.root_name);
+                self.heap -= class.heap();
+                class.kind = (summary.root_service, summary.root_name);
+                self.heap += class.heap();
             }
         }
         for backtest in &mut self.backtests {
             backtest.add(columns, &within, &|| context.still());
         }
-        self
+        Ok(self)
     }
 
     fn memory(&self) -> usize {
-        let backtests = self.backtests.iter().map(Backtest::memory);
-        backtests.sum::<usize>()
-            + self.traces.capacity() * size_of::<(TraceId, Trace)>()
-            + self.names_bytes
+        let entries = self.waiting.capacity() + self.classes.capacity();
+        self.waiting_bytes() + entries * size_of::<(TraceId, Class, Sum)>() + self.heap
     }
 
-    fn decide(mut self, context: &QueryContext) -> Result<Vec<Trace>, Failure> {
-        for outcome in self.backtests.into_iter().flat_map(Backtest::run) {
+    fn waiting_bytes(&self) -> usize {
+        self.backtests.iter().map(Backtest::memory).sum()
+    }
+
+    fn wait(&self) -> Duration {
+        match self.waiting_bytes() {
+            ..WAITING_BYTES => WAIT,
+            _ => SHORT_WAIT,
+        }
+    }
+
+    /// Decides about the traces that came before a time, and counts them.
+    fn decided(mut self, before: UnixNano, context: &QueryContext) -> Result<Self, Failure> {
+        let sets = self.backtests.len();
+        for (id, outcome) in self.backtests.iter_mut().flat_map(|it| it.decide(before)) {
             if !context.still() {
                 return Err(Failure::Cancelled);
             }
-            self.traces
-                .entry(outcome.trace)
-                .or_default()
-                .outcomes
-                .push(outcome);
+            let (class, _) = self.waiting.entry(id).or_default();
+            self.heap += outcome.memory();
+            class.outcomes.push(outcome);
+            if class.outcomes.len() == sets
+                && let Some((class, own)) = self.waiting.remove(&id)
+            {
+                let heap = class.heap();
+                let sum = self.classes.entry(class).or_default();
+                self.heap -= if sum.traces > 0 { heap } else { 0 };
+                sum.traces += 1;
+                sum.spans += own.spans;
+                sum.bytes += own.bytes;
+            }
         }
-        Ok(self.traces.into_values().collect())
+        Ok(self)
     }
 }

@@ -74,7 +74,7 @@ pub(crate) fn compare(directory: &Path, collector: &Path) -> bool {
             ("filled", filled(&traces, recorded)),
         ] {
             let hourly = run(&mut traces, &stream, &sets::recommended(&[Patterns], 0.0));
-            let patterns = Recommendation::of_patterns(hourly.len(), stream.len());
+            let patterns = Recommendation::of_patterns(hourly.len() as u64, stream.len() as u64);
             let with = |patterns| sets::recommended(&[patterns, Anomalies], 0.01);
             for (name, kept) in [
                 (

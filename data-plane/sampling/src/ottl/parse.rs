@@ -1,13 +1,18 @@
-//! OTTL's grammar of conditions, by recursive descent: `or` over `and` over `not` over comparisons.
+//! OTTL's grammar of conditions, by recursive descent: `or` over `and` over `not` over comparisons over sums over products.
 
 use std::cmp::Ordering;
 
 use takt_model::{KINDS, STATUSES};
 
-use super::{Condition, Context, Expr, Path};
+use super::functions::{CONVERTERS, PREDICATES};
+use super::paths::{FIELDS, TABLES, is_root};
+use super::value::Value;
+use super::{Condition, Context, Expr, Test};
 use crate::matching::pattern;
 
 const MOST_DEPTH: usize = 32;
+/// In all lists of a condition, beside texts and numbers: each may be a large value, and all are in memory at once.
+const MOST_LISTED: usize = 32;
 
 type Holds = fn(Option<Ordering>) -> bool;
 const COMPARISONS: [(&str, Holds); 6] = [
@@ -26,6 +31,7 @@ pub(crate) fn parse(text: &str, context: Context) -> Result<Condition, String> {
         rest: text.trim(),
         context,
         depth: 0,
+        listed: 0,
     };
     let whole = parser.any().and_then(|expr| match parser.rest {
         "" => boolean(expr),
@@ -40,6 +46,7 @@ struct Parser<'a> {
     rest: &'a str,
     context: Context,
     depth: usize,
+    listed: usize,
 }
 
 type Parsed = Result<Expr, String>;
@@ -50,8 +57,8 @@ impl<'a> Parser<'a> {
         if self.depth > MOST_DEPTH {
             return Err(format!("it is nested more than {MOST_DEPTH} deep"));
         }
-        let any = self.chain("or", Expr::Any, |parser| {
-            parser.chain("and", Expr::All, Self::negation)
+        let any = self.chain("or", Test::Any, |parser| {
+            parser.chain("and", Test::All, Self::negation)
         });
         self.depth -= 1;
         any
@@ -60,7 +67,7 @@ impl<'a> Parser<'a> {
     fn chain(
         &mut self,
         word: &str,
-        join: fn(Vec<Expr>) -> Expr,
+        join: fn(Vec<Expr>) -> Test,
         one: fn(&mut Self) -> Parsed,
     ) -> Parsed {
         let first = one(self)?;
@@ -71,123 +78,173 @@ impl<'a> Parser<'a> {
         while self.word() == word && self.eat(word) {
             all.push(boolean(one(self)?)?);
         }
-        Ok(join(all))
+        Ok(join(all).into())
     }
 
     fn negation(&mut self) -> Parsed {
         let is_negated = self.word() == "not" && self.eat("not");
-        let mut expr = self.difference()?;
+        let mut expr = self.sum()?;
         if let Some((_, holds)) = COMPARISONS.iter().find(|(sign, _)| self.eat(sign)) {
-            expr = Expr::Compare(*holds, Box::new([expr, self.difference()?]));
+            expr = Test::Compare(*holds, [expr, self.sum()?]).into();
         }
         Ok(if is_negated {
-            Expr::Not(Box::new(boolean(expr)?))
+            Test::Not(boolean(expr)?).into()
         } else {
             expr
         })
     }
 
-    fn difference(&mut self) -> Parsed {
-        let left = self.value()?;
-        Ok(if self.eat("-") {
-            Expr::Minus(Box::new([left, self.value()?]))
-        } else {
-            left
+    fn sum(&mut self) -> Parsed {
+        self.reckoning("+-", |parser| parser.reckoning("*/", Self::value))
+    }
+
+    fn reckoning(&mut self, signs: &str, one: fn(&mut Self) -> Parsed) -> Parsed {
+        let (first, mut steps) = (one(self)?, Vec::new());
+        while let Some(sign) = signs.chars().find(|sign| self.rest.starts_with(*sign)) {
+            self.rest = self.rest[1..].trim_start();
+            steps.push((sign, one(self)?));
+        }
+        Ok(match steps.is_empty() {
+            true => first,
+            false => Expr::Reckon(Box::new(first), steps),
         })
     }
 
     fn value(&mut self) -> Parsed {
-        if self.rest.starts_with('"') {
-            return self.text().map(Expr::Text);
+        if let Some(literal) = self.literal()? {
+            return Ok(Expr::Literal(literal));
         }
-        let sign = if self.eat("-") { "-" } else { "" };
+        if self.eat("[") {
+            let all = self.list("]")?;
+            self.listed += all
+                .iter()
+                .filter(|it| !matches!(it, Expr::Literal(_)))
+                .count();
+            return match self.listed {
+                ..=MOST_LISTED => Ok(Expr::List(all)),
+                _ => Err(format!(
+                    "its lists have more than {MOST_LISTED} values that are no texts or numbers"
+                )),
+            };
+        }
         let word = self.word();
         self.eat(word);
-        if !sign.is_empty() || word.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
-            let number = format!("{sign}{word}");
-            let read = number
-                .parse()
-                .map(Expr::Int)
-                .or_else(|_| number.parse().map(Expr::Float));
-            return read.map_err(|_| format!("`{number}` is no number"));
-        }
         if self.eat("(") {
-            let inner = if word.is_empty() {
-                self.any()?
-            } else {
-                self.call(word)?
-            };
-            return self.expect(")").map(|()| inner);
+            return self.call(word);
         }
         match word {
             "" => Err(self.expected("a value")),
-            "nil" => Ok(Expr::Nil),
-            "true" | "false" => Ok(Expr::Bool(word == "true")),
-            _ => constant(word).map_or_else(|| self.path(word).map(Expr::Path), Ok),
+            "nil" => Ok(Expr::Literal(Value::Nil)),
+            "true" | "false" => Ok(Test::Is(Expr::Literal(Value::Bool(word == "true"))).into()),
+            _ => constant(word).map_or_else(|| self.path(word), Ok),
         }
     }
 
-    /// What stands between the parentheses.
-    fn call(&mut self, function: &str) -> Parsed {
-        match function {
-            "IsRootSpan" => Ok(Expr::Path(Path::IsRoot)),
+    /// A text or a number, if one comes next.
+    fn literal(&mut self) -> Result<Option<Value<'static>>, String> {
+        if self.rest.starts_with('"') {
+            return Ok(Some(self.text()?.into()));
+        }
+        let (sign, word) = (if self.eat("-") { "-" } else { "" }, self.word());
+        if sign.is_empty() && !word.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
+            return Ok(None);
+        }
+        self.eat(word);
+        let number = format!("{sign}{word}");
+        let read = number.parse().map(Value::Int);
+        let read = read.or_else(|_| number.parse().map(Value::Float));
+        read.map(Some)
+            .map_err(|_| format!("`{number}` is no number"))
+    }
+
+    /// Values with commas between them, and what ends them.
+    fn list(&mut self, end: &str) -> Result<Vec<Expr>, String> {
+        let mut all = Vec::new();
+        while !self.eat(end) {
+            if !all.is_empty() && !self.eat(",") {
+                return Err(self.expected(&format!("`,` or `{end}`")));
+            }
+            all.push(self.any()?);
+        }
+        Ok(all)
+    }
+
+    /// What follows an opening parenthesis, with or without a function before it.
+    fn call(&mut self, name: &str) -> Parsed {
+        let expr = match name {
+            "" => self.any()?,
+            "IsRootSpan" => Test::Is(Expr::Field(is_root)).into(),
             "Duration" => {
                 let text = self.text()?;
                 let nanos = takt_traceql::parse_duration(&text);
-                nanos
-                    .map(Expr::Int)
-                    .ok_or_else(|| format!("`{text}` is no duration"))
+                Expr::Literal(Value::Int(
+                    nanos.ok_or_else(|| format!("`{text}` is no duration"))?,
+                ))
             }
-            "IsMatch" | "HasPrefix" | "HasSuffix" => {
+            "IsMatch" => {
                 let target = self.any()?;
                 self.expect(",")?;
-                let text = match (function, self.text()?) {
-                    ("HasPrefix", text) => format!("^{}", regex::escape(&text)),
-                    ("HasSuffix", text) => format!("{}$", regex::escape(&text)),
-                    (_, text) => text,
-                };
-                Ok(Expr::IsMatch(Box::new(target), pattern(&text)?))
+                Test::IsMatch(target, pattern(&self.text()?)?).into()
             }
-            _ => Err(format!(
-                "`{function}` is none of the functions IsMatch, HasPrefix, HasSuffix, IsRootSpan, Duration"
-            )),
-        }
+            _ => return self.converter(name),
+        };
+        self.expect(")").map(|()| expr)
     }
 
-    fn path(&mut self, word: &str) -> Result<Path, String> {
-        let (context, name) = match word.strip_prefix("span.") {
-            Some(name) => (Context::Span, name),
-            None if self.context == Context::Event => {
-                (Context::Event, word.trim_start_matches("spanevent."))
-            }
-            None => (Context::Span, word),
+    fn converter(&mut self, name: &str) -> Parsed {
+        let known = || PREDICATES.iter().chain(CONVERTERS);
+        let Some(function @ (_, takes, _)) = known().find(|(own, ..)| *own == name) else {
+            let known: Vec<_> = known().map(|(name, ..)| *name).collect();
+            return Err(format!(
+                "`{name}` is none of the functions IsMatch, IsRootSpan, Duration, {}",
+                known.join(", ")
+            ));
         };
-        Ok(match (context, name) {
-            (_, "resource.attributes") => Path::Resource(self.key()?),
-            (_, "instrumentation_scope.name" | "scope.name") => Path::ScopeName,
-            (Context::Event, "name") => Path::EventName,
-            (Context::Event, "attributes") => Path::EventAttribute(self.key()?),
-            (Context::Span, "name") => Path::Name,
-            (Context::Span, "attributes") => Path::Attribute(self.key()?),
-            (Context::Span, "trace_state") => Path::State(self.key()?),
-            (Context::Span, "kind") => Path::Kind,
-            (Context::Span, "status.code") => Path::Status,
-            (Context::Span, "status.message") => Path::Message,
-            (Context::Span, "start_time" | "start_time_unix_nano") => Path::Start,
-            (Context::Span, "end_time" | "end_time_unix_nano") => Path::End,
-            _ => {
-                return Err(format!(
-                    "`{word}` is none of the paths name, attributes, resource.attributes, scope.name, and of spans kind, status.code, \
-                     status.message, start_time, end_time, trace_state"
-                ));
-            }
+        let arguments = self.list(")")?;
+        if arguments.len() != *takes {
+            return Err(format!(
+                "`{name}` has {} arguments, and takes {takes}",
+                arguments.len()
+            ));
+        }
+        let call = Expr::Convert(function, arguments);
+        Ok(match PREDICATES.iter().any(|(own, ..)| *own == name) {
+            true => Test::Is(call).into(),
+            false => call,
         })
     }
 
-    fn key(&mut self) -> Result<String, String> {
-        self.expect("[")?;
-        let key = self.text()?;
-        self.expect("]").map(|()| key)
+    fn path(&mut self, word: &str) -> Parsed {
+        let is_of_event = self.context == Context::Event;
+        let name = match word.split_once('.') {
+            Some(("instrumentation_scope", name)) => format!("scope.{name}"),
+            Some(("span" | "resource" | "scope" | "spanevent", _)) => word.to_owned(),
+            _ if is_of_event => format!("spanevent.{word}"),
+            _ => format!("span.{word}"),
+        };
+        let is_known = |own: &str| is_of_event || !own.starts_with("spanevent.");
+        let is_it = |own: &str| own == name && is_known(own);
+        if let Some((_, table)) = TABLES.iter().find(|(own, _)| is_it(own))
+            && self.eat("[")
+        {
+            let (key, mut keys) = (self.text()?, Vec::new());
+            self.expect("]")?;
+            while self.eat("[") {
+                keys.push(
+                    self.literal()?
+                        .ok_or_else(|| self.expected("a key or a place"))?,
+                );
+                self.expect("]")?;
+            }
+            return Ok(Expr::Lookup(*table, key, keys));
+        }
+        let field = FIELDS.iter().find(|(own, _)| is_it(own));
+        field.map(|(_, field)| Expr::Field(*field)).ok_or_else(|| {
+            let tables = TABLES.iter().map(|(own, _)| format!("{own}[\"…\"]"));
+            let all = tables.chain(FIELDS.iter().map(|(own, _)| (*own).to_owned()));
+            let known: Vec<_> = all.filter(|own| is_known(own)).collect();
+            format!("`{word}` is none of the paths {}", known.join(", "))
+        })
     }
 
     fn text(&mut self) -> Result<String, String> {
@@ -231,21 +288,8 @@ impl<'a> Parser<'a> {
 
 fn boolean(expr: Expr) -> Parsed {
     match expr {
-        Expr::Bool(_)
-        | Expr::Path(Path::IsRoot)
-        | Expr::Compare(..)
-        | Expr::IsMatch(..)
-        | Expr::Not(_)
-        | Expr::All(_)
-        | Expr::Any(_) => Ok(expr),
-        Expr::Nil
-        | Expr::Int(_)
-        | Expr::Float(_)
-        | Expr::Text(_)
-        | Expr::Path(_)
-        | Expr::Minus(_) => {
-            Err("a value stands where a condition should: compare it with something".to_owned())
-        }
+        Expr::Test(_) => Ok(expr),
+        _ => Err("a value stands where a condition should: compare it with something".to_owned()),
     }
 }
 
@@ -258,5 +302,5 @@ fn constant(word: &str) -> Option<Expr> {
     let (number, _) = (0..)
         .zip(names)
         .find(|(_, known)| known.eq_ignore_ascii_case(name))?;
-    Some(Expr::Int(number))
+    Some(Expr::Literal(Value::Int(number)))
 }

@@ -1,5 +1,7 @@
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, InstrumentationScope, KeyValue, any_value::Value,
+};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 use prost::Message as _;
@@ -54,6 +56,10 @@ pub(crate) fn policies(set: &[PolicySpec]) -> Policies {
 
 /// Spans of one resource, of the service `shop`.
 pub(crate) fn columns(spans: Vec<Span>) -> SpanColumns {
+    columns_of(None, spans)
+}
+
+fn columns_of(scope: Option<InstrumentationScope>, spans: Vec<Span>) -> SpanColumns {
     let request = ExportTraceServiceRequest {
         resource_spans: vec![ResourceSpans {
             resource: Some(Resource {
@@ -61,6 +67,7 @@ pub(crate) fn columns(spans: Vec<Span>) -> SpanColumns {
                 ..Resource::default()
             }),
             scope_spans: vec![ScopeSpans {
+                scope,
                 spans,
                 ..ScopeSpans::default()
             }],

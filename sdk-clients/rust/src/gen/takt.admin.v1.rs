@@ -891,7 +891,7 @@ pub struct ListRecommendationsResponse {
     /// The most pressing first.
     #[prost(message, repeated, tag = "1")]
     pub recommendations: ::prost::alloc::vec::Vec<Recommendation>,
-    /// What was looked at: the traces of the last day, kept and dropped; of very many, the newest.
+    /// The traces of the last day, kept and dropped. Of very many, all counts are estimated from stretches all over it.
     #[prost(message, optional, tag = "2")]
     pub seen: ::core::option::Option<TraceCounts>,
     /// What the policies of now would keep of that, if they began with nothing learned.

@@ -1,11 +1,12 @@
 //! Two samplers, then five, then two, while they are killed and paused: over Kafka, where they also lag and the ring grows, or as a
 //! cluster with nothing but a bucket.
 //!
-//! After every fifth kill and each other fault every trace is kept, dropped, refused or waiting; while no sampler runs, answers say each minute that they
-//! cannot tell. At the end the traces are kept that would
-//! have been without faults, each with all its spans, and each span counts once.
+//! After every fifth kill, each other fault and each minute in which no sampler runs, every trace is kept, dropped, refused or waiting. At the end
+//! the traces are kept that would have been without faults, each with all its spans, and each span counts once.
 
+mod bursts;
 mod traffic;
+mod unread;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +17,8 @@ use takt_testkit::{Broker, Bucket, Cluster, Deployment, Server, Signal, eventual
 use tokio::time::sleep;
 
 use crate::random::Random;
-use traffic::{POLICIES, Traffic};
+use traffic::{POLICIES, Traffic, found};
+use unread::Unread;
 
 const MORE: &str = "  max_memory: 512MiB
 compaction: { enabled: false }
@@ -75,7 +77,7 @@ async fn over_kafka(jars: &Path, dir: &Path, arguments: &Arguments) -> anyhow::R
     let faults = async {
         trial.harm(arguments.kills).await?;
         trial
-            .lag(Duration::from_secs(arguments.lag_seconds))
+            .lag(&brokers[0], Duration::from_secs(arguments.lag_seconds))
             .await?;
         traffic.leave_out_kinds().await;
         deployment.scale(&door, Some(2 * PARTITIONS))?;
@@ -201,16 +203,16 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    async fn lag(&mut self, long: Duration) -> anyhow::Result<()> {
+    async fn lag(&mut self, broker: &Broker, long: Duration) -> anyhow::Result<()> {
+        // What samplers have dropped lately is found only through them.
+        let (mut unread, client) = (Unread::from_now(&broker.address())?, self.door.client());
+        let dropped = found(&client, "work", true).await?;
         self.samplers.iter_mut().try_for_each(Server::kill)?;
         let minutes = u32::try_from(long.as_secs().div_ceil(60))?;
         for _ in 0..minutes {
             sleep(long / minutes).await;
-            let last = self.traffic.explain_last(&self.door.client()).await?;
-            ensure!(
-                last["missing"].is_array(),
-                "nothing says that no sampler runs: {last}"
-            );
+            let sum = self.traffic.account_unread(&client, &dropped, &mut unread);
+            println!("without samplers: {}", sum.await?);
         }
         self.samplers.iter_mut().try_for_each(Server::spawn)?;
         self.account(&format!("a lag of {long:?}")).await

@@ -1,5 +1,6 @@
 //! Conditions in TraceQL and OTTL.
 
+use opentelemetry_proto::tonic::common::v1::{ArrayValue, KeyValueList};
 use opentelemetry_proto::tonic::trace::v1::span::Event;
 use proptest::prelude::*;
 use takt_stored::{OttlConditionRule, TraceqlRule};
@@ -75,6 +76,60 @@ fn conditions_mean_what_they_mean_elsewhere() {
 }
 
 #[test]
+fn ottl_holds_and_fails_as_in_the_collector() {
+    let text = |text: &str| Value::StringValue(text.into());
+    let values = [text("a"), Value::IntValue(3)].map(|value| AnyValue { value: Some(value) });
+    let pairs = vec![attribute("k", Value::IntValue(1))];
+    let span = Span {
+        span_id: vec![0xab; 8],
+        parent_span_id: Vec::new(),
+        trace_state: "a=b".into(),
+        name: "GET /".into(),
+        kind: 2,
+        start_time_unix_nano: 5000 * MILLI,
+        end_time_unix_nano: 6500 * MILLI,
+        attributes: vec![
+            attribute("text", text("Héllo")),
+            attribute("digits", text("42")),
+            attribute("int", Value::IntValue(7)),
+            attribute("float", Value::DoubleValue(2.5)),
+            attribute("flag", Value::BoolValue(true)),
+            attribute(
+                "list",
+                Value::ArrayValue(ArrayValue {
+                    values: values.into(),
+                }),
+            ),
+            attribute("map", Value::KvlistValue(KeyValueList { values: pairs })),
+        ],
+        events: vec![Event::default()],
+        ..span(1)
+    };
+    let scope = InstrumentationScope {
+        version: "1.0".into(),
+        attributes: vec![attribute("k", text("v"))],
+        ..InstrumentationScope::default()
+    };
+    let columns = columns_of(Some(scope), vec![span]);
+    let holds = |text: &str| {
+        let condition = crate::ottl::parse(text, crate::ottl::Context::Span);
+        condition.unwrap().holds(&columns, 0)
+    };
+    for line in include_str!("ottl.txt")
+        .lines()
+        .filter(|it| !it.starts_with('#'))
+    {
+        let (wanted, text) = line.split_once(' ').unwrap();
+        let both = (holds(text), holds(&format!("not ({text})")));
+        assert_eq!(both, (wanted == "true", wanted == "false"), "{line}");
+    }
+    let doubled = (0..6).fold("name".to_owned(), |inner, _| {
+        format!("Concat([{}], {inner})", ["1"; 100].join(","))
+    });
+    assert!(!holds(&format!("Len({doubled}) > 0")), "terabytes");
+}
+
+#[test]
 fn what_cannot_be_asked_is_refused_with_the_reason() {
     for (spec, why) in [
         (traceql("{ } >> { }"), "each span as it comes"),
@@ -86,7 +141,14 @@ fn what_cannot_be_asked_is_refused_with_the_reason() {
         (ottl("name = 1"), "expected a comparison"),
         (ottl("name"), "compare it"),
         (ottl("title == 1"), "`title` is none of the paths"),
-        (ottl("Len(name) > 1"), "`Len` is none of the functions"),
+        (ottl("spanevent.name == 1"), "is none of the paths"),
+        (ottl("MD5(name) > 1"), "`MD5` is none of the functions"),
+        (ottl("Len() > 1"), "has 0 arguments, and takes 1"),
+        (
+            ottl(&format!("[{}] == 1", ["name"; 33].join(","))),
+            "more than 32 values",
+        ),
+        (ottl(&"[".repeat(100_000)), "nested more than"),
         (ottl(&"(".repeat(100_000)), "nested more than"),
     ] {
         let told = check(&spec).unwrap_err();
@@ -96,7 +158,7 @@ fn what_cannot_be_asked_is_refused_with_the_reason() {
 
 proptest! {
     #[test]
-    fn no_text_brings_down_who_reads_it(text in r#"(name|not|and|IsMatch|attributes|true|==|[-()\[\]",\\ 1.é]){0,12}"#) {
+    fn no_text_brings_down_who_reads_it(text in r#"(name|not|and|IsMatch|Len|Substring|attributes|true|==|[-+*/()\[\]",\\ 1.é]){0,12}"#) {
         if check(&ottl(&text)).is_ok() {
             decide(&[ottl(&text)], shop());
         }

@@ -13,11 +13,13 @@ use takt_policy::shards::{partition_of, shard_of_trace};
 use takt_testkit::{Client, Server, eventually};
 use tokio::time::sleep;
 
-use super::SOON;
+use super::unread::Unread;
+use super::{SOON, bursts};
 use crate::random::Random;
 use crate::server::writer::{attribute, request_of};
 
-pub(super) const POLICIES: [(&str, &str); 3] = [
+pub(super) const POLICIES: [(&str, &str); 4] = [
+    bursts::POLICY,
     ("errors", "{status_code: {status_codes: [ERROR]}}"),
     ("quarter", "{probabilistic: {share: 25%}}"),
     ("first", "{and: {policies: [{numeric_attribute: {key: kind, min_value: 1}},
@@ -33,9 +35,11 @@ const JOB: u64 = 28;
 /// Traces that are not found are asked about one by one, once they are no more than so many.
 const MOST_WAITING: u64 = 400;
 /// Seconds since the Unix epoch.
-const START: u64 = 1_700_000_000;
+pub(super) const START: u64 = 1_700_000_000;
 /// So many traces in a row are of one kind.
 const OF_A_KIND: u64 = 300;
+/// While traces have kinds, so many ticks are between two bursts.
+const BURST_EVERY: u64 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
@@ -46,9 +50,10 @@ pub(super) struct Traffic {
     /// Each of these has a sampler of its own, which keeps the first trace of each kind. Traces from some number on have no kind.
     partitions: Vec<u32>,
     with_kind: Cell<u64>,
+    bursts: Cell<u64>,
 }
 
-fn id(number: u64) -> TraceId {
+pub(super) fn id(number: u64) -> TraceId {
     TraceId((u128::from(number + 1) << 64 | u128::from(Random::new(number).next())).to_be_bytes())
 }
 
@@ -78,7 +83,11 @@ fn failing(number: u64) -> Option<u64> {
 
 /// For an error, or as one of the quarter.
 fn is_kept_anyway(number: u64) -> bool {
-    failing(number).is_some() || id(number).0[9] >= 0xc0
+    failing(number).is_some() || is_in_quarter(id(number))
+}
+
+pub(super) fn is_in_quarter(id: TraceId) -> bool {
+    id.0[9] >= 0xc0
 }
 
 impl Traffic {
@@ -167,7 +176,11 @@ impl Traffic {
             let spans =
                 spans.filter(|(number, span)| number / TRACES + delay(*number, *span) == tick);
             let spans = spans.map(|(number, span)| self.span(number, span));
-            let request = request_of(spans.collect());
+            let mut spans: Vec<_> = spans.collect();
+            if tick.is_multiple_of(BURST_EVERY) && tick * TRACES < self.with_kind.get() {
+                spans.extend(bursts::spans(self.bursts.replace(tick / BURST_EVERY + 1)));
+            }
+            let request = request_of(spans);
             eventually(SOON, || async {
                 Ok(sender.clone().send(request.clone()).await?)
             })
@@ -178,42 +191,55 @@ impl Traffic {
         Ok(())
     }
 
-    pub(super) async fn explain_last(&self, client: &Client) -> anyhow::Result<Value> {
-        explain(client, self.ticks.get().saturating_sub(1) * TRACES).await
-    }
-
-    /// Finds every trace that was sent so far. The last one that was refused stands for all of those: only so many are remembered.
+    /// Finds every trace that was sent so far.
     pub(super) async fn account(&self, client: &Client) -> anyhow::Result<String> {
         sleep(TICK).await;
         let sent = self.begun();
-        let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
+        let (kept, dropped) = (
+            found(client, "work", false).await?,
+            found(client, "work", true).await?,
+        );
         let found = (kept.len() + dropped.len()) as u64;
         ensure!(
             found + sent / 50 + MOST_WAITING > sent,
             "{found} of {sent} traces are found"
         );
-        let mut sums = BTreeMap::<String, u64>::new();
-        for number in 0..sent {
-            let outcome = match id(number) {
-                id if kept.contains_key(&id) => "kept".into(),
-                id if dropped.contains_key(&id) => "dropped".into(),
-                _ if is_refused(number) && number + 50 < sent => "refused".into(),
-                _ => explain(client, number).await?["outcome"].take(),
-            };
-            let outcome = outcome.as_str().unwrap_or("unknown");
-            ensure!(
-                outcome != "unknown" && is_refused(number) == (outcome == "refused"),
-                "trace {} is {outcome}",
-                id(number)
-            );
-            *sums.entry(outcome.to_owned()).or_default() += 1;
-        }
-        Ok(format!("{sent} traces are {sums:?}"))
+        sum(client, sent, |id| match id {
+            _ if kept.contains_key(id) => Some("kept"),
+            _ => dropped.contains_key(id).then_some("dropped"),
+        })
+        .await
+    }
+
+    /// The same while no sampler runs. Answers then say that they cannot tell what waits.
+    pub(super) async fn account_unread(
+        &self,
+        client: &Client,
+        dropped: &BTreeMap<TraceId, u64>,
+        unread: &mut Unread,
+    ) -> anyhow::Result<String> {
+        let sent = self.begun();
+        let last = explain(client, sent).await?;
+        ensure!(
+            last["missing"].is_array(),
+            "nothing says that no sampler runs: {last}"
+        );
+        tokio::time::timeout(SOON, unread.read()).await??;
+        let kept = found(client, "work", false).await?;
+        sum(client, sent, |id| match id {
+            _ if kept.contains_key(id) => Some("kept"),
+            _ if dropped.contains_key(id) => Some("dropped"),
+            _ => unread.traces.contains(id).then_some("waiting"),
+        })
+        .await
     }
 
     async fn check(&self, client: &Client) -> anyhow::Result<String> {
         sleep(4 * TICK).await;
-        let (kept, dropped) = (found(client, false).await?, found(client, true).await?);
+        let (kept, dropped) = (
+            found(client, "work", false).await?,
+            found(client, "work", true).await?,
+        );
         let (mut examples, mut firsts, mut mended, mut revived) = (BTreeMap::new(), 0, 0, 0);
         for number in (0..self.whole()).filter(|number| !is_refused(*number)) {
             let id = id(number);
@@ -264,16 +290,57 @@ impl Traffic {
             mended > 0,
             "no trace was judged in two parts, so this has shown too little"
         );
+        let (bursts, alone) = (
+            self.bursts.get(),
+            bursts::check(client, self.bursts.get(), &self.partitions).await?,
+        );
         Ok(format!(
-            "{} of {} traces are kept, as without faults, each whole: {firsts} as the first of their kind, {mended} after a part was dropped, {revived} of those for a late span; weighed, spans count as {weighed:.3} of those that came",
+            "{} of {} traces are kept, as without faults, each whole: {firsts} as the first of their kind, {mended} after a part was dropped, {revived} of those for a late span; weighed, spans count as {weighed:.3} of those that came; of {bursts} bursts a budget has kept {alone} traces, the same as without faults",
             kept.len(),
             self.whole()
         ))
     }
 }
 
+/// How many of the first traces have each outcome; the decision index is asked about those that are not `known`.
+async fn sum(
+    client: &Client,
+    sent: u64,
+    known: impl Fn(&TraceId) -> Option<&'static str>,
+) -> anyhow::Result<String> {
+    let (mut sums, mut others) = (BTreeMap::<String, u64>::new(), Vec::new());
+    for number in 0..sent {
+        match known(&id(number)) {
+            Some(outcome) => *sums.entry(outcome.to_owned()).or_default() += 1,
+            None => others.push(number),
+        }
+    }
+    for numbers in others.chunks(100) {
+        let ids: Vec<_> = numbers.iter().map(|it| id(*it).to_string()).collect();
+        let told = client
+            .get(&format!("/api/sampling/decisions?ids={}", ids.join(",")))
+            .await?
+            .json()?;
+        for (at, number) in numbers.iter().enumerate() {
+            let outcome = told["traces"][at]["outcome"].as_str().unwrap_or("unknown");
+            ensure!(
+                outcome != "unknown" && is_refused(*number) == (outcome == "refused"),
+                "trace {} is {outcome}",
+                ids[at]
+            );
+            *sums.entry(outcome.to_owned()).or_default() += 1;
+        }
+    }
+    let refused = sums.get("refused").copied().unwrap_or(0);
+    ensure!(
+        refused == sent / 50,
+        "{refused} of {sent} traces are refused"
+    );
+    Ok(format!("{sent} traces are {sums:?}"))
+}
+
 async fn count(client: &Client, weighed: bool) -> anyhow::Result<f64> {
-    let query = format!("{{ }} | count_over_time() with (extrapolate={weighed})");
+    let query = format!("{{ name = \"work\" }} | count_over_time() with (extrapolate={weighed})");
     let (start, end) = (START.to_string(), (START + 3600).to_string());
     let asked = [("q", &*query), ("start", &start), ("end", &end)];
     let count = client
@@ -290,10 +357,18 @@ async fn explain(client: &Client, number: u64) -> anyhow::Result<Value> {
         .json()
 }
 
-/// How many spans each trace has in one of the two places.
-async fn found(client: &Client, dropped: bool) -> anyhow::Result<BTreeMap<TraceId, u64>> {
+/// How many spans each trace of a name has in one of the two places.
+pub(super) async fn found(
+    client: &Client,
+    name: &str,
+    dropped: bool,
+) -> anyhow::Result<BTreeMap<TraceId, u64>> {
     let traces = client
-        .search(&format!("{{ }} with (dropped={dropped})"), 1_000_000, 1)
+        .search(
+            &format!("{{ name = \"{name}\" }} with (dropped={dropped})"),
+            1_000_000,
+            1,
+        )
         .await?;
     let traces = traces.iter().map(|trace| {
         let id = TraceId::parse(trace["traceID"].as_str().context("an id")?)?;

@@ -2010,7 +2010,7 @@ type ListRecommendationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The most pressing first.
 	Recommendations []*Recommendation `protobuf:"bytes,1,rep,name=recommendations,proto3" json:"recommendations,omitempty"`
-	// What was looked at: the traces of the last day, kept and dropped; of very many, the newest.
+	// The traces of the last day, kept and dropped. Of very many, all counts are estimated from stretches all over it.
 	Seen *TraceCounts `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
 	// What the policies of now would keep of that, if they began with nothing learned.
 	Kept          *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`

@@ -2709,7 +2709,7 @@ func (x *BytesLimitingRule) GetBurstCapacity() uint64 {
 // Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
 type OttlConditionRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What an error while evaluating comes to. What Takt takes of the language has none.
+	// What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
 	ErrorMode OttlErrorMode `protobuf:"varint,1,opt,name=error_mode,json=errorMode,proto3,enum=takt.control.log.v1.OttlErrorMode" json:"error_mode,omitempty"`
 	// Conditions on spans, any of which is enough.
 	Span []string `protobuf:"bytes,2,rep,name=span,proto3" json:"span,omitempty"`

@@ -990,7 +990,7 @@ export type ListRecommendationsResponse = Message<"takt.admin.v1.ListRecommendat
   recommendations: Recommendation[];
 
   /**
-   * What was looked at: the traces of the last day, kept and dropped; of very many, the newest.
+   * The traces of the last day, kept and dropped. Of very many, all counts are estimated from stretches all over it.
    *
    * @generated from field: takt.admin.v1.TraceCounts seen = 2;
    */

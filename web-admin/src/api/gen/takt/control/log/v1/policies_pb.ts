@@ -1037,7 +1037,7 @@ export const BytesLimitingRuleSchema: GenMessage<BytesLimitingRule> = /*@__PURE_
  */
 export type OttlConditionRule = Message<"takt.control.log.v1.OttlConditionRule"> & {
   /**
-   * What an error while evaluating comes to. What Takt takes of the language has none.
+   * What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
    *
    * @generated from field: takt.control.log.v1.OttlErrorMode error_mode = 1;
    */

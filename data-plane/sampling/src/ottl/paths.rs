@@ -1,0 +1,154 @@
+//! What conditions can ask of a span and its events.
+
+use takt_model::KINDS;
+use takt_policy::trace_state;
+use takt_trace::{SpanColumns, Sparse};
+
+use super::value::Value::{self, Int, List, Opaque};
+use crate::span::state;
+
+/// A span, and one of its events if that is the context.
+#[derive(Clone, Copy)]
+pub(super) struct At<'a> {
+    pub(super) columns: &'a SpanColumns,
+    pub(super) row: u32,
+    pub(super) event: u32,
+}
+
+pub(super) type Field = for<'a> fn(At<'a>) -> Value<'a>;
+/// One that has a key behind it: `attributes["a"]`.
+pub(super) type Table = for<'a> fn(At<'a>, &str) -> Value<'a>;
+
+/// By their whole names.
+pub(super) const FIELDS: &[(&str, Field)] = &[
+    ("span.name", |at| {
+        at.columns.names.text(at.of(&at.columns.name)).into()
+    }),
+    ("span.kind", |at| Int(at.of(&at.columns.kind).into())),
+    ("span.kind.string", |at| {
+        let (first, rest) = at.kind().split_at(1);
+        (first.to_uppercase() + rest).into()
+    }),
+    ("span.kind.deprecated_string", |at| {
+        format!("SPAN_KIND_{}", at.kind().to_uppercase()).into()
+    }),
+    ("span.status.code", |at| {
+        Int(at.of(&at.columns.status).into())
+    }),
+    ("span.status.message", |at| {
+        let code = at.columns.status_message.get(at.row);
+        code.map_or("", |code| at.columns.messages.text(code))
+            .into()
+    }),
+    ("span.start_time", start),
+    ("span.start_time_unix_nano", start),
+    ("span.end_time", end),
+    ("span.end_time_unix_nano", end),
+    ("span.trace_id.string", |at| {
+        at.columns.traces.id[at.of(&at.columns.trace) as usize]
+            .to_string()
+            .into()
+    }),
+    ("span.span_id.string", |at| {
+        at.of(&at.columns.span_id).to_string().into()
+    }),
+    ("span.parent_span_id.string", |at| {
+        at.of(&at.columns.parent_id).to_string().into()
+    }),
+    ("span.trace_state", |at| state(at.columns, at.row).into()),
+    ("span.flags", |at| at.count(&at.columns.flags)),
+    ("span.events", |at| {
+        List(vec![Opaque; at.columns.events_of(at.row).len()])
+    }),
+    ("span.links", |at| {
+        List(vec![Opaque; at.columns.links_of(at.row).len()])
+    }),
+    ("span.dropped_attributes_count", |at| {
+        at.count(&at.columns.dropped_attributes)
+    }),
+    ("span.dropped_events_count", |at| {
+        at.count(&at.columns.dropped_events)
+    }),
+    ("span.dropped_links_count", |at| {
+        at.count(&at.columns.dropped_links)
+    }),
+    ("scope.name", |at| {
+        let scopes = &at.columns.scopes;
+        scopes
+            .names
+            .text(scopes.name[at.of(&at.columns.scope) as usize])
+            .into()
+    }),
+    ("scope.version", |at| {
+        let scopes = &at.columns.scopes;
+        scopes
+            .versions
+            .text(scopes.version[at.of(&at.columns.scope) as usize])
+            .into()
+    }),
+    ("spanevent.name", |at| {
+        let events = &at.columns.events;
+        events.names.text(events.name[at.event as usize]).into()
+    }),
+    ("spanevent.time", time),
+    ("spanevent.time_unix_nano", time),
+];
+
+pub(super) const TABLES: &[(&str, Table)] = &[
+    ("span.attributes", |at, key| {
+        at.columns.attrs.get(at.row, key).into()
+    }),
+    ("span.trace_state", |at, key| {
+        trace_state::member(state(at.columns, at.row), key)
+            .unwrap_or_default()
+            .into()
+    }),
+    ("resource.attributes", |at, key| {
+        at.columns
+            .resources
+            .attrs
+            .get(at.of(&at.columns.resource), key)
+            .into()
+    }),
+    ("scope.attributes", |at, key| {
+        at.columns
+            .scopes
+            .attrs
+            .get(at.of(&at.columns.scope), key)
+            .into()
+    }),
+    ("spanevent.attributes", |at, key| {
+        at.columns.events.attrs.get(at.event, key).into()
+    }),
+];
+
+impl At<'_> {
+    fn of<T: Copy>(self, column: &[T]) -> T {
+        column[self.row as usize]
+    }
+
+    fn count(self, column: &Sparse<u32>) -> Value<'static> {
+        Int(column.get(self.row).unwrap_or(0).into())
+    }
+
+    fn kind(self) -> &'static str {
+        let kind = KINDS.get(usize::from(self.of(&self.columns.kind)));
+        kind.unwrap_or(&KINDS[0])
+    }
+}
+
+pub(super) fn is_root(at: At<'_>) -> Value<'_> {
+    Value::Bool(at.of(&at.columns.parent_id).is_zero())
+}
+
+fn start(at: At<'_>) -> Value<'_> {
+    Int(at.of(&at.columns.start).cast_signed())
+}
+
+fn end(at: At<'_>) -> Value<'_> {
+    Int(at.columns.end(at.row).cast_signed())
+}
+
+fn time(at: At<'_>) -> Value<'_> {
+    Int(at.columns.events.time[at.event as usize].cast_signed())
+}

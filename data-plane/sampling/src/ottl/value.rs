@@ -1,0 +1,167 @@
+//! Values, and how they compare and are reckoned with. Times and durations are nanoseconds.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value as Any};
+use prost::Message as _;
+use serde_json::Value as Json;
+use takt_trace::ValueRef;
+
+use crate::matching::as_float;
+
+/// No larger list or map is looked into, and no converter makes a longer text: within each other they could double it again and again.
+pub(super) const MOST_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Clone)]
+pub(super) enum Value<'a> {
+    Nil,
+    Bool(bool),
+    Int(i64),
+    Float(f64),
+    Text(Cow<'a, str>),
+    List(Vec<Value<'a>>),
+    Map(Vec<(String, Value<'a>)>),
+    /// Bytes, an event or a link: it is there, and nothing more can be asked of it.
+    Opaque,
+}
+
+impl<'a> From<&'a str> for Value<'a> {
+    fn from(text: &'a str) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+impl From<String> for Value<'_> {
+    fn from(text: String) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+impl<'a> From<Option<ValueRef<'a>>> for Value<'a> {
+    fn from(attribute: Option<ValueRef<'a>>) -> Self {
+        match attribute {
+            None => Self::Nil,
+            Some(ValueRef::Bool(flag)) => Self::Bool(flag),
+            Some(ValueRef::Int(number)) => Self::Int(number),
+            Some(ValueRef::Float(number)) => Self::Float(number),
+            Some(ValueRef::String(text)) => text.into(),
+            Some(ValueRef::Other(bytes)) if bytes.len() > MOST_BYTES => Self::Opaque,
+            Some(ValueRef::Other(bytes)) => {
+                AnyValue::decode(bytes).map_or(Self::Opaque, Self::from)
+            }
+        }
+    }
+}
+
+impl From<AnyValue> for Value<'_> {
+    fn from(any: AnyValue) -> Self {
+        match any.value {
+            None => Self::Nil,
+            Some(Any::BoolValue(flag)) => Self::Bool(flag),
+            Some(Any::IntValue(number)) => Self::Int(number),
+            Some(Any::DoubleValue(number)) => Self::Float(number),
+            Some(Any::StringValue(text)) => text.into(),
+            Some(Any::ArrayValue(list)) => {
+                Self::List(list.values.into_iter().map(Self::from).collect())
+            }
+            Some(Any::KvlistValue(map)) => {
+                let pairs = map.values.into_iter();
+                Self::Map(
+                    pairs
+                        .map(|it| (it.key, it.value.unwrap_or_default().into()))
+                        .collect(),
+                )
+            }
+            Some(_) => Self::Opaque,
+        }
+    }
+}
+
+impl<'a> Value<'a> {
+    /// The same without a copy of its text.
+    pub(super) fn borrowed(&'a self) -> Self {
+        match self {
+            Self::Text(text) => (**text).into(),
+            other => other.clone(),
+        }
+    }
+
+    pub(super) fn number(&self) -> Option<f64> {
+        match self {
+            Self::Int(number) => Some(as_float(*number)),
+            Self::Float(number) => Some(*number),
+            _ => None,
+        }
+    }
+
+    /// Lists and maps as JSON.
+    pub(super) fn text(&self) -> Option<Cow<'_, str>> {
+        Some(match self {
+            Self::Nil | Self::Opaque => return None,
+            Self::Text(text) => Cow::Borrowed(text),
+            Self::Float(number) => number.to_string().into(),
+            other => other.json().to_string().into(),
+        })
+    }
+
+    fn json(&self) -> Json {
+        match self {
+            Self::Nil | Self::Opaque => Json::Null,
+            Self::Bool(flag) => (*flag).into(),
+            Self::Int(number) => (*number).into(),
+            Self::Float(number) => (*number).into(),
+            Self::Text(text) => (**text).into(),
+            Self::List(all) => all.iter().map(Self::json).collect(),
+            Self::Map(all) => all.iter().map(|(key, it)| (key, it.json())).collect(),
+        }
+    }
+
+    /// Numbers compare with numbers, and otherwise what has different types is unequal.
+    pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
+        match (self, other) {
+            (Self::Nil, Self::Nil) => Some(Ordering::Equal),
+            (Self::Int(left), Self::Int(right)) => Some(left.cmp(right)),
+            (Self::Text(left), Self::Text(right)) => Some(left.cmp(right)),
+            (Self::Bool(left), Self::Bool(right)) => Some(left.cmp(right)),
+            (Self::List(_), Self::List(_)) | (Self::Map(_), Self::Map(_)) => {
+                (self.json() == other.json()).then_some(Ordering::Equal)
+            }
+            _ => self.number()?.partial_cmp(&other.number()?),
+        }
+    }
+
+    /// By `+`, `-`, `*` or `/`; none of what is no number, and for a division by zero.
+    pub(super) fn reckon(&self, sign: char, other: &Self) -> Option<Self> {
+        if let (Self::Int(left), Self::Int(right)) = (self, other) {
+            return Some(Self::Int(match sign {
+                '+' => left.wrapping_add(*right),
+                '-' => left.wrapping_sub(*right),
+                '*' => left.wrapping_mul(*right),
+                _ => left.checked_div(*right)?,
+            }));
+        }
+        let (left, right) = (self.number()?, other.number()?);
+        Some(Self::Float(match sign {
+            '+' => left + right,
+            '-' => left - right,
+            '*' => left * right,
+            _ => (right != 0.0).then(|| left / right)?,
+        }))
+    }
+
+    /// What stands at a key of a map, or at a place of a list.
+    pub(super) fn at(self, key: &Self) -> Option<Self> {
+        match (self, key) {
+            (Self::Nil, _) => Some(Self::Nil),
+            (Self::List(all), Self::Int(place)) => {
+                all.into_iter().nth(usize::try_from(*place).ok()?)
+            }
+            (Self::Map(all), Self::Text(key)) => {
+                let found = all.into_iter().find(|(own, _)| own == key);
+                Some(found.map_or(Self::Nil, |(_, value)| value))
+            }
+            _ => None,
+        }
+    }
+}
