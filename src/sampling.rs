@@ -82,7 +82,7 @@ enum Command {
         /// Of the traces since then.
         #[arg(long, default_value = "24h")]
         since: String,
-        /// Of more spans, about so many are looked at, in stretches all over that time; 0 is all. The server takes 4 million.
+        /// Of more spans, about so many are looked at, in stretches all over that time; a trace counts as ten at least. 0 is all; the server takes 4 million.
         #[arg(long)]
         spans: Option<u32>,
     },

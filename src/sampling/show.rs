@@ -140,7 +140,25 @@ pub(super) fn explained(body: &Value) -> String {
     out
 }
 
+/// A warning, unless all spans were looked at.
+fn sampled(body: &Value) -> String {
+    let share = percent(body).filter(|share| share != "100 %");
+    share.map_or_else(String::new, |share| {
+        format!(
+            "these are estimates: {share} of the spans were looked at (stretches of time: {}), and all numbers but those of patterns scaled up\n\
+             what happened outside them, such as an incident, is not seen; `--spans 0` looks at all\n",
+            number(body, "stretches")
+        )
+    })
+}
+
 pub(super) fn simulated(body: &Value) -> String {
+    if number(&body["seen"], "traces") == 0 {
+        return format!(
+            "no trace of this tenant was found in that time\n{}",
+            sampled(body)
+        );
+    }
     let mut out = String::new();
     let row = |name: &str, of: &Value| {
         let part = |field| {
@@ -186,13 +204,11 @@ pub(super) fn simulated(body: &Value) -> String {
             (0, dropped) => writeln!(out, "  {name}: drops {dropped}"),
             (_, dropped) => writeln!(out, "  {name}: keeps {kept}, drops {dropped}"),
         };
+        if policy["isUnpriced"] == true {
+            out += "    without its budget in money: give `max_bytes_per_second` beside it to try that\n";
+        }
     }
-    if let Some(share) = percent(body).filter(|share| share != "100 %") {
-        let _infallible = writeln!(
-            out,
-            "{share} of the spans were looked at, and all numbers but those of patterns scaled up; `--spans 0` looks at all"
-        );
-    }
+    out += &sampled(body);
     let lost = items(body, "kinds")
         .iter()
         .filter(|kind| number(kind, "kept") == 0);

@@ -166,6 +166,12 @@ impl Opened {
         &self.traces.id
     }
 
+    /// When they began, in nanoseconds since the Unix epoch.
+    #[must_use]
+    pub fn trace_starts(&self) -> &[u64] {
+        &self.traces.start
+    }
+
     #[must_use]
     pub fn find(&self, id: TraceId) -> Option<Located> {
         self.traces.find(id).map(|trace| self.locate(trace))

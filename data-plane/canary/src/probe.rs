@@ -165,8 +165,9 @@ impl Told {
             (true, false, _) => Err(format!("it is kept, and is not among a share of {share}")),
             (false, true, _) => Err(format!("it is dropped, and is among a share of {share}")),
             (false, false, _) => Ok(0.0),
-            (true, true, [told]) if (told.unwrap_or(1.0) / share - 1.0).abs() < 1e-9 => {
-                Ok(1.0 / share)
+            // A decision tells three digits, and spans tell all.
+            (true, true, [told]) if (told.unwrap_or(1.0) / share - 1.0).abs() < 0.0051 => {
+                Ok(1.0 / told.unwrap_or(1.0))
             }
             (true, true, _) => Err(format!(
                 "it is kept with a share of {share}, and its spans say {shares:?}"
@@ -203,6 +204,8 @@ mod tests {
         let quarter = Some(0.25);
         for (kind, is_kept, shares, weight) in [
             (Kind::Likely, true, &[quarter][..], Some(4.0)),
+            (Kind::Likely, true, &[Some(0.2504)], Some(1.0 / 0.2504)),
+            (Kind::Likely, true, &[Some(0.252)], None),
             (Kind::Unlikely, false, &[None], Some(0.0)),
             (Kind::Likely, false, &[None], None),
             (Kind::Unlikely, true, &[quarter], None),

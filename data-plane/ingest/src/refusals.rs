@@ -13,12 +13,13 @@ use takt_kit::{Clock, Tasks};
 use takt_model::{TenantId, TraceId, UnixNano};
 
 const HOUR_MINUTES: u64 = 60;
-/// Beyond so many tenants, the one is forgotten who was refused longest ago.
+/// Beyond so many tenants, the sums of the one are forgotten who was refused longest ago.
 const MOST_TENANTS: usize = 256;
 /// Of one request, so many traces are noted.
 pub(crate) const MOST_TRACES: usize = 2048;
-/// Of all tenants; beyond it the one who has most forgets its older half. They take up to 12 MiB.
+/// Traces of all tenants, each of whom counts as some more; beyond it those who have most forget their older half.
 const MOST_REMEMBERED: usize = 200_000;
+const A_TENANT: usize = 8;
 const REMEMBERED: Duration = Duration::from_hours(24);
 const SAVE_EVERY: Duration = Duration::from_secs(30);
 
@@ -26,22 +27,17 @@ const SAVE_EVERY: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Default)]
 pub struct Refusals(Arc<Mutex<All>>);
 
-#[derive(Debug, Default)]
-struct All {
-    tenants: BTreeMap<TenantId, Recent>,
-    /// There are few, and traces name them by their places.
-    reasons: Vec<String>,
-    /// Of all tenants.
-    traces: usize,
-    is_unsaved: bool,
-}
+/// Spans and bytes, by minute and reason.
+type Sums = BTreeMap<(u64, String), (u64, u64)>;
 
 #[derive(Debug, Default)]
-struct Recent {
-    last: UnixNano,
-    /// Spans and bytes, by minute and reason.
-    minutes: BTreeMap<(u64, String), (u64, u64)>,
-    traces: HashMap<TraceId, Refusal>,
+struct All {
+    sums: BTreeMap<TenantId, Sums>,
+    traces: BTreeMap<TenantId, HashMap<TraceId, Refusal>>,
+    count: usize,
+    /// There are few, and traces name them by their places.
+    reasons: Vec<String>,
+    is_unsaved: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -58,18 +54,6 @@ impl Refusal {
 }
 
 impl All {
-    fn of(&mut self, tenant: &TenantId, now: UnixNano) -> &mut Recent {
-        if self.tenants.len() >= MOST_TENANTS && !self.tenants.contains_key(tenant) {
-            let oldest = self.tenants.iter().min_by_key(|(_, recent)| recent.last);
-            let oldest = oldest.map(|(tenant, _)| tenant.clone());
-            let gone = oldest.and_then(|tenant| self.tenants.remove(&tenant));
-            self.traces -= gone.map_or(0, |recent| recent.traces.len());
-        }
-        let recent = self.tenants.entry(tenant.clone()).or_default();
-        recent.last = recent.last.max(now);
-        recent
-    }
-
     fn note(&mut self, tenant: &TenantId, at: UnixNano, trace: TraceId, reason: &str) {
         let known = self
             .reasons
@@ -83,28 +67,40 @@ impl All {
             at: at.as_secs().try_into().unwrap_or(u32::MAX),
             reason: reason.try_into().unwrap_or_default(),
         };
-        self.traces += usize::from(self.of(tenant, at).traces.insert(trace, refusal).is_none());
+        let traces = self.traces.entry(tenant.clone()).or_default();
+        self.count += usize::from(traces.insert(trace, refusal).is_none());
         self.is_unsaved = true;
-        if self.traces > MOST_REMEMBERED
-            && let Some(most) = self.tenants.values_mut().max_by_key(|it| it.traces.len())
-        {
-            let mut all = Vec::from_iter(std::mem::take(&mut most.traces));
-            let half = all.len() / 2;
-            all.select_nth_unstable_by_key(half, |(_, refusal)| refusal.at);
-            most.traces.extend(all.drain(half..));
-            self.traces -= half;
+        if self.count + A_TENANT * self.traces.len() > MOST_REMEMBERED {
+            self.make_room();
         }
     }
 
-    /// Forgets the other traces.
-    fn retain(&mut self, stays: impl Fn(&TenantId, Refusal) -> bool) {
-        let before = std::mem::take(&mut self.traces);
-        for (tenant, Recent { traces, .. }) in &mut self.tenants {
-            traces.retain(|_, refusal| stays(tenant, *refusal));
-            traces.shrink_to_fit();
-            self.traces += traces.len();
+    /// For many traces at once, as it takes a look at all tenants.
+    fn make_room(&mut self) {
+        let (mut tenants, mut freed) = (Vec::from_iter(self.traces.values_mut()), 0);
+        tenants.sort_by_key(|traces| traces.len());
+        while freed < MOST_REMEMBERED / 64
+            && let Some(traces) = tenants.pop()
+        {
+            let mut all = Vec::from_iter(std::mem::take(traces));
+            all.sort_unstable_by_key(|(_, refusal)| refusal.at);
+            let older = all.len().div_ceil(2);
+            traces.extend(all.drain(older..));
+            freed += older;
         }
-        self.is_unsaved |= self.traces < before;
+        self.retain(|_| true);
+    }
+
+    /// Forgets the other traces.
+    fn retain(&mut self, stays: impl Fn(Refusal) -> bool) {
+        let before = std::mem::take(&mut self.count);
+        self.traces.retain(|_, traces| {
+            traces.retain(|_, refusal| stays(*refusal));
+            traces.shrink_to_fit();
+            self.count += traces.len();
+            !traces.is_empty()
+        });
+        self.is_unsaved |= self.count < before;
     }
 }
 
@@ -116,8 +112,13 @@ impl Refusals {
         reason: &str,
         (spans, bytes): (u64, u64),
     ) {
-        let mut all = self.0.lock();
-        let minutes = &mut all.of(tenant, now).minutes;
+        let sums = &mut self.0.lock().sums;
+        if sums.len() >= MOST_TENANTS && !sums.contains_key(tenant) {
+            let oldest = sums.iter().min_by_key(|(_, it)| it.keys().next_back());
+            let oldest = oldest.map(|(tenant, _)| tenant.clone());
+            sums.retain(|tenant, _| Some(tenant) != oldest.as_ref());
+        }
+        let minutes = sums.entry(tenant.clone()).or_default();
         minutes.retain(|(at, _), _| at.abs_diff(minute(now)) < HOUR_MINUTES);
         let sum = minutes.entry((minute(now), reason.to_owned())).or_default();
         *sum = (sum.0 + spans, sum.1.saturating_add(bytes));
@@ -139,11 +140,7 @@ impl Refusals {
     #[must_use]
     pub fn last_hour(&self, tenant: &TenantId, now: UnixNano) -> BTreeMap<String, (u64, u64)> {
         let (all, mut sums) = (self.0.lock(), BTreeMap::<String, (u64, u64)>::new());
-        let minutes = all
-            .tenants
-            .get(tenant)
-            .into_iter()
-            .flat_map(|recent| &recent.minutes);
+        let minutes = all.sums.get(tenant).into_iter().flatten();
         for ((_, reason), (spans, bytes)) in
             minutes.filter(|((at, _), _)| at.abs_diff(minute(now)) < HOUR_MINUTES)
         {
@@ -157,7 +154,7 @@ impl Refusals {
     #[must_use]
     pub fn of(&self, tenant: &TenantId, trace: TraceId) -> Option<(UnixNano, String)> {
         let all = self.0.lock();
-        let refusal = all.tenants.get(tenant)?.traces.get(&trace)?;
+        let refusal = all.traces.get(tenant)?.get(&trace)?;
         Some((
             refusal.at(),
             all.reasons[usize::from(refusal.reason)].clone(),
@@ -167,13 +164,14 @@ impl Refusals {
     /// Takes in the traces that an earlier run has saved. Without them, those are unknown instead of refused.
     pub fn load(&self, path: &Path) {
         let read = || -> io::Result<()> {
-            let mut all = self.0.lock();
-            for line in BufReader::new(std::fs::File::open(path)?).lines() {
-                let line = line?;
-                let (tenant, at, trace, reason) = parse(&line).ok_or(io::ErrorKind::InvalidData)?;
-                all.note(&tenant, at, trace, reason);
+            let (mut all, mut ended) = (self.0.lock(), Ok(()));
+            for line in BufReader::new(std::fs::File::open(path)?).split(b'\n') {
+                match parse(&String::from_utf8_lossy(&line?)) {
+                    Some((tenant, at, trace, reason)) => all.note(&tenant, at, trace, reason),
+                    None => ended = Err(io::ErrorKind::InvalidData.into()),
+                }
             }
-            Ok(())
+            ended
         };
         if let Err(error) = read()
             && error.kind() != io::ErrorKind::NotFound
@@ -218,21 +216,12 @@ impl Refusals {
     ) -> io::Result<()> {
         let (tenants, reasons) = {
             let mut all = self.0.lock();
-            let gone: Vec<_> = all
-                .tenants
-                .keys()
-                .filter(|it| is_gone(it))
-                .cloned()
-                .collect();
-            all.retain(|tenant, refusal| refusal.at() >= since && !gone.contains(tenant));
+            all.traces.retain(|tenant, _| !is_gone(tenant));
+            all.retain(|refusal| refusal.at() >= since);
             if !std::mem::take(&mut all.is_unsaved) {
                 return Ok(());
             }
-            let tenants = all
-                .tenants
-                .iter()
-                .map(|(tenant, it)| (tenant.clone(), it.traces.clone()));
-            (Vec::from_iter(tenants), all.reasons.clone())
+            (all.traces.clone(), all.reasons.clone())
         };
         takt_kit::file::replace(path, |file| {
             let mut file = BufWriter::new(file);
@@ -284,9 +273,13 @@ mod tests {
         for number in 0..2 * MOST_REMEMBERED {
             refusals.note(&loud, at(number as u64), [(id(number), "OTHER")]);
         }
+        for stranger in (0..2 * MOST_TENANTS).map(|it| TenantId::new(&it.to_string()).unwrap()) {
+            refusals.count(&stranger, at(4000), "why", (1, 10));
+            refusals.note(&stranger, at(4000), [(id(0), "WHY")]);
+        }
         assert_eq!(refusals.of(&quiet, id(0)), Some((at(1), "why".into())));
         assert_eq!(refusals.of(&loud, id(0)), None);
-        let last = 2 * MOST_REMEMBERED - MOST_REMEMBERED / 2 + 1..2 * MOST_REMEMBERED;
+        let last = 2 * MOST_REMEMBERED - MOST_REMEMBERED / 3..2 * MOST_REMEMBERED;
         assert!(last.map(id).all(|id| refusals.of(&loud, id).is_some()));
     }
 
@@ -306,6 +299,8 @@ mod tests {
         before
             .save(&path, at(10), |tenant| *tenant == goes)
             .unwrap();
+        let damaged = [b"\xff\n".to_vec(), std::fs::read(&path).unwrap()];
+        std::fs::write(&path, damaged.concat()).unwrap();
         after.load(&path);
         let known = all.map(|(tenant, _, id)| after.of(tenant, TraceId([id; 16])));
         assert_eq!(known, [None, Some((at(10), "why".into())), None]);

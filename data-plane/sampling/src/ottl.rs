@@ -53,19 +53,27 @@ enum Test {
 }
 
 impl Condition {
-    /// Of a span, or of any of its events.
-    pub(crate) fn holds(&self, columns: &SpanColumns, row: u32) -> bool {
-        let mut events = match self.0 {
+    /// Of a span, or of any of its events; none once `still` says no.
+    pub(crate) fn holds(
+        &self,
+        columns: &SpanColumns,
+        row: u32,
+        still: &dyn Fn() -> bool,
+    ) -> Option<bool> {
+        let events = match self.0 {
             Context::Span => 0..1,
             Context::Event => columns.events_of(row),
         };
-        events.any(|event| {
+        let holds = |event| {
             self.1.holds(At {
                 columns,
                 row,
                 event,
             }) == Some(true)
-        })
+        };
+        let mut each = events.map(|event| still().then(|| holds(event)));
+        each.find(|holds| *holds != Some(false))
+            .unwrap_or(Some(false))
     }
 }
 

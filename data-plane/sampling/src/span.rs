@@ -72,7 +72,6 @@ impl SpanTest {
                 is: Is::Pattern(_),
                 ..
             } | Self::Compare(_)
-                | Self::Ottl(_)
         ) {
             return Some(holds);
         }
@@ -132,7 +131,12 @@ impl SpanTest {
                 let mut fields = compare.fields.iter();
                 compare.holds(fields.find_map(|field| attribute(columns, row, field)))
             }),
-            Self::Ottl(condition) => Box::new(|row| condition.holds(columns, row)),
+            Self::Ottl(condition) => {
+                let rows = (0..).take(columns.len());
+                let rows = rows.map(|row| condition.holds(columns, row, still));
+                let rows: Vec<bool> = rows.collect::<Option<_>>()?;
+                Box::new(move |row| rows[row as usize])
+            }
             Self::Filter(filter) => {
                 let found =
                     takt_engine::find(columns, filter, &Scope::new(TimeRange::ALL, still)).ok()?;

@@ -28,7 +28,7 @@ async fn it_passes_with_and_without_sampling() {
     let server = start(&dir, &format!("{QUICK}multitenancy: {{ enabled: true }}\n")).await;
     let (has_passed, told) = canary(&server, &[]);
     assert!(has_passed && told.lines().count() == 33, "{told}");
-    keep_errors_and_half(&server).await;
+    sample_by(&server, &[("third", "{probabilistic: {share: 33.3333%}}")]).await;
     let (has_passed, told) = canary(&server, &[]);
     assert!(has_passed && told.lines().count() == 33, "{told}");
     assert_eq!(

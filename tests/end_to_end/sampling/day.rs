@@ -64,7 +64,10 @@ async fn policies_are_tried_on_all_hours_and_learn_from_one_block_to_the_next() 
     let server = start(&dir, QUICK).await;
     for hour in 0..HOURS {
         let behind = (hour + 1) * AN_HOUR;
-        send(&server, (hour * AN_HOUR..behind).map(span).collect()).await;
+        let mut spans: Vec<_> = (hour * AN_HOUR..behind).map(span).collect();
+        // So each block reaches over years.
+        spans[0].end_time_unix_nano *= 2;
+        send(&server, spans).await;
         let stored = server.stored(behind.try_into().expect("few"), SOON).await;
         stored.expect("each hour has its block");
     }

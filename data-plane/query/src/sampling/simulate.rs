@@ -21,6 +21,8 @@ use crate::params::Invalid;
 
 /// So many kinds of traces are told of.
 const MOST_KINDS: usize = 100;
+/// One trace in so many may say that it was sampled longer ago than dropped ones stay: senders can write that, too.
+const STALE_ONE_IN: u64 = 100;
 
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 struct Amount {
@@ -56,6 +58,9 @@ struct OfPolicy {
     name: String,
     /// It is for SDKs, and not tried.
     is_head: bool,
+    /// It has a budget in money, and only the control plane knows what that buys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_unpriced: bool,
     /// Of a shadow: how many it would keep or drop.
     #[serde(skip_serializing_if = "Option::is_none")]
     would: Option<u64>,
@@ -79,8 +84,9 @@ pub(crate) struct Simulated {
     /// The most frequent ones first.
     kinds: Vec<Kind>,
     policies: Vec<OfPolicy>,
-    /// Which part of the spans was looked at.
+    /// Which part of the spans was looked at, and in how many stretches of time.
     share: f64,
+    stretches: usize,
 }
 
 impl Frontend {
@@ -98,8 +104,8 @@ impl Frontend {
         let (tried, policies) = takt_kit::blocking(move || read(&set)).await?;
         let now = self.view().sampling.of(tenant).cloned().unwrap_or_default();
         let tell = |tried: &Tried| Simulated::of(tried, policies);
-        self.trial(tenant, within, vec![Arc::new(tried), now], tell)
-            .await
+        let simulated = self.trial(tenant, within, vec![Arc::new(tried), now], tell);
+        Ok(simulated.await??)
     }
 }
 
@@ -134,6 +140,7 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
     let each = specs().map(|spec| OfPolicy {
         name: spec.name.clone(),
         is_head: spec.stage() == PolicyStage::Head,
+        is_unpriced: spec.max_amount_per_month.is_some() && spec.max_bytes_per_second.is_none(),
         would: spec.shadow.then_some(0),
         ..OfPolicy::default()
     });
@@ -151,9 +158,14 @@ impl From<TraceCounts> for Amount {
 }
 
 impl Simulated {
-    fn of(tried: &Tried, policies: Vec<OfPolicy>) -> Self {
+    fn of(tried: &Tried, policies: Vec<OfPolicy>) -> Result<Self, Invalid> {
         let kept_by = |set: usize| tried.counts(|class| class.outcomes[set].is_kept);
         let (seen, kept) = (tried.counts(|_| true), kept_by(0));
+        if tried.stale * STALE_ONE_IN > rounded(seen.traces as f64 * tried.share) {
+            return Err(Invalid::rule(
+                "policies are tried on all traces, and what was dropped that long ago is gone: ask for a time within `sampling.dropped_retention`",
+            ));
+        }
         let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {
             let count = |is: &dyn Fn(&Outcome) -> bool| tried.traces(|it| is(&it.outcomes[0]));
             OfPolicy {
@@ -164,7 +176,7 @@ impl Simulated {
                 ..policy
             }
         });
-        Self {
+        Ok(Self {
             seen: seen.into(),
             kept: kept.into(),
             now: kept_by(1).into(),
@@ -179,7 +191,8 @@ impl Simulated {
             kinds: kinds(tried),
             policies: policies.collect(),
             share: tried.share,
-        }
+            stretches: tried.slices(),
+        })
     }
 }
 

@@ -25,8 +25,6 @@ use slices::{Extent, Slice, slices};
 
 /// So many spans are looked at, unless somebody asks for another number.
 pub(crate) const USUAL_SPANS: u64 = 4_000_000;
-/// A trace takes as much work as so many spans.
-const TRACE_EFFORT: u64 = 10;
 /// So long after its beginning a trace may have spans in blocks that are still to be read; less where more than so many bytes wait for that.
 const WAIT: Duration = Duration::from_mins(5);
 const SHORT_WAIT: Duration = Duration::from_secs(15);
@@ -35,6 +33,7 @@ const WAITING_BYTES: usize = 32 << 20;
 const GRACE: Duration = Duration::from_mins(1);
 /// One is read while the one before it is looked at.
 const GROUPS_AT_ONCE: usize = 2;
+const OPENED_AT_ONCE: usize = 8;
 
 /// What is alike in traces that are counted together.
 #[derive(Debug, Default, PartialEq, Eq, Hash)]
@@ -62,6 +61,8 @@ pub(super) struct Tried {
     weights: Vec<f64>,
     /// Which part of the spans was looked at.
     pub(super) share: f64,
+    /// Traces that were left out: what was dropped beside them is gone.
+    pub(super) stale: u64,
 }
 
 #[derive(Debug)]
@@ -70,6 +71,7 @@ struct Trial {
     slices: Vec<Slice>,
     /// What was decided before then is here only if it was kept.
     whole_since: UnixNano,
+    stale: u64,
     waiting: HashMap<TraceId, (Class, Sum)>,
     classes: HashMap<Class, Sum>,
     /// What the two have beyond their tables.
@@ -110,24 +112,22 @@ impl Frontend {
             running.missing()?;
             places.push((place, segments, sources.blocks, running));
         }
-        let mut pieces = Vec::new();
+        let (mut pieces, mut stored) = (Vec::new(), Vec::new());
         for (place, segments, blocks, _) in &places {
             pieces.extend(segments.iter().filter_map(|it| Piece::live(place, it)));
-            pieces.extend(blocks.iter().map(|meta| Piece::stored(place, meta)));
+            let blocks = blocks.iter().filter(|meta| meta.overlaps(window));
+            stored.extend(blocks.map(|meta| Piece::stored(place, meta).boxed()));
         }
-        let extents: Vec<_> = pieces.iter().map(|piece| piece.extent).collect();
-        let slices = slices(&extents, window, most_spans);
-        pieces.retain(|piece| {
-            let TimeRange { start, end } = piece.extent.times;
-            slices.iter().any(|slice| slice.times.overlaps(start, end))
-        });
-        pieces.sort_by_key(|piece| piece.extent.times.start);
+        let stored: Vec<_> = in_order(stored, OPENED_AT_ONCE).try_collect().await?;
+        pieces.extend(stored.into_iter().flatten());
+        let slices = choose(&mut pieces, window, most_spans);
         let reads = sets.iter().map(|set| set.reads());
         let projection = reads.fold(Projection::only([]), Projection::union);
         let mut trial = Trial {
             backtests: sets.into_iter().map(Backtest::new).collect(),
             slices,
             whole_since,
+            stale: 0,
             waiting: HashMap::new(),
             classes: HashMap::new(),
             heap: 0,
@@ -135,7 +135,7 @@ impl Frontend {
         let context = places[0].3.context();
         let mut held = context.lease();
         for piece in &pieces {
-            let before = piece.extent.times.start.minus(trial.wait());
+            let before = piece.extent.times().start.minus(trial.wait());
             let decide = move |context: &QueryContext| trial.decided(before, context);
             trial = self.workers().run(context, decide).await?;
             trial = piece.add(trial, &projection, context, &mut held).await?;
@@ -158,37 +158,39 @@ impl Frontend {
     }
 }
 
+/// The times that are looked at. Leaves the pieces that are needed for them, the oldest first.
+fn choose(pieces: &mut Vec<Piece<'_>>, window: TimeRange, most_spans: u64) -> Vec<Slice> {
+    pieces.sort_by_key(|piece| piece.extent.times().start);
+    let extents = pieces.iter().map(|piece| &piece.extent).collect();
+    let Some(slices) = slices(extents, window, most_spans) else {
+        return vec![Slice {
+            times: window,
+            stands_for: 0.0,
+        }];
+    };
+    pieces.retain(|piece| slices.iter().any(|it| piece.extent.overlaps(it.times)));
+    slices
+}
+
 impl<'a> Piece<'a> {
     fn live(place: &'a Frontend, segment: &'a Segment) -> Option<Self> {
         let columns = segment.columns();
-        let starts = || columns.traces.start.iter().copied().map(UnixNano);
-        let (start, end) = (starts().min()?, starts().max()?);
-        let size = (columns.len() as u64, columns.traces.len() as u64);
-        Some(Self::new(place, Spans::Live(segment), (start, end), size))
+        Some(Self {
+            extent: Extent::new(&columns.traces.start, columns.len() as u64)?,
+            place,
+            spans: Spans::Live(segment),
+        })
     }
 
-    fn stored(place: &'a Frontend, meta: &'a Meta) -> Self {
-        let size = (meta.takt.spans, meta.traces);
-        Self::new(place, Spans::Stored(meta), (meta.start, meta.end), size)
-    }
-
-    fn new(
-        place: &'a Frontend,
-        spans: Spans<'a>,
-        (start, end): (UnixNano, UnixNano),
-        (count, traces): (u64, u64),
-    ) -> Self {
-        let end = end.max(start);
-        let extent = Extent {
-            times: TimeRange { start, end },
-            spans: count,
-            effort: count.max(traces.saturating_mul(TRACE_EFFORT)),
-        };
-        Self {
+    /// By its index: one span with a wrong clock stretches the times in its meta over years.
+    async fn stored(place: &'a Frontend, meta: &'a Meta) -> Result<Option<Self>, Failure> {
+        let opened = place.store().opened(meta).await?;
+        let extent = Extent::new(opened.trace_starts(), meta.takt.spans);
+        Ok(extent.map(|extent| Self {
             extent,
             place,
-            spans,
-        }
+            spans: Spans::Stored(meta),
+        }))
     }
 
     async fn add(
@@ -202,8 +204,9 @@ impl<'a> Piece<'a> {
         let opened = match self.spans {
             Spans::Stored(meta) => &store.opened(meta).await?,
             Spans::Live(segment) => {
-                let add =
-                    |columns: &SpanColumns, context: &QueryContext| trial.with(columns, context);
+                let add = |columns: &SpanColumns, context: &QueryContext| {
+                    Ok(trial.with(columns, context))
+                };
                 let trial = in_segment(self.place, segment, context, add).await?;
                 return held.hold(trial.memory()).map(|()| trial);
             }
@@ -218,7 +221,7 @@ impl<'a> Piece<'a> {
         let mut groups = in_order(groups.collect(), GROUPS_AT_ONCE);
         while let Some(columns) = groups.try_next().await? {
             held.hold(trial.memory() + GROUPS_AT_ONCE * columns.memory())?;
-            let add = move |context: &QueryContext| trial.with(&columns, context);
+            let add = move |context: &QueryContext| Ok(trial.with(&columns, context));
             trial = workers.run(context, add).await?;
         }
         Ok(trial)
@@ -226,6 +229,11 @@ impl<'a> Piece<'a> {
 }
 
 impl Tried {
+    /// In how many stretches of time traces were looked at.
+    pub(super) fn slices(&self) -> usize {
+        self.weights.len()
+    }
+
     /// Each class with the number of traces that it stands for.
     pub(super) fn classes(&self) -> impl Iterator<Item = (&Class, f64)> {
         let weighed = |class: &Class, sum: &Sum| sum.traces as f64 * self.weights[class.slice];
@@ -259,35 +267,29 @@ impl Tried {
 }
 
 impl From<Trial> for Tried {
-    fn from(
-        Trial {
-            slices, classes, ..
-        }: Trial,
-    ) -> Self {
-        let mut seen = vec![0.0; slices.len()];
-        for (class, sum) in &classes {
+    fn from(trial: Trial) -> Self {
+        let mut seen = vec![0.0; trial.slices.len()];
+        for (class, sum) in &trial.classes {
             seen[class.slice] += sum.spans as f64;
         }
-        // What is around a slice without traces is taken to be like all the rest.
-        let (mut all, mut stood_for) = (0.0, 0.0);
-        for (slice, seen) in slices.iter().zip(&seen) {
-            all += seen + slice.passed_over;
-            stood_for += if *seen > 0.0 {
-                seen + slice.passed_over
-            } else {
-                0.0
-            };
-        }
-        let weight =
-            |(slice, seen): (&Slice, &f64)| (1.0 + slice.passed_over / seen) * (all / stood_for);
+        // No slice stands for fewer spans than it has.
+        let each = trial.slices.iter().zip(&seen);
+        let each: Vec<(f64, f64)> = each
+            .map(|(it, seen)| (it.stands_for.max(*seen), *seen))
+            .collect();
+        let all: f64 = each.iter().map(|(all, _)| all).sum();
+        // What is around one without traces is taken to be like all the rest.
+        let known: f64 = each.iter().filter(|it| it.1 > 0.0).map(|it| it.0).sum();
+        let weights = each.iter().map(|(own, seen)| own / seen * (all / known));
         Self {
-            classes,
-            weights: slices.iter().zip(&seen).map(weight).collect(),
+            classes: trial.classes,
+            weights: weights.collect(),
             share: if all > 0.0 {
                 seen.iter().sum::<f64>() / all
             } else {
                 1.0
             },
+            stale: trial.stale,
         }
     }
 }
@@ -331,7 +333,7 @@ impl Class {
 }
 
 impl Trial {
-    fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Result<Self, Failure> {
+    fn with(mut self, columns: &SpanColumns, context: &QueryContext) -> Self {
         let mut within = Vec::new();
         for (ordinal, start) in (0..).zip(columns.traces.start.iter().copied().map(UnixNano)) {
             let Some(slice) = self.slices.iter().position(|it| it.times.contains(start)) else {
@@ -344,10 +346,8 @@ impl Trial {
             }
             let judged = told.map(|told| UnixNano::from_secs(told.at));
             if judged.is_some_and(|at| at < self.whole_since) {
-                return Err(Invalid::rule(
-                    "policies are tried on all traces, and what was dropped that long ago is gone: ask for a time within `sampling.dropped_retention`",
-                )
-                .into());
+                self.stale += 1;
+                continue;
             }
             // As it was judged: schedules and budgets go by when it came.
             within.push((ordinal, judged.unwrap_or(start)));
@@ -366,7 +366,7 @@ impl Trial {
         for backtest in &mut self.backtests {
             backtest.add(columns, &within, &|| context.still());
         }
-        Ok(self)
+        self
     }
 
     fn memory(&self) -> usize {

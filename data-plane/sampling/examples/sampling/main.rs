@@ -7,6 +7,7 @@
     reason = "a program for measuring, run by hand"
 )]
 
+mod backtest;
 mod faults;
 mod index;
 mod others;
@@ -76,10 +77,11 @@ async fn main() -> ExitCode {
     {
         exit = ExitCode::FAILURE;
     }
-    if let Some(takt) = arguments.first()
-        && index::measure(takt, &corpus).await > Duration::from_millis(5)
-    {
-        exit = ExitCode::FAILURE;
+    if let Some(takt) = arguments.first() {
+        backtest::measure(takt, &corpus).await;
+        if index::measure(takt, &corpus).await > Duration::from_millis(5) {
+            exit = ExitCode::FAILURE;
+        }
     }
     exit
 }

@@ -1,9 +1,7 @@
-//! The converters that conditions use. `IsMatch`, `IsRootSpan` and `Duration` are not here: they are settled when a condition is read.
-
-use std::cmp::Ordering;
+//! The converters that conditions use. Those that are settled when a condition is read are in `parse`.
 
 use super::value::MOST_BYTES;
-use super::value::Value::{self, Bool, Float, Int, List, Map, Nil, Text};
+use super::value::Value::{self, Bool, Float, Int, List, Map, Nil, Rows, Text};
 
 /// Its name, how many arguments it has, and what it makes of them: none where they are not what it takes.
 pub(super) type Function = (&'static str, usize, fn(&[Value<'_>]) -> Made);
@@ -12,10 +10,7 @@ type Made = Option<Value<'static>>;
 /// Those that are conditions by themselves.
 pub(super) const PREDICATES: &[Function] = &[
     ("ContainsValue", 2, |of| match of {
-        [List(all), one] => Some(Bool(
-            all.iter()
-                .any(|it| it.order(one).is_some_and(Ordering::is_eq)),
-        )),
+        [List(all), one] => Some(Bool(all.iter().any(|it| it.equals(one)))),
         _ => None,
     }),
     ("HasPrefix", 2, |of| {
@@ -115,6 +110,7 @@ fn len(of: &[Value<'_>]) -> Made {
         [Text(text)] => text.len(),
         [List(all)] => all.len(),
         [Map(all)] => all.len(),
+        [Rows(count)] => *count,
         _ => return None,
     };
     length.try_into().ok().map(Int)

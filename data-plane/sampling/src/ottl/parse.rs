@@ -181,6 +181,8 @@ impl<'a> Parser<'a> {
                     nanos.ok_or_else(|| format!("`{text}` is no duration"))?,
                 ))
             }
+            "SpanID" => self.id(16)?,
+            "TraceID" => self.id(32)?,
             "IsMatch" => {
                 let target = self.any()?;
                 self.expect(",")?;
@@ -191,12 +193,23 @@ impl<'a> Parser<'a> {
         self.expect(")").map(|()| expr)
     }
 
+    /// So many hexadecimal digits behind `0x`.
+    fn id(&mut self, digits: usize) -> Parsed {
+        let word = self.word();
+        let is_id = |id: &&str| id.len() == digits && id.bytes().all(|it| it.is_ascii_hexdigit());
+        let id = word.strip_prefix("0x").filter(is_id);
+        let id =
+            id.ok_or_else(|| self.expected(&format!("`0x` and {digits} hexadecimal digits")))?;
+        self.eat(word);
+        Ok(Expr::Literal(id.to_ascii_lowercase().into()))
+    }
+
     fn converter(&mut self, name: &str) -> Parsed {
         let known = || PREDICATES.iter().chain(CONVERTERS);
         let Some(function @ (_, takes, _)) = known().find(|(own, ..)| *own == name) else {
             let known: Vec<_> = known().map(|(name, ..)| *name).collect();
             return Err(format!(
-                "`{name}` is none of the functions IsMatch, IsRootSpan, Duration, {}",
+                "`{name}` is none of the functions IsMatch, IsRootSpan, Duration, SpanID, TraceID, {}",
                 known.join(", ")
             ));
         };

@@ -4,7 +4,7 @@ use takt_model::KINDS;
 use takt_policy::trace_state;
 use takt_trace::{SpanColumns, Sparse};
 
-use super::value::Value::{self, Int, List, Opaque};
+use super::value::Value::{self, Int, Rows};
 use crate::span::state;
 
 /// A span, and one of its events if that is the context.
@@ -44,25 +44,16 @@ pub(super) const FIELDS: &[(&str, Field)] = &[
     ("span.start_time_unix_nano", start),
     ("span.end_time", end),
     ("span.end_time_unix_nano", end),
-    ("span.trace_id.string", |at| {
-        at.columns.traces.id[at.of(&at.columns.trace) as usize]
-            .to_string()
-            .into()
-    }),
-    ("span.span_id.string", |at| {
-        at.of(&at.columns.span_id).to_string().into()
-    }),
-    ("span.parent_span_id.string", |at| {
-        at.of(&at.columns.parent_id).to_string().into()
-    }),
+    ("span.trace_id", trace_id),
+    ("span.trace_id.string", trace_id),
+    ("span.span_id", span_id),
+    ("span.span_id.string", span_id),
+    ("span.parent_span_id", parent_span_id),
+    ("span.parent_span_id.string", parent_span_id),
     ("span.trace_state", |at| state(at.columns, at.row).into()),
     ("span.flags", |at| at.count(&at.columns.flags)),
-    ("span.events", |at| {
-        List(vec![Opaque; at.columns.events_of(at.row).len()])
-    }),
-    ("span.links", |at| {
-        List(vec![Opaque; at.columns.links_of(at.row).len()])
-    }),
+    ("span.events", |at| Rows(at.columns.events_of(at.row).len())),
+    ("span.links", |at| Rows(at.columns.links_of(at.row).len())),
     ("span.dropped_attributes_count", |at| {
         at.count(&at.columns.dropped_attributes)
     }),
@@ -139,6 +130,21 @@ impl At<'_> {
 
 pub(super) fn is_root(at: At<'_>) -> Value<'_> {
     Value::Bool(at.of(&at.columns.parent_id).is_zero())
+}
+
+/// Ids are texts, also without `.string`: so is what `SpanID` and `TraceID` make.
+fn trace_id(at: At<'_>) -> Value<'_> {
+    at.columns.traces.id[at.of(&at.columns.trace) as usize]
+        .to_string()
+        .into()
+}
+
+fn span_id(at: At<'_>) -> Value<'_> {
+    at.of(&at.columns.span_id).to_string().into()
+}
+
+fn parent_span_id(at: At<'_>) -> Value<'_> {
+    at.of(&at.columns.parent_id).to_string().into()
 }
 
 fn start(at: At<'_>) -> Value<'_> {

@@ -22,7 +22,9 @@ pub(super) enum Value<'a> {
     Text(Cow<'a, str>),
     List(Vec<Value<'a>>),
     Map(Vec<(String, Value<'a>)>),
-    /// Bytes, an event or a link: it is there, and nothing more can be asked of it.
+    /// So many events or links.
+    Rows(usize),
+    /// Bytes, or too much: it is there, and nothing more can be asked of it.
     Opaque,
 }
 
@@ -98,7 +100,7 @@ impl<'a> Value<'a> {
     /// Lists and maps as JSON.
     pub(super) fn text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
-            Self::Nil | Self::Opaque => return None,
+            Self::Nil | Self::Rows(_) | Self::Opaque => return None,
             Self::Text(text) => Cow::Borrowed(text),
             Self::Float(number) => number.to_string().into(),
             other => other.json().to_string().into(),
@@ -107,7 +109,7 @@ impl<'a> Value<'a> {
 
     fn json(&self) -> Json {
         match self {
-            Self::Nil | Self::Opaque => Json::Null,
+            Self::Nil | Self::Rows(_) | Self::Opaque => Json::Null,
             Self::Bool(flag) => (*flag).into(),
             Self::Int(number) => (*number).into(),
             Self::Float(number) => (*number).into(),
@@ -117,18 +119,24 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Numbers compare with numbers, and otherwise what has different types is unequal.
+    /// Numbers compare with numbers, and otherwise what has different types is unequal, as are maps.
     pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Nil, Self::Nil) => Some(Ordering::Equal),
             (Self::Int(left), Self::Int(right)) => Some(left.cmp(right)),
             (Self::Text(left), Self::Text(right)) => Some(left.cmp(right)),
             (Self::Bool(left), Self::Bool(right)) => Some(left.cmp(right)),
-            (Self::List(_), Self::List(_)) | (Self::Map(_), Self::Map(_)) => {
-                (self.json() == other.json()).then_some(Ordering::Equal)
+            (Self::List(left), Self::List(right)) => {
+                let is_equal = left.len() == right.len()
+                    && left.iter().zip(right).all(|(one, other)| one.equals(other));
+                is_equal.then_some(Ordering::Equal)
             }
             _ => self.number()?.partial_cmp(&other.number()?),
         }
+    }
+
+    pub(super) fn equals(&self, other: &Self) -> bool {
+        self.order(other).is_some_and(Ordering::is_eq)
     }
 
     /// By `+`, `-`, `*` or `/`; none of what is no number, and for a division by zero.

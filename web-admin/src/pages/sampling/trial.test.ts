@@ -46,7 +46,7 @@ test("kinds of which nothing is kept are named", () => {
 test("numbers that are a guess say so", () => {
   expect(remarks(simulated)).toHaveLength(1);
   expect(remarks({ ...simulated, share: 0.1 })).toContain(
-    "10 % of the traces were looked at, and the numbers scaled up.",
+    "10 % of the traces were looked at, and the numbers scaled up. A short incident may be missed.",
   );
 });
 

@@ -6,125 +6,159 @@
 use takt_model::{TimeRange, UnixNano};
 
 const MOST_SLICES: u32 = 48;
+/// When the traces of a block began is known by so many quantiles, of about so many traces.
+const QUANTILES: usize = 64;
+const ENOUGH_TRACES: usize = 1024;
+/// So many at each end may be of clocks that are wrong, or of traces that came late.
+const OUTLIERS: usize = 2;
 
 /// A block or a live segment.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Extent {
-    pub(super) times: TimeRange,
-    pub(super) spans: u64,
+    quantiles: [UnixNano; QUANTILES],
+    spans: u64,
     /// What it takes to look at it, in spans.
-    pub(super) effort: u64,
+    effort: u64,
 }
 
 /// A time of which all traces are looked at.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Slice {
     pub(super) times: TimeRange,
-    /// About so many spans around it are not.
-    pub(super) passed_over: f64,
+    /// About so many spans are in it, or nearer to it than to another.
+    pub(super) stands_for: f64,
 }
 
 impl Extent {
-    fn distance(&self, to: UnixNano) -> u64 {
-        to.0.abs_diff(to.clamp(self.times.start, self.times.end).0)
-    }
+    /// A trace takes as much work as so many spans.
+    const TRACE_EFFORT: u64 = 10;
 
-    fn clipped(self, to: TimeRange) -> Option<TimeRange> {
-        let (start, end) = (self.times.start.max(to.start), self.times.end.min(to.end));
-        (start <= end).then_some(TimeRange { start, end })
-    }
-
-    /// As if its spans were spread evenly.
-    fn spans_within(&self, times: TimeRange) -> f64 {
-        let length = |times: TimeRange| (times.end.0 - times.start.0) as f64 + 1.0;
-        self.clipped(times).map_or(0.0, |it| {
-            self.spans as f64 * length(it) / length(self.times)
+    /// Of traces that began at these times; none without any.
+    pub(super) fn new(starts: &[u64], spans: u64) -> Option<Self> {
+        let step = starts.len().checked_sub(1)? / ENOUGH_TRACES + 1;
+        let mut some = Vec::from_iter(starts.iter().step_by(step));
+        some.sort_unstable();
+        let quantile = |at: usize| UnixNano(*some[(2 * at + 1) * some.len() / (2 * QUANTILES)]);
+        Some(Self {
+            quantiles: std::array::from_fn(quantile),
+            spans,
+            effort: spans.max(starts.len() as u64 * Self::TRACE_EFFORT),
         })
+    }
+
+    /// When nearly all of its traces began.
+    pub(super) fn times(&self) -> TimeRange {
+        TimeRange {
+            start: self.quantiles[OUTLIERS],
+            end: self.quantiles[QUANTILES - 1 - OUTLIERS],
+        }
+    }
+
+    pub(super) fn overlaps(&self, times: TimeRange) -> bool {
+        self.times().overlaps(times.start, times.end)
+    }
+
+    fn distance(&self, to: UnixNano) -> u64 {
+        let TimeRange { start, end } = self.times();
+        to.0.abs_diff(to.clamp(start, end).0)
     }
 }
 
-/// Ascending and apart. The extents that overlap them take about `most` effort, or twice what any one moment takes if that is more.
-pub(super) fn slices(extents: &[Extent], window: TimeRange, most: u64) -> Vec<Slice> {
-    let mut extents: Vec<_> = extents.to_vec();
-    extents.retain(|it| it.clipped(window).is_some());
-    if effort(&extents) <= most {
-        return vec![Slice {
-            times: window,
-            passed_over: 0.0,
-        }];
+/// Times at which traces began, ascending, each with the spans up to it.
+struct Spread(Vec<(UnixNano, f64)>);
+
+impl Spread {
+    fn of(extents: &[&Extent], is_in: impl Fn(&Extent, UnixNano) -> bool) -> Self {
+        let mut all = Vec::new();
+        for extent in extents {
+            let times = extent.quantiles.into_iter().filter(|at| is_in(extent, *at));
+            all.extend(times.map(|at| (at, extent.spans as f64 / QUANTILES as f64)));
+        }
+        all.sort_by_key(|(at, _)| *at);
+        let mut sum = 0.0;
+        for (_, spans) in &mut all {
+            sum += *spans;
+            *spans = sum;
+        }
+        Self(all)
     }
+
+    /// The spans of the times up to the first that is not `before`.
+    fn spans(&self, before: impl Fn(UnixNano) -> bool) -> f64 {
+        let before = &self.0[..self.0.partition_point(|(at, _)| before(*at))];
+        before.last().map_or(0.0, |(_, spans)| *spans)
+    }
+
+    /// The middles of so many parts with as many spans.
+    fn moments(&self, parts: u32) -> Vec<UnixNano> {
+        let each = self.spans(|_| true) / f64::from(parts);
+        let middles = (0..parts).map(|part| (f64::from(part) + 0.5) * each);
+        let places = middles.map(|middle| self.0.partition_point(|(_, spans)| *spans < middle));
+        places.filter_map(|at| Some(self.0.get(at)?.0)).collect()
+    }
+}
+
+/// Ascending and apart; none if all is looked at. The extents that overlap them take about `most` effort, or twice what one moment
+/// takes if that is more.
+pub(super) fn slices(
+    mut extents: Vec<&Extent>,
+    window: TimeRange,
+    most: u64,
+) -> Option<Vec<Slice>> {
+    if effort(extents.iter().copied()) <= most {
+        return None;
+    }
+    let all = Spread::of(&extents, |_, at| window.contains(at));
+    let usual = Spread::of(&extents, |it, at| {
+        window.contains(at) && it.times().contains(at)
+    });
+    extents.retain(|it| it.overlaps(window));
+    let takes = |moments: &[UnixNano]| {
+        let is_read = |it: &&Extent| moments.iter().any(|at| it.times().contains(*at));
+        effort(extents.iter().copied().filter(is_read))
+    };
     // Half of the effort goes into the moments, and the rest widens them.
-    let (mut moments, taken) = moments(&extents, window, most / 2);
-    let distance = |it: &Extent| moments.iter().map(|at| it.distance(*at)).min();
-    extents.sort_by_cached_key(distance);
-    let mut left = most.max(taken.saturating_mul(2));
-    let fits = |it: &&Extent| {
+    let mut each = (2..=MOST_SLICES).rev().map(|parts| usual.moments(parts));
+    let moments = each.find(|moments| takes(moments) <= most / 2);
+    let moments = moments.unwrap_or_else(|| usual.moments(1));
+    let mut left = most.max(takes(&moments).saturating_mul(2));
+    extents.sort_by_cached_key(|it| moments.iter().map(|at| it.distance(*at)).min());
+    let fits = |it: &&&Extent| {
         left.checked_sub(it.effort)
             .map(|rest| left = rest)
             .is_some()
     };
     let unread = &extents[extents.iter().take_while(fits).count()..];
-    moments.sort_unstable();
+    if unread.is_empty() || moments.is_empty() {
+        return None;
+    }
     let mut times: Vec<_> = moments.iter().map(|at| free(*at, unread, window)).collect();
     times.dedup();
-    let halfway = |pair: &[TimeRange]| pair[0].end.0.midpoint(pair[1].start.0);
-    let ends = times.windows(2).map(halfway).chain([window.end.0]);
-    let spans = |times| extents.iter().map(|it| it.spans_within(times)).sum::<f64>();
-    let mut start = window.start;
-    let each = times.iter().zip(ends).map(|(times, end)| {
-        let start = std::mem::replace(&mut start, UnixNano(end.saturating_add(1)));
-        let end = UnixNano(end);
-        Slice {
-            times: *times,
-            passed_over: (spans(TimeRange { start, end }) - spans(*times)).max(0.0),
-        }
+    let halfway = |pair: &[TimeRange]| {
+        let (up_to, before) = (
+            all.spans(|at| at <= pair[0].end),
+            all.spans(|at| at < pair[1].start),
+        );
+        up_to.midpoint(before)
+    };
+    let (ends, mut before) = (
+        times.windows(2).map(halfway).chain([all.spans(|_| true)]),
+        0.0,
+    );
+    let each = times.iter().zip(ends).map(|(times, end)| Slice {
+        times: *times,
+        stands_for: end - std::mem::replace(&mut before, end),
     });
-    each.collect()
+    Some(each.collect())
 }
 
-fn effort<'a>(extents: impl IntoIterator<Item = &'a Extent>) -> u64 {
-    let efforts = extents.into_iter().map(|it| it.effort);
-    efforts.fold(0, u64::saturating_add)
+fn effort<'a>(extents: impl Iterator<Item = &'a Extent>) -> u64 {
+    extents.map(|it| it.effort).fold(0, u64::saturating_add)
 }
 
-/// The middles of the extents that have the median span, the quartiles, the octiles and so on (van der Corput's sequence), as many as are
-/// within an effort and one at least; and what they take.
-fn moments(extents: &[Extent], window: TimeRange, most: u64) -> (Vec<UnixNano>, u64) {
-    let middles = extents.iter().filter_map(|it| {
-        let times = it.clipped(window)?;
-        let middle = UnixNano(times.start.0.midpoint(times.end.0));
-        Some((middle, it.spans_within(window)))
-    });
-    let (mut middles, mut all): (Vec<_>, _) = (middles.collect(), 0.0);
-    middles.sort_by_key(|(middle, _)| *middle);
-    for (_, spans) in &mut middles {
-        all += *spans;
-        *spans = all;
-    }
-    let (mut moments, mut is_read, mut taken) = (Vec::new(), vec![false; extents.len()], 0);
-    for number in 1..=MOST_SLICES {
-        let part = f64::from(number.reverse_bits()) / f64::from(u32::MAX);
-        let place = middles.partition_point(|(_, up_to)| *up_to < part * all);
-        let Some((moment, _)) = middles.get(place) else {
-            continue;
-        };
-        for (extent, is_read) in extents.iter().zip(&mut is_read) {
-            *is_read |= extent.times.contains(*moment);
-        }
-        let read = extents.iter().zip(&is_read);
-        let then = effort(read.filter_map(|(it, is_read)| is_read.then_some(it)));
-        if then > most && !moments.is_empty() {
-            break;
-        }
-        taken = then;
-        moments.push(*moment);
-    }
-    (moments, taken)
-}
-
-/// The time around a moment in which none of the extents has spans.
-fn free(moment: UnixNano, unread: &[Extent], mut times: TimeRange) -> TimeRange {
-    for other in unread.iter().map(|it| it.times) {
+/// The time around a moment which none of the extents overlaps.
+fn free(moment: UnixNano, unread: &[&Extent], mut times: TimeRange) -> TimeRange {
+    for other in unread.iter().map(|it| it.times()) {
         if other.end < moment {
             times.start = times.start.max(UnixNano(other.end.0 + 1));
         } else {
@@ -140,24 +174,17 @@ mod tests {
 
     use super::*;
 
+    const SECOND: u64 = 1_000_000_000;
+
+    /// Of a hundred traces, two of which claim the first and the last moment there is.
     fn extent(start: u64, seconds: u64, spans: u64) -> Extent {
-        let (start, behind) = (
-            UnixNano::from_secs(start),
-            UnixNano::from_secs(start + seconds),
-        );
-        Extent {
-            times: TimeRange {
-                start,
-                end: UnixNano(behind.0 - 1),
-            },
-            spans,
-            effort: spans,
-        }
+        let starts = (0..98).map(|trace| start * SECOND + trace * seconds * SECOND / 98);
+        Extent::new(&Vec::from_iter(starts.chain([0, u64::MAX])), spans).unwrap()
     }
 
-    fn read<'a>(extents: &'a [Extent], slices: &'a [Slice]) -> impl Iterator<Item = &'a Extent> {
-        let is_read = |it: &&Extent| slices.iter().any(|slice| it.clipped(slice.times).is_some());
-        extents.iter().filter(is_read)
+    fn read(extents: &[Extent], slices: &[Slice]) -> u64 {
+        let is_read = |it: &&Extent| slices.iter().any(|slice| it.overlaps(slice.times));
+        effort(extents.iter().filter(is_read))
     }
 
     #[test]
@@ -165,33 +192,33 @@ mod tests {
         let dropped = (0..576).map(|number| extent(number * 150, 150, 100_000));
         let kept = (0..24).map(|hour| extent(hour * 3600, 3600, 100_000));
         let extents: Vec<_> = dropped.chain(kept).collect();
-        let slices = slices(&extents, TimeRange::ALL, 4_000_000);
-        assert!(effort(read(&extents, &slices)) <= 4_000_000);
-        let mut quarters: Vec<_> = slices
+        let slices = slices(extents.iter().collect(), TimeRange::ALL, 4_000_000).unwrap();
+        assert!((3_000_000..=4_000_000).contains(&read(&extents, &slices)));
+        let mut parts: Vec<_> = slices
             .iter()
-            .map(|it| it.times.start.as_secs() / 21_600)
+            .map(|it| it.times.start.as_secs() / 10_800)
             .collect();
-        quarters.dedup();
-        assert_eq!(quarters, [0, 1, 2, 3], "{slices:?}");
+        parts.dedup();
+        assert_eq!(parts, Vec::from_iter(0..8), "{slices:?}");
     }
 
     proptest! {
         #[test]
         fn slices_are_apart_and_stand_for_all_spans(
-            extents in prop::collection::vec((0..1000_u64, 1..300_u64, 1..1000_u64), 1..60),
-            (from, most) in (0..500_u64, 1..20_000_u64),
+            extents in prop::collection::vec((0..1000_u64, 1..300_u64, 1000..9000_u64), 1..60),
+            most in 1..200_000_u64,
         ) {
             let extents: Vec<_> = extents.into_iter().map(|(start, long, spans)| extent(start, long, spans)).collect();
-            let window = extent(from, 600, 0).times;
-            let slices = slices(&extents, window, most);
+            let Some(slices) = slices(extents.iter().collect(), TimeRange::ALL, most) else {
+                return Ok(());
+            };
             prop_assert!(slices.iter().all(|it| it.times.start <= it.times.end));
             prop_assert!(slices.windows(2).all(|pair| pair[0].times.end < pair[1].times.start));
-            let spans = |times| extents.iter().map(|it| it.spans_within(times)).sum::<f64>();
-            let stood_for: f64 = slices.iter().map(|it| spans(it.times) + it.passed_over).sum();
-            prop_assert!((stood_for - spans(window)).abs() < 0.01, "{slices:?}");
-            let at = |moment| effort(extents.iter().filter(|it| it.times.contains(moment)));
-            let busiest = extents.iter().map(|it| at(it.times.start)).max().unwrap();
-            prop_assert!(effort(read(&extents, &slices)) <= most.max(2 * busiest));
+            let (all, stood_for) = (effort(extents.iter()), slices.iter().map(|it| it.stands_for).sum::<f64>());
+            prop_assert!((stood_for - all as f64).abs() < 0.01);
+            let at = |moment| effort(extents.iter().filter(|it| it.times().contains(moment)));
+            let busiest = extents.iter().map(|it| at(it.times().start)).max().unwrap();
+            prop_assert!(read(&extents, &slices) <= most.max(2 * busiest));
         }
     }
 }

@@ -113,7 +113,7 @@ fn ottl_holds_and_fails_as_in_the_collector() {
     let columns = columns_of(Some(scope), vec![span]);
     let holds = |text: &str| {
         let condition = crate::ottl::parse(text, crate::ottl::Context::Span);
-        condition.unwrap().holds(&columns, 0)
+        condition.unwrap().holds(&columns, 0, &|| true) == Some(true)
     };
     for line in include_str!("ottl.txt")
         .lines()
@@ -127,6 +127,18 @@ fn ottl_holds_and_fails_as_in_the_collector() {
         format!("Concat([{}], {inner})", ["1"; 100].join(","))
     });
     assert!(!holds(&format!("Len({doubled}) > 0")), "terabytes");
+}
+
+#[test]
+fn a_span_with_very_many_events_is_given_up_when_its_time_is_over() {
+    let events = vec![Event::default(); 1000];
+    let (columns, asked) = (
+        columns(vec![Span { events, ..span(1) }]),
+        std::cell::Cell::new(0),
+    );
+    let policies = policies(&[of_events(r#"name == "none""#)]);
+    let still = || asked.replace(asked.get() + 1) < 10;
+    assert!(policies.probes.over(&columns, &still).is_cut_short());
 }
 
 #[test]
