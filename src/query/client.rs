@@ -97,7 +97,8 @@ impl Client {
             bail!("{status}: {}", body.trim());
         }
         let body: Value = serde_json::from_str(&body).context("the answer is not JSON")?;
-        remarks.extend(message(&body));
+        // A trace by its id says it in both places.
+        remarks.extend(message(&body).filter(|said| !remarks.contains(said)));
         Ok(Answer {
             body,
             remarks,

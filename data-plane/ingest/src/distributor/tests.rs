@@ -469,6 +469,13 @@ async fn tenants_that_may_not_write_leave_nothing() {
         (refused.code, refused.reason),
         (Code::Denied, "TENANT_UNKNOWN")
     );
+    let (distributor, stranger) = (&world.distributor, TenantId::single());
+    distributor.refused(&stranger, refused.reason, (1, 1));
+    let sums = distributor.refusals();
+    assert!(
+        sums.last_hour(&stranger, distributor.clock.now())
+            .is_empty()
+    );
     assert_eq!(world.stored(), []);
 }
 
