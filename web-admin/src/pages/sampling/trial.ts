@@ -74,6 +74,8 @@ export const vanishing = ({ kinds = [] }: Simulated): Kind[] =>
 /** What to know about the numbers. */
 export const remarks = ({ share, kinds = [] }: Simulated): string[] => [
   "A month is reckoned as if all of it were like this time.",
-  ...(share < 1 ? [`${part(share)} of the traces were looked at, and the numbers scaled up. A short incident may be missed.`] : []),
+  ...(share < 1
+    ? [`${part(share)} of the traces were looked at, and the numbers scaled up. A short incident may be missed.`]
+    : []),
   ...(kinds.length >= 100 ? ["Of kinds, the 100 with most traces were looked at."] : []),
 ];
