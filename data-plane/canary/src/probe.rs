@@ -165,8 +165,7 @@ impl Told {
             (true, false, _) => Err(format!("it is kept, and is not among a share of {share}")),
             (false, true, _) => Err(format!("it is dropped, and is among a share of {share}")),
             (false, false, _) => Ok(0.0),
-            // A decision tells three digits, and spans tell all.
-            (true, true, [told]) if (told.unwrap_or(1.0) / share - 1.0).abs() < 0.0051 => {
+            (true, true, [told]) if three_digits(told.unwrap_or(1.0)) == three_digits(share) => {
                 Ok(1.0 / told.unwrap_or(1.0))
             }
             (true, true, _) => Err(format!(
@@ -174,6 +173,11 @@ impl Told {
             )),
         }
     }
+}
+
+/// A decision tells no more of a share; spans tell all.
+fn three_digits(share: f64) -> String {
+    format!("{share:.2e}")
 }
 
 #[cfg(test)]
@@ -205,7 +209,7 @@ mod tests {
         for (kind, is_kept, shares, weight) in [
             (Kind::Likely, true, &[quarter][..], Some(4.0)),
             (Kind::Likely, true, &[Some(0.2504)], Some(1.0 / 0.2504)),
-            (Kind::Likely, true, &[Some(0.252)], None),
+            (Kind::Likely, true, &[Some(0.2506)], None),
             (Kind::Unlikely, false, &[None], Some(0.0)),
             (Kind::Likely, false, &[None], None),
             (Kind::Unlikely, true, &[quarter], None),

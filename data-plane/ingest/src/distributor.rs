@@ -125,13 +125,14 @@ impl Distributor {
         let reason = reason.to_ascii_lowercase();
         // Of what nobody has read, nobody knows how many there were.
         self.metrics.refused(tenant, &reason, (spans.max(1), bytes));
+        let (view, now) = (self.view.load(), self.clock.now());
         // Names that somebody makes up must not take the room of tenants.
-        if self.view.load().admit(tenant).is_ok() {
+        if view.admit(tenant).is_ok() {
             self.refusals
-                .count(tenant, self.clock.now(), &reason, (spans.max(1), bytes));
+                .count(tenant, now, &reason, (spans.max(1), bytes));
         }
         if let Some(meter) = self.lanes.meter() {
-            meter.refused(tenant, &self.view.load(), self.clock.now(), (reason, bytes));
+            meter.refused(tenant, &view, now, (reason, bytes));
         }
     }
 

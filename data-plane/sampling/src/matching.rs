@@ -127,7 +127,7 @@ impl Operand {
 }
 
 /// A value as text; lists and bytes have none.
-pub(crate) fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
+fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
     Some(match value {
         ValueRef::String(text) => Cow::Borrowed(text),
         ValueRef::Int(number) => Cow::Owned(number.to_string()),

@@ -28,7 +28,9 @@ async fn it_passes_with_and_without_sampling() {
     let server = start(&dir, &format!("{QUICK}multitenancy: {{ enabled: true }}\n")).await;
     let (has_passed, told) = canary(&server, &[]);
     assert!(has_passed && told.lines().count() == 33, "{told}");
-    sample_by(&server, &[("third", "{probabilistic: {share: 33.3333%}}")]).await;
+    let errors = ("errors", "{status_code: {status_codes: [ERROR]}}");
+    let third = ("third", "{probabilistic: {share: 33.3333%}}");
+    sample_by(&server, &[errors, third]).await;
     let (has_passed, told) = canary(&server, &[]);
     assert!(has_passed && told.lines().count() == 33, "{told}");
     assert_eq!(

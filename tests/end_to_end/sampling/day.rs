@@ -104,21 +104,24 @@ async fn no_policies_are_tried_on_a_time_whose_dropped_traces_are_gone() {
         trace_state: format!("takt=at:{DAY}"),
         ..span(0)
     };
-    send(&server, vec![long_ago]).await;
+    send(&server, (1..=100).map(span).chain([long_ago]).collect()).await;
     sample_by(&server, &[("all", "{always_sample: {}}")]).await;
     let url = format!("{}/api/sampling/simulate", server.client().base());
-    let ask = async || {
-        let answer = reqwest::Client::new().post(&url).send().await;
+    let ask = async |until: u64| {
+        let url = format!("{url}?start={}&end={}", DAY - 1, DAY + until);
+        let answer = reqwest::Client::new().post(url).send().await;
         answer.expect("an answer").text().await.expect("a body")
     };
-    assert!(ask().await.contains("ask for a time within"));
+    // It is one of two, and then one beside a hundred.
+    assert!(ask(100).await.contains("ask for a time within"));
+    assert!(ask(86_400).await.contains(r#""seen":{"traces":100,"#));
     let longer = "sampling.dropped_retention=87600h";
     ctl(
         &server,
         &["overrides", "change", "--defaults", "--set", longer],
     );
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(ask().await.contains(r#""seen":{"traces":1,"#));
+    assert!(ask(100).await.contains(r#""seen":{"traces":2,"#));
 }
 
 #[tokio::test]

@@ -31,8 +31,6 @@ const SHORT_WAIT: Duration = Duration::from_secs(15);
 const WAITING_BYTES: usize = 32 << 20;
 /// Dropped traces outlast their retention by at least the time that a trial takes to begin.
 const GRACE: Duration = Duration::from_mins(1);
-/// One is read while the one before it is looked at.
-const GROUPS_AT_ONCE: usize = 2;
 const OPENED_AT_ONCE: usize = 8;
 
 /// What is alike in traces that are counted together.
@@ -211,16 +209,11 @@ impl<'a> Piece<'a> {
                 return held.hold(trial.memory()).map(|()| trial);
             }
         };
-        let groups = (0..opened.groups()).map(|group| {
-            let turn = workers.turn(context);
-            store
-                .columns(opened, group, projection, None, turn)
-                .map(|it| Ok(it?))
-                .boxed()
-        });
-        let mut groups = in_order(groups.collect(), GROUPS_AT_ONCE);
-        while let Some(columns) = groups.try_next().await? {
-            held.hold(trial.memory() + GROUPS_AT_ONCE * columns.memory())?;
+        // None is read ahead: it could be given the worker that this waits for, while nobody polls it.
+        for group in 0..opened.groups() {
+            let columns = store.columns(opened, group, projection, None, workers.turn(context));
+            let columns = columns.await?;
+            held.hold(trial.memory() + columns.memory())?;
             let add = move |context: &QueryContext| Ok(trial.with(&columns, context));
             trial = workers.run(context, add).await?;
         }
