@@ -254,14 +254,13 @@ memcached prometheus:
 		apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
 		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"; }
 
-# A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day. Its installer
-# has crashed once, and goes on where it was.
+# A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day.
 $(PYTHON): AS_OF := 2026-12-01
 $(PYTHON):
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
 	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15
-	for try in 1 2 3; do $(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python && break; done
+	$(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python
 	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement tests/services/requirements.txt
 	rm -rf $(TOOLS)/installer
 	touch $@

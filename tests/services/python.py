@@ -1,6 +1,7 @@
 """Installs Python and programs that take minutes to compile from conda-forge, as it was on a day: `python.py DAY DIRECTORY`."""
 
 import asyncio
+import os
 import sys
 from datetime import datetime, timezone
 
@@ -29,3 +30,5 @@ async def main(day: str, directory: str) -> None:
 
 
 asyncio.run(main(*sys.argv[1:]))
+# Threads of rattler outlive the interpreter's shutdown, which then ends in a segmentation fault.
+os._exit(0)
