@@ -213,6 +213,11 @@ async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
         });
         told.await.expect("it is said")
     };
+    let refused = crate::complaint(
+        &server,
+        &["policy", "list-recommendations", "single-tenant"],
+    );
+    assert!(refused.contains("QUERY_INVALID"), "{refused}");
     send_span(&server, 2, false).await;
     let told = lacks("judged in two parts").await;
     assert!(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use takt_kit::{Code, Reject};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::carried_out::has_a_say;
 use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
@@ -42,7 +43,13 @@ impl Frontend {
         let advice = Deadline::after(self.settings().api_timeout)
             .within(self.advise(set))
             .await;
-        advice.map_err(|failure| failure::status(&failure))
+        advice.map_err(|failure| match failure {
+            // Clients of the admin API tell refusals by their reason.
+            Failure::Invalid(_) => {
+                Reject::new(Code::Invalid, "QUERY_INVALID", failure.to_string()).status()
+            }
+            other => failure::status(&other),
+        })
     }
 
     async fn advise(
@@ -259,5 +266,8 @@ fn reason(
             format!("Drop health checks that went well: the policies of now keep {differ}."),
         ),
     };
-    (count > 0).then_some(reason)
+    (count > 0).then(|| match tried.slices() {
+        1 => reason,
+        _ => format!("{reason} The numbers are estimated from parts of the time."),
+    })
 }
