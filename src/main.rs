@@ -4,6 +4,7 @@
     reason = "a command line program answers on standard output"
 )]
 
+mod block;
 mod canary;
 mod config;
 mod ctl;
@@ -56,6 +57,8 @@ enum Command {
     Ctl(ctl::Args),
     /// Come from Tempo: translate its configuration and overrides, and compare its answers with Takt's.
     Migrate(migrate::Args),
+    /// List, inspect, verify, convert and export the blocks in a bucket, Takt's and Tempo's; no server is needed.
+    Block(block::Args),
     /// Look at configuration, ports, disks, bucket, clocks and cluster, and say what to do; exit 1 if there is a problem.
     Doctor(doctor::Args),
     /// Show rates by tenant, lag and the slowest queries, as they are now.
@@ -124,6 +127,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Canary(args) => done(runtime()?.block_on(canary::run(args))),
         Command::Migrate(args) => runtime()?.block_on(migrate::run(args)),
         Command::Ctl(args) => done(runtime()?.block_on(ctl::run(args))),
+        Command::Block(args) => done(runtime()?.block_on(block::run(args))),
         Command::Doctor(args) => runtime()?.block_on(doctor::run(args)),
         Command::Top(args) => done(runtime()?.block_on(top::run(args))),
         Command::Ready(connection) => {

@@ -18,7 +18,7 @@ use super::remarks::{Remarks, Why};
 use super::source::Node;
 
 const HEAD: &str = "# Made by `takt migrate config`; docs/migrate.md says how to go on.
-# Takt does not read Tempo's blocks: never give it the place where those are.
+# It has a place of its own for blocks, so that both can be sent the same spans.
 ";
 
 /// How a value is spelt for Takt.

@@ -59,7 +59,7 @@ const REASONS: &[Reason] = &[
 
     // Blocks.
     (NotNeeded, "storage.trace.wal", "the journal is in `data_dir`"),
-    (NotNeeded, "storage.trace.block *parquet_dedicated_columns", "Takt has a block format of its own, which is not tuned"),
+    (NotNeeded, "storage.trace.block *parquet_dedicated_columns", "blocks are not tuned; their format is chosen for each tenant, by `block_format`"),
     (NotNeeded, "storage.trace.pool storage.trace.search", "reads are bounded by `query.concurrent_blocks` and `query.max_memory`"),
     (NotNeeded, "storage.trace.blocklist_poll_* storage.trace.empty_tenant_deletion_*", "it tunes Tempo's list of blocks"),
     (ToDo, "storage.trace.s3.sse", "Takt does not ask for encryption: make it the default of the bucket before the first span is written; keys of your own (SSE-C) are not built"),

@@ -30,7 +30,6 @@ impl Screen {
     }
 
     /// Where the output goes to a program.
-    #[cfg(test)]
     pub(crate) fn plain() -> Self {
         Self {
             columns: None,

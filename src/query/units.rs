@@ -19,7 +19,7 @@ impl Unit {
     }
 }
 
-pub(super) fn moment(nanos: u64) -> String {
+pub(crate) fn moment(nanos: u64) -> String {
     DateTime::from_timestamp_nanos(nanos.cast_signed()).to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 

@@ -123,6 +123,7 @@ pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
         backend: backend(&storage.backend),
         cache_bytes: storage.cache_bytes.0,
         merged_class: storage.merged_class.clone(),
+        adopt: storage.adopt_tempo_blocks,
         ..takt_store::Settings::local("".into())
     }
 }

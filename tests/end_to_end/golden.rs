@@ -97,7 +97,7 @@ async fn answers_agree_with_tempo_across_the_seam() {
     agree(&server, &recorded(&dir), "live store and blocks");
 }
 
-async fn restart(server: &mut Server, options: &str) {
+pub(super) async fn restart(server: &mut Server, options: &str) {
     server.stop().await.expect("the server stops");
     server
         .configure(&format!("{UNBOUNDED}{options}"))

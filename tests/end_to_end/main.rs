@@ -20,6 +20,7 @@ mod rules;
 mod sampling;
 mod sdk;
 mod self_tracing;
+mod tempo_blocks;
 mod terminal;
 
 use std::path::Path;

@@ -192,6 +192,14 @@ impl fmt::Debug for SpanId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockId(pub Uuid);
 
+impl BlockId {
+    /// Whether another program has made it, which is Tempo: Takt's ids are of version 7.
+    #[must_use]
+    pub fn is_foreign(self) -> bool {
+        self.0.get_variant() == uuid::Variant::RFC4122 && self.0.get_version_num() != 7
+    }
+}
+
 impl fmt::Display for BlockId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.hyphenated())

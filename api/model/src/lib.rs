@@ -3,6 +3,7 @@
 //! Ids are newtypes whose constructors are the only way in, so a `TenantId` that exists is legal.
 //! Nothing here does I/O, knows a clock or depends on another of our crates.
 
+mod block_format;
 mod ids;
 mod limits;
 mod named;
@@ -12,6 +13,7 @@ mod spans;
 mod time;
 mod units;
 
+pub use block_format::BlockFormat;
 pub use ids::{BlockId, IdError, NodeId, Revision, SpanId, TenantId, Term, TraceId};
 pub use limits::{
     CostLabel, CostLabels, CostScope, DimensionMapping, Field, FilterPolicy, GeneratorLimits,

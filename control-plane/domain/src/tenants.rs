@@ -17,6 +17,7 @@ use crate::{Resource, Subject};
 
 pub(crate) use fold::evolve;
 pub(crate) use rules::decide;
+pub use takt_model::BlockFormat;
 
 pub const MAX_DISPLAY_NAME_BYTES: usize = 256;
 pub const MAX_REASON_BYTES: usize = 1024;
@@ -58,15 +59,6 @@ pub struct Purge {
     pub bytes: u64,
     /// What went wrong the last time; empty if nothing did since.
     pub last_failure: String,
-}
-
-/// How the new blocks of a tenant are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum BlockFormat {
-    #[default]
-    Native,
-    Vparquet4,
-    Vparquet5,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

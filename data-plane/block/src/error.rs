@@ -18,7 +18,7 @@ pub enum Error {
     Encode(#[source] ParquetError),
     #[error("the meta is not readable")]
     Meta(#[source] serde_json::Error),
-    #[error("the block has format `{0}`, this reader knows `{known}`", known = crate::meta::FORMAT)]
+    #[error("the block has format `{0}`, this reader knows `{known}`, `vParquet4` and `vParquet5`", known = crate::meta::FORMAT)]
     Format(String),
     #[error("the block has version {0}, this reader knows versions up to {known}", known = crate::meta::VERSION)]
     Version(u32),
@@ -50,6 +50,20 @@ pub enum Error {
         #[source]
         source: ParquetError,
     },
+    #[error("column `{0}` is not there as `{1}` has it")]
+    Schema(String, String),
+    #[error("column `{column}` of row group {group} is not readable: {source}")]
+    Column {
+        column: String,
+        group: usize,
+        source: ParquetError,
+    },
+    #[error("the traces are damaged: {0}")]
+    Traces(&'static str),
+    #[error("the spans are damaged: {0}")]
+    Spans(#[source] takt_trace::wire::Malformed),
+    #[error("a bloom filter is damaged")]
+    Bloom,
     #[error("bytes {start}..{end} of the data were not fetched")]
     NotFetched { start: u64, end: u64 },
     #[error("`{object}` has {found} bytes instead of {expected}")]

@@ -1,6 +1,6 @@
-//! The native block: span columns in, three objects out, and back. Bytes only: no files, no clock.
+//! Blocks: span columns in, a few objects out, and back. Bytes only: no files, no clock. Tempo's formats are in [`vparquet`].
 //!
-//! A block is `data.parquet` (one plain Parquet file, one row per span, readable by anyone), `index`
+//! A native block is `data.parquet` (one plain Parquet file, one row per span, readable by anyone), `index`
 //! (what lets Takt's readers find a trace, prune and answer tag queries without reading columns) and
 //! `meta.json` (stored last; its presence makes the block). `docs/block-format.md` describes every byte.
 //!
@@ -11,7 +11,7 @@
 //! - A reader fetches what the query names: [`Opened::ranges`] says which bytes, [`Opened::decode`] takes them.
 //! - A block of any released version can be read for ever; `tests/corpus` holds one of each.
 //!
-//! Start reading at [`write`](write()), then [`Opened`].
+//! Start reading at [`write`](write()), then [`Opened`] and [`Reader`].
 
 mod codec;
 mod decisions;
@@ -22,7 +22,9 @@ mod layout;
 mod meta;
 mod pages;
 mod read;
+mod reader;
 mod text;
+pub mod vparquet;
 mod write;
 
 pub use decisions::{Completeness, Decision, Decisions, Verdict};
@@ -32,4 +34,5 @@ pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};
 pub use meta::{FORMAT, JournalRange, Meta, Native, Spec, VERSION};
 pub use read::{Fetched, Located, Opened};
+pub use reader::Reader;
 pub use write::{Encoded, write, write_groups};

@@ -5,15 +5,35 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
+use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId, UnixNano};
 use uuid::Uuid;
 
+use crate::vparquet::Dedicated;
 use crate::{Decision, Decisions, Error, TraceFilter};
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
 /// The version of the native format this crate writes; it reads all versions up to it.
 pub const VERSION: u32 = 2;
+
+/// A group of a block in one of Tempo's formats has about so many bytes, or spans where those are known, at most.
+const GROUP_BYTES: u64 = 16 << 20;
+const GROUP_SPANS: u64 = 128 << 10;
+
+/// What `format` says in a meta.
+pub(crate) const fn format_name(format: BlockFormat) -> &'static str {
+    match format {
+        BlockFormat::Native => FORMAT,
+        BlockFormat::Vparquet4 => "vParquet4",
+        BlockFormat::Vparquet5 => "vParquet5",
+    }
+}
+
+fn format_of(name: &str) -> Option<BlockFormat> {
+    BlockFormat::ALL
+        .into_iter()
+        .find(|format| format_name(*format) == name)
+}
 
 /// The version of a block that was rewritten so often: fresh ones can still be read by builds that know version 1 alone.
 pub(crate) const fn version(compaction_level: u32) -> u32 {
@@ -25,6 +45,7 @@ pub(crate) const fn version(compaction_level: u32) -> u32 {
 pub struct Spec {
     pub block: BlockId,
     pub tenant: TenantId,
+    pub format: BlockFormat,
     /// The journal records whose spans the block holds, if it was cut from a journal.
     pub journal: Option<JournalRange>,
     /// When the first and the last of its spans came in, if that is known.
@@ -38,12 +59,13 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// A new block, of which nothing more is known.
+    /// A new native block, of which nothing more is known.
     #[must_use]
     pub fn new(block: BlockId, tenant: TenantId) -> Self {
         Self {
             block,
             tenant,
+            format: BlockFormat::Native,
             journal: None,
             arrived: None,
             compaction_level: 0,
@@ -83,15 +105,37 @@ pub struct Meta {
     pub size: u64,
     #[serde(rename = "compactionLevel")]
     pub compaction_level: u32,
+    /// 0 in Tempo's formats.
+    #[serde(
+        rename = "indexPageSize",
+        default,
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub index_page_size: Option<u32>,
     /// Row groups.
     #[serde(rename = "totalRecords")]
     pub groups: u32,
+    /// How many objects `bloom-N` there are, in Tempo's formats.
+    #[serde(
+        rename = "bloomShards",
+        default,
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub bloom_shards: Option<u32>,
     /// Bytes of the Parquet footer proper.
     #[serde(rename = "footerSize")]
     pub footer_size: u32,
-    /// Always 1: a span is in one block.
-    #[serde(rename = "replicationFactor")]
+    #[serde(
+        rename = "dedicatedColumns",
+        default,
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub dedicated_columns: Vec<Dedicated>,
+    /// 1: a span is in one block. Of the ingesters of Tempo 2 it is 0, and each span was written three times.
+    #[serde(rename = "replicationFactor", default)]
     pub replication_factor: u32,
+    /// Of a block that Tempo wrote nothing is known here, and the version is 0.
+    #[serde(default)]
     pub takt: Native,
 }
 
@@ -104,8 +148,8 @@ fn check_of(text: &[u8]) -> Vec<u8> {
     [CHECK, crc.as_bytes()].concat()
 }
 
-/// What only native blocks have.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// What only Takt says of a block.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Native {
     pub version: u32,
@@ -131,10 +175,13 @@ pub struct Native {
     pub strays: Option<TimeRange>,
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "ids")]
     pub replaces: Vec<BlockId>,
+    /// Whether it has only some of the spans of what it replaces, and a later block the last.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_part: bool,
     /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
     pub expires: Option<UnixNano>,
-    /// Absent in early blocks: those may hold any trace.
+    /// Absent in early blocks and in Tempo's: those may hold any trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<TraceFilter>,
     /// Absent where no sampler has seen a span, and in early blocks.
@@ -151,7 +198,7 @@ impl Meta {
     }
 
     /// # Errors
-    /// When the text is not a meta of a native block.
+    /// When the text is not a meta of a format that can be read.
     pub fn from_json(text: &[u8]) -> Result<Self, Error> {
         /// Read first, so that a block of another format is named as such.
         #[derive(Deserialize)]
@@ -159,9 +206,7 @@ impl Meta {
             format: String,
         }
         let head: Head = serde_json::from_slice(text).map_err(Error::Meta)?;
-        if head.format != FORMAT {
-            return Err(Error::Format(head.format));
-        }
+        let format = format_of(&head.format).ok_or(Error::Format(head.format))?;
         // Early ones have none.
         let check = text.windows(CHECK.len()).rposition(|part| part == CHECK);
         if let Some(at) = check
@@ -169,9 +214,18 @@ impl Meta {
         {
             return Err(Error::Checksum("meta.json"));
         }
-        let meta: Self = serde_json::from_slice(text).map_err(Error::Meta)?;
+        let mut meta: Self = serde_json::from_slice(text).map_err(Error::Meta)?;
         match meta.takt.version {
             1..=VERSION => Ok(meta),
+            0 if format != BlockFormat::Native => {
+                // Tempo cuts times off at the second.
+                meta.end = UnixNano(
+                    UnixNano::from_secs(meta.end.as_secs())
+                        .0
+                        .saturating_add(999_999_999),
+                );
+                Ok(meta)
+            }
             other => Err(Error::Version(other)),
         }
     }
@@ -184,6 +238,24 @@ impl Meta {
         let check = check_of(&text);
         text.extend(check);
         text
+    }
+
+    #[must_use]
+    pub fn block_format(&self) -> BlockFormat {
+        format_of(&self.format).unwrap_or_default()
+    }
+
+    /// In how many groups it is read, at most.
+    #[must_use]
+    pub fn read_groups(&self) -> u32 {
+        if self.block_format() == BlockFormat::Native {
+            return self.groups;
+        }
+        let groups = self
+            .size
+            .div_ceil(GROUP_BYTES)
+            .max(self.takt.spans.div_ceil(GROUP_SPANS));
+        u32::try_from(groups.clamp(1, self.traces.clamp(1, 1 << 16))).expect("of 17 bits at most")
     }
 
     /// Whether a trace of it may lie in a time.

@@ -100,7 +100,7 @@ pub(crate) fn of(
 }
 
 /// Where a column chunk lies. The `parquet` crate's own answer panics on negative numbers.
-fn chunk(column: &ColumnChunkMetaData, data_end: u64) -> Result<Range<u64>, Error> {
+pub(crate) fn chunk(column: &ColumnChunkMetaData, data_end: u64) -> Result<Range<u64>, Error> {
     let start = column
         .dictionary_page_offset()
         .unwrap_or_else(|| column.data_page_offset());
@@ -113,6 +113,19 @@ fn chunk(column: &ColumnChunkMetaData, data_end: u64) -> Result<Range<u64>, Erro
         return Err(Error::Footer("a column has a negative number of values"));
     }
     Ok(start..end)
+}
+
+/// Ascending, with those that touch as one.
+pub(crate) fn joined(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.dedup_by(|next, range| {
+        let joins = range.end >= next.start;
+        if joins {
+            range.end = range.end.max(next.end);
+        }
+        joins
+    });
+    ranges
 }
 
 fn row(number: i64) -> Result<u32, Error> {

@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
+use parquet::file::metadata::ParquetMetaData;
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{ResourceTable, ScopeTable, Sparse, TraceSummary};
 use zstd::bulk::Decompressor;
@@ -54,7 +55,7 @@ pub struct Located {
     /// The trace's number in the block.
     pub trace: u32,
     pub group: usize,
-    /// Its rows, counted from the start of the row group.
+    /// Its rows, counted from the start of the group.
     pub rows: Range<u32>,
 }
 
@@ -110,6 +111,10 @@ impl Opened {
     #[must_use]
     pub fn meta(&self) -> &Meta {
         &self.meta
+    }
+
+    pub(crate) fn parquet(&self) -> &ParquetMetaData {
+        self.parquet.metadata()
     }
 
     /// Bytes held in memory, for the cache's budget.
@@ -175,17 +180,6 @@ impl Opened {
     #[must_use]
     pub fn find(&self, id: TraceId) -> Option<Located> {
         self.traces.find(id).map(|trace| self.locate(trace))
-    }
-
-    /// The traces whose [numbers](crate::TraceFilter::number) are among `numbers`, which are sorted.
-    #[must_use]
-    pub fn numbered(&self, numbers: &[u64]) -> Vec<(TraceId, Located)> {
-        let ids = (0..).zip(&self.traces.id);
-        let found = ids.filter(|(_, id)| {
-            let number = crate::TraceFilter::number(**id);
-            numbers.binary_search(&number).is_ok()
-        });
-        found.map(|(trace, id)| (*id, self.locate(trace))).collect()
     }
 
     /// # Panics

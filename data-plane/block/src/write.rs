@@ -12,14 +12,14 @@ use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
 use parquet::file::metadata::ParquetMetaData;
-use takt_model::{TimeRange, UnixNano};
+use takt_model::{BlockFormat, TimeRange, UnixNano};
 use takt_trace::SpanColumns;
 
 use crate::index::catalogue::{Catalogue, Coding, Scope, keys_of};
 use crate::index::groups::{self, Group, Seal};
 use crate::index::{self, Header, tables, traces, values};
 use crate::layout::Layout;
-use crate::meta::{FORMAT, Meta, Native, Spec, version};
+use crate::meta::{Meta, Native, Spec, format_name, version};
 use crate::{Decisions, Error, TraceFilter, pages};
 use arrays::{Column, Present, Source, table};
 use chunks::Chunks;
@@ -27,7 +27,7 @@ use chunks::Chunks;
 /// A row group ends with the first trace that brings it to so many spans.
 const GROUP_ROWS: u32 = 128 << 10;
 
-/// The three objects of a block. `meta` is to be stored last: its presence makes the block.
+/// The objects of a block. `meta` is to be stored last: its presence makes the block.
 #[derive(Debug, Clone)]
 pub struct Encoded {
     pub meta: Meta,
@@ -35,9 +35,11 @@ pub struct Encoded {
     pub data: Bytes,
     /// `index`.
     pub index: Bytes,
+    /// `bloom-0` and so on, of Tempo's formats.
+    pub blooms: Vec<Bytes>,
 }
 
-/// Writes the spans of `columns`, which may be in any order, as one block.
+/// Writes the spans of `columns`, which may be in any order, as one block of the format of `spec`.
 ///
 /// # Errors
 /// When there are no spans, or more of something than the format can count.
@@ -52,6 +54,9 @@ pub fn write(columns: &SpanColumns, spec: &Spec) -> Result<Encoded, Error> {
 pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Result<Encoded, Error> {
     if columns.is_empty() {
         return Err(Error::Empty);
+    }
+    if spec.format != BlockFormat::Native {
+        return crate::vparquet::write(columns, spec, group_rows);
     }
     let columns = takt_trace::reorder::cluster(columns);
     let cuts = cut(&columns, group_rows);
@@ -86,10 +91,14 @@ pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Resu
             tables::put_ends(&columns.ends_before),
         ],
     )?;
+    let mut meta = Meta::of(&columns, spec, &data, &index, groups.len())?;
+    meta.takt.tail_size = header.tail_size;
+    let blooms = Vec::new();
     Ok(Encoded {
-        meta: meta(&columns, spec, &header, &data, &index, &groups)?,
+        meta,
         data,
         index,
+        blooms,
     })
 }
 
@@ -249,46 +258,52 @@ fn seal(page: &pages::Page, data: &Bytes, present: &Present) -> Seal {
     }
 }
 
-fn meta(
-    columns: &SpanColumns,
-    spec: &Spec,
-    header: &Header,
-    data: &Bytes,
-    index: &Bytes,
-    groups: &[Group],
-) -> Result<Meta, Error> {
-    let mut footer_size = [0; 4];
-    footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
-    let (times, strays) = times(columns, spec.arrived);
-    let filter = TraceFilter::of(&columns.traces.id);
-    Ok(Meta {
-        format: FORMAT.to_owned(),
-        block: spec.block,
-        tenant: spec.tenant.clone(),
-        start: times.start,
-        end: times.end,
-        traces: columns.traces.len() as u64,
-        size: header.data_size,
-        compaction_level: spec.compaction_level,
-        groups: u32::try_from(groups.len()).map_err(|_| Error::TooLarge("row groups"))?,
-        footer_size: u32::from_le_bytes(footer_size),
-        replication_factor: 1,
-        takt: Native {
-            version: header.version,
-            spans: columns.len() as u64,
-            memory: Some(columns.memory() as u64),
-            index_size: index.len() as u64,
-            tail_size: header.tail_size,
-            crc: Some(crc32fast::hash(data)),
-            journal: spec.journal,
-            arrived: spec.arrived,
-            strays,
-            replaces: spec.replaces.clone(),
-            expires: spec.expires,
-            decisions: Decisions::of(columns, &filter),
-            filter: Some(filter),
-        },
-    })
+impl Meta {
+    /// What all formats say of a block with these spans and objects.
+    pub(crate) fn of(
+        columns: &SpanColumns,
+        spec: &Spec,
+        data: &Bytes,
+        index: &Bytes,
+        groups: usize,
+    ) -> Result<Self, Error> {
+        let mut footer_size = [0; 4];
+        footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
+        let (times, strays) = times(columns, spec.arrived);
+        let filter = TraceFilter::of(&columns.traces.id);
+        Ok(Self {
+            format: format_name(spec.format).to_owned(),
+            block: spec.block,
+            tenant: spec.tenant.clone(),
+            start: times.start,
+            end: times.end,
+            traces: columns.traces.len() as u64,
+            size: data.len() as u64,
+            compaction_level: spec.compaction_level,
+            index_page_size: None,
+            groups: u32::try_from(groups).map_err(|_| Error::TooLarge("row groups"))?,
+            bloom_shards: None,
+            footer_size: u32::from_le_bytes(footer_size),
+            dedicated_columns: Vec::new(),
+            replication_factor: 1,
+            takt: Native {
+                version: version(spec.compaction_level),
+                spans: columns.len() as u64,
+                memory: Some(columns.memory() as u64),
+                index_size: index.len() as u64,
+                tail_size: 0,
+                crc: Some(crc32fast::hash(data)),
+                journal: spec.journal,
+                arrived: spec.arrived,
+                strays,
+                replaces: spec.replaces.clone(),
+                is_part: false,
+                expires: spec.expires,
+                decisions: Decisions::of(columns, &filter),
+                filter: Some(filter),
+            },
+        })
+    }
 }
 
 /// A trace that is older than this when it comes in is a stray.

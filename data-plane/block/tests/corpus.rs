@@ -24,6 +24,7 @@ macro_rules! stored {
                 "/data.parquet"
             ))),
             index: Bytes::from_static(include_bytes!(concat!("corpus/", $version, "/index"))),
+            blooms: Vec::new(),
         }
     };
 }

@@ -241,7 +241,7 @@ fn the_meta_reads_as_tempos_and_comes_back() {
     flipped[filter.unwrap() + 10] ^= 1;
     let damaged = takt_block::Meta::from_json(&flipped).unwrap_err();
     assert!(matches!(damaged, Error::Checksum(_)), "{damaged}");
-    let other = takt_block::Meta::from_json(br#"{"format":"vParquet4"}"#).unwrap_err();
+    let other = takt_block::Meta::from_json(br#"{"format":"vParquet3"}"#).unwrap_err();
     assert!(matches!(other, Error::Format(_)), "{other}");
 }
 

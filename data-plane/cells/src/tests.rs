@@ -19,6 +19,7 @@ fn cells(home: &str, overrides: &[(&str, &str)]) -> (Cells, Tasks) {
         state: TenantState::Active,
         limits: Arc::new(patch.over(&Limits::default())),
         cell: home.to_owned(),
+        block_format: takt_model::BlockFormat::Native,
     };
     let view = ViewHandle::new(View {
         tenants: [(tenant("shop"), known)].into_iter().collect(),

@@ -35,7 +35,7 @@ use work::Worker;
 pub use control::Control;
 pub use dropped::Dropped;
 pub use metrics::Metrics;
-pub use rewrite::{RewriteError, Rewritten, replace};
+pub use rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
 
 /// How blocks are looked after.
 #[derive(Debug, Clone, Copy)]

@@ -83,7 +83,7 @@ impl Metrics {
     }
 
     pub(crate) fn rewritten(&self, done: &Rewritten) {
-        self.blocks.inc_by(done.block.iter().count() as u64);
+        self.blocks.inc_by(done.blocks.len() as u64);
         self.spans.inc_by(done.spans);
         self.bytes.inc_by(done.bytes_written);
     }

@@ -31,7 +31,7 @@ const MANY: usize = 30;
 /// How many windows of [`Policy::window`] the next larger one has.
 const LARGER: u32 = 24;
 /// A merge holds the spans as they are read, joined, once more in order, and a row group as arrays.
-const TIMES: u64 = 4;
+pub(crate) const TIMES: u64 = 4;
 /// Bytes of memory for each span, and for each stored byte, of which a merge takes the larger, if a block does not say what
 /// its spans take.
 const PER_SPAN: u64 = 900;
@@ -51,8 +51,12 @@ pub fn cost(meta: &Meta) -> usize {
 /// Lists of blocks that are worth being one, the newest first.
 #[must_use]
 pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
-    let small =
-        |meta: &&Arc<Meta>| meta.takt.spans < LARGE / 2 && 2 * cost(meta) <= policy.memory_bytes;
+    // Tempo has merged its own, and they do not say how many spans they have.
+    let small = |meta: &&Arc<Meta>| {
+        !meta.block.is_foreign()
+            && meta.takt.spans < LARGE / 2
+            && 2 * cost(meta) <= policy.memory_bytes
+    };
     let mut small: Vec<&Arc<Meta>> = blocks.iter().filter(small).collect();
     let mut merges = Vec::new();
     for (is_first, window) in [
@@ -229,27 +233,21 @@ mod tests {
             traces: spans / 20,
             size: spans * 40,
             compaction_level: 0,
+            index_page_size: None,
             groups: 1,
+            bloom_shards: None,
             footer_size: 0,
+            dedicated_columns: Vec::new(),
             replication_factor: 1,
             takt: Native {
                 version: 1,
                 spans,
-                memory: None,
-                index_size: 0,
-                tail_size: 0,
-                crc: None,
                 journal: (journal_to > 0).then(|| JournalRange {
                     log: Some(Uuid::nil()),
                     from: journal_to - 1,
                     to: journal_to,
                 }),
-                arrived: None,
-                strays: None,
-                replaces: Vec::new(),
-                expires: None,
-                filter: None,
-                decisions: None,
+                ..Native::default()
             },
         })
     }

@@ -269,7 +269,8 @@ impl<S: Source> Planner<S> {
             blocks = catalogue.refresh(tenant).await?;
         }
         let now = clock.now();
-        let is_due = |meta: &Meta| plan::expires(meta, limits) <= now;
+        let is_due =
+            |meta: &Meta| catalogue.store().owns(meta.block) && plan::expires(meta, limits) <= now;
         let is_any_due = blocks.metas.iter().any(|meta| is_due(meta))
             || !plan::unreadable_due(&blocks.unreadable, limits, now).is_empty();
         if is_any_due {
@@ -335,7 +336,8 @@ impl<S: Source> Planner<S> {
             let now = self.parts.clock.now();
             let since = std::mem::replace(&mut tenant.read_until, now);
             let within = self.settings.verify_within;
-            let turns = plan::turns(&listed.blocks.metas, since, now, within);
+            let mut turns = plan::turns(&listed.blocks.metas, since, now, within);
+            turns.retain(|meta| self.parts.catalogue.store().owns(meta.block));
             self.to_read.extend(turns);
         }
     }

@@ -1,14 +1,16 @@
-//! One block in the place of others: read, join, write, commit.
+//! Blocks in the place of others: read, join, write, commit.
 
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use takt_block::{Meta, Spec};
 use takt_kit::Clock;
-use takt_model::{BlockId, TenantId, TimeRange, UnixNano};
+use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
 use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
 use takt_trace::{SpanColumns, reorder};
+
+use crate::plan::TIMES;
 
 /// So many blocks are read at the same time.
 const AT_ONCE: usize = 8;
@@ -39,10 +41,18 @@ impl From<CommitError> for RewriteError {
 #[derive(Debug, Default)]
 pub struct Rewritten {
     /// None, if nothing was left to write.
-    pub block: Option<BlockId>,
+    pub blocks: Vec<BlockId>,
     pub spans: u64,
     pub bytes_read: u64,
     pub bytes_written: u64,
+}
+
+/// What is to be written.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Wanted {
+    pub format: BlockFormat,
+    /// See [`Spec::expires`].
+    pub expires: Option<UnixNano>,
 }
 
 /// Puts what `choose` leaves of some blocks into one, and that in their place: every span once, traces in one piece, parents found
@@ -55,7 +65,7 @@ pub async fn replace(
     clock: &dyn Clock,
     tenant: &TenantId,
     blocks: &[Arc<Meta>],
-    expires: Option<UnixNano>,
+    wanted: Wanted,
     choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
 ) -> Result<Rewritten, RewriteError> {
     let read = |meta: Arc<Meta>| {
@@ -79,14 +89,7 @@ pub async fn replace(
         catalogue.replace(tenant, None, removes).await?;
         return Ok(done);
     }
-    let level = blocks.iter().map(|meta| meta.compaction_level).max();
-    let spec = Spec {
-        arrived: arrived(blocks),
-        compaction_level: level.map_or(1, |level| level.saturating_add(1)),
-        replaces: removes.clone(),
-        expires,
-        ..Spec::new(takt_kit::ids::block(clock), tenant.clone())
-    };
+    let spec = spec(clock, tenant, blocks, wanted);
     let encode = move || {
         let all = reorder::join(&parts);
         drop(parts);
@@ -95,11 +98,77 @@ pub async fn replace(
         takt_block::write(&all, &spec)
     };
     let encoded = takt_kit::blocking(encode).await?;
-    done.block = Some(encoded.meta.block);
-    done.spans = encoded.meta.takt.spans;
-    done.bytes_written = stored(&encoded.meta);
+    done.add(&encoded.meta);
     catalogue.replace(tenant, Some(&encoded), removes).await?;
     Ok(done)
+}
+
+/// Puts what `choose` leaves of one block, which may be far larger than memory, into as many as it takes to stay within `memory_bytes`. All
+/// take its place at one moment. `progress` hears of each share of its bytes that was read.
+///
+/// # Errors
+/// When the block is as it was.
+pub async fn replace_in_parts(
+    (catalogue, clock): (&Catalogue, &dyn Clock),
+    meta: &Arc<Meta>,
+    (wanted, memory_bytes): (Wanted, usize),
+    choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
+    progress: impl Fn(u64),
+) -> Result<Rewritten, RewriteError> {
+    let store = catalogue.store();
+    store.ensure_owns([meta.block])?;
+    let opened = store.opened(meta).await?;
+    let mut done = Rewritten {
+        bytes_read: stored(meta),
+        ..Rewritten::default()
+    };
+    let (mut parts, mut adds) = (Vec::new(), Vec::new());
+    for group in 0..opened.groups() {
+        let (spans, choose) = (store.group(&opened, group).await?, choose.clone());
+        let spans = takt_kit::blocking(move || choose(Arc::unwrap_or_clone(spans))).await;
+        parts.extend((!spans.is_empty()).then_some(spans));
+        let held: usize = parts.iter().map(SpanColumns::memory).sum();
+        let is_last = group + 1 == opened.groups();
+        if !parts.is_empty() && (is_last || held as u64 * TIMES >= memory_bytes as u64 / 2) {
+            let spec = spec(clock, &meta.tenant, std::slice::from_ref(meta), wanted);
+            let parts = std::mem::take(&mut parts);
+            let encode = move || {
+                let all = reorder::join(&parts);
+                drop(parts);
+                takt_block::write(&all, &spec)
+            };
+            let mut encoded = takt_kit::blocking(encode).await?;
+            encoded.meta.takt.is_part = !is_last;
+            catalogue.stage(&encoded).await?;
+            done.add(&encoded.meta);
+            adds.push(encoded.meta);
+        }
+        progress(meta.size / opened.groups() as u64);
+    }
+    catalogue
+        .commit(&meta.tenant, adds, vec![meta.block])
+        .await?;
+    Ok(done)
+}
+
+impl Rewritten {
+    fn add(&mut self, written: &Meta) {
+        self.blocks.push(written.block);
+        self.spans += written.takt.spans;
+        self.bytes_written += stored(written);
+    }
+}
+
+fn spec(clock: &dyn Clock, tenant: &TenantId, blocks: &[Arc<Meta>], wanted: Wanted) -> Spec {
+    let level = blocks.iter().map(|meta| meta.compaction_level).max();
+    Spec {
+        format: wanted.format,
+        arrived: arrived(blocks),
+        compaction_level: level.map_or(1, |level| level.saturating_add(1)),
+        replaces: blocks.iter().map(|meta| meta.block).collect(),
+        expires: wanted.expires,
+        ..Spec::new(takt_kit::ids::block(clock), tenant.clone())
+    }
 }
 
 /// Bytes of its objects, but for the meta.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use takt_block::Meta;
 use takt_follower::Source;
 use takt_kit::Tasks;
-use takt_model::{BlockId, TenantId, TimeRange, UnixNano};
+use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use crate::control::TTL;
 use crate::plan::{cost, expires, kept_from, unreadable_due};
-use crate::rewrite::{RewriteError, Rewritten, replace};
+use crate::rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
 use crate::select::Selector;
 use crate::{Control, Dropped, Parts, Settings};
 
@@ -61,6 +61,7 @@ pub(crate) struct Worker<S> {
     settings: Settings,
     parts: Parts,
     control: Control<S>,
+    is_of_dropped: bool,
 }
 
 /// How far a job is, in blocks.
@@ -95,6 +96,7 @@ impl<S: Source> Worker<S> {
             settings,
             parts,
             control,
+            is_of_dropped: false,
         }
     }
 
@@ -159,7 +161,11 @@ impl<S: Source> Worker<S> {
             Err(error) => {
                 self.parts.metrics.errors.inc();
                 tracing::warn!(job = job.job, tenant = job.tenant, %error, "job failed");
-                let permanent = matches!(error, Failure::Wrong(_));
+                let permanent = matches!(
+                    error,
+                    Failure::Wrong(_)
+                        | Failure::Rewrite(RewriteError::Store(takt_store::Error::Foreign(_)))
+                );
                 let error = error.to_string();
                 self.control.fail(job, &error, permanent).await
             }
@@ -226,6 +232,7 @@ impl<S: Source> Worker<S> {
                 ..self.parts.clone()
             },
             control: self.control.clone(),
+            is_of_dropped: true,
         })
     }
 
@@ -284,7 +291,23 @@ impl<S: Source> Worker<S> {
             metrics,
             ..
         } = &self.parts;
-        let done = match replace(catalogue, &**clock, tenant, metas, expires, choose).await {
+        let format = self.parts.view.load().block_format(tenant);
+        let wanted = Wanted {
+            format: if self.is_of_dropped {
+                BlockFormat::Native
+            } else {
+                format
+            },
+            expires,
+        };
+        let done = match metas {
+            [large] if large.block.is_foreign() => {
+                let within = (wanted, self.settings.memory_bytes);
+                replace_in_parts((catalogue, &**clock), large, within, choose, drop).await
+            }
+            _ => replace(catalogue, &**clock, tenant, metas, wanted, choose).await,
+        };
+        let done = match done {
             Err(RewriteError::Store(error)) => {
                 let why = error.to_string();
                 self.parts.leave_out(tenant, error).await?;
@@ -294,13 +317,14 @@ impl<S: Source> Worker<S> {
         };
         metrics.rewritten(&done);
         let Rewritten {
-            block,
+            blocks,
             bytes_read,
             bytes_written,
             ..
         } = done;
-        let block = block.map(|block| block.0.as_bytes().to_vec());
-        result.blocks.extend(block);
+        result
+            .blocks
+            .extend(blocks.iter().map(|block| block.0.as_bytes().to_vec()));
         result.bytes_read += bytes_read;
         result.bytes_written += bytes_written;
         Ok(())
@@ -316,7 +340,8 @@ impl<S: Source> Worker<S> {
         let now = self.parts.clock.now();
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let due = listed.metas.iter();
-        let due = due.filter(|meta| expires(meta, &limits) <= now);
+        let store = self.parts.catalogue.store();
+        let due = due.filter(|meta| store.owns(meta.block) && expires(meta, &limits) <= now);
         let due: Vec<Arc<Meta>> = due.cloned().collect();
         progress.of(due.len());
         let mut result = log::JobResult::default();
@@ -378,6 +403,9 @@ impl<S: Source> Worker<S> {
         };
         let name = tenant.as_str();
         let listed = self.parts.catalogue.refresh(tenant).await?;
+        let all = listed.metas.iter().map(|meta| meta.block);
+        let all = all.chain(listed.unreadable.iter().map(|known| known.block));
+        self.parts.catalogue.store().ensure_owns(all)?;
         let mut result = log::JobResult::default();
         // At least once: a tenant that is not being deleted any more keeps everything.
         for blocks in listed.metas.chunks(PURGED_AT_ONCE).chain([&[][..]]) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_model::{IdError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
+use takt_model::{BlockFormat, IdError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as admin;
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::admin::v1::{Resource, TenantState as Told};
@@ -150,12 +150,11 @@ impl Held {
             Some(own) => Arc::new(own.over(&self.view.defaults)),
             None => Arc::clone(&self.view.defaults),
         };
-        let state = state(&id, &told)?;
-        let cell = told.cell;
         let tenant = Tenant {
-            state,
+            state: state(&id, &told)?,
             limits,
-            cell,
+            block_format: block_format(&told),
+            cell: told.cell,
         };
         self.view.tenants.insert(id, tenant);
         Ok(())
@@ -205,6 +204,23 @@ fn state(id: &TenantId, told: &admin::Tenant) -> Result<TenantState, UpdateError
         Ok(Told::Unspecified) | Err(_) => {
             let (tenant, state) = (id.clone(), told.state);
             Err(UpdateError::State { tenant, state })
+        }
+    }
+}
+
+fn block_format(told: &admin::Tenant) -> BlockFormat {
+    match admin::BlockFormat::try_from(told.block_format) {
+        Ok(admin::BlockFormat::Unspecified | admin::BlockFormat::Native) => BlockFormat::Native,
+        Ok(admin::BlockFormat::Vparquet4) => BlockFormat::Vparquet4,
+        Ok(admin::BlockFormat::Vparquet5) => BlockFormat::Vparquet5,
+        Err(_) => {
+            let (tenant, format) = (&told.tenant, told.block_format);
+            tracing::warn!(
+                tenant,
+                format,
+                "a block format is not known here; blocks are native"
+            );
+            BlockFormat::Native
         }
     }
 }

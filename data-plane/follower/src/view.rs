@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use takt_kit::rate::Rate;
 use takt_kit::{Code, Reject};
-use takt_model::{Limits, Revision, TenantId, UnixNano};
+use takt_model::{BlockFormat, Limits, Revision, TenantId, UnixNano};
 
 use crate::{Access, Member, Partition, Rows, Sampling};
 
@@ -30,6 +30,7 @@ pub struct Tenant {
     pub limits: Arc<Limits>,
     /// Which cell has its spans; empty is this one.
     pub cell: String,
+    pub block_format: BlockFormat,
 }
 
 /// What happens to a tenant the control plane has never heard of.
@@ -104,6 +105,13 @@ impl View {
     pub fn cell(&self, tenant: &TenantId) -> &str {
         let known = self.tenants.get(tenant);
         known.map_or("", |known| &known.cell)
+    }
+
+    /// In which format a tenant's blocks are written.
+    #[must_use]
+    pub fn block_format(&self, tenant: &TenantId) -> BlockFormat {
+        let known = self.tenants.get(tenant);
+        known.map_or(BlockFormat::Native, |known| known.block_format)
     }
 
     /// What of a tenant's rate is for this process, where all that take spans in share it.

@@ -26,6 +26,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
 use takt_block::{JournalRange, Spec, write};
+use takt_follower::ViewHandle;
 use takt_journal::flaws::Flaw;
 use takt_journal::{AppendError, Cuts, Log, Note, Offset};
 use takt_kit::Tasks;
@@ -108,6 +109,8 @@ pub struct Parts {
     pub live: Live,
     pub log: Arc<dyn Log>,
     pub catalogue: Catalogue,
+    /// Tells the format of each tenant's blocks; without it they are native.
+    pub formats: Option<ViewHandle>,
     pub metrics: Metrics,
     pub meter: Option<Meter>,
 }
@@ -358,7 +361,11 @@ impl BlockBuilder {
         let spans = columns.len();
         let room = (TIMES_SEGMENT * columns.memory() / PERMIT_BYTES).max(1);
         let _room = self.room(room).await;
+        let formats = self.parts.formats.as_ref();
         let spec = Spec {
+            format: formats
+                .map(|view| view.load().block_format(tenant))
+                .unwrap_or_default(),
             journal: Some(JournalRange {
                 log: Some(self.parts.log.id().0),
                 from: sealed.cut.from.0,

@@ -54,6 +54,8 @@ pub struct Stages<'a> {
 pub struct Parts {
     pub catalogue: Catalogue,
     pub view: ViewHandle,
+    /// Whether its blocks have the format of their tenant. Those of dropped traces are native: nobody else reads them.
+    pub has_formats: bool,
     pub clock: Arc<dyn Clock>,
     pub live_metrics: takt_live::Metrics,
     pub builder_metrics: builder::metrics::Metrics,
@@ -93,7 +95,7 @@ impl Lane {
             live,
             takt_live::Parts {
                 log: Arc::clone(&log),
-                view: parts.view,
+                view: parts.view.clone(),
                 clock: parts.clock,
                 metrics: parts.live_metrics,
                 meter: parts.meter.clone(),
@@ -105,6 +107,7 @@ impl Lane {
                 live: live.clone(),
                 log,
                 catalogue: parts.catalogue,
+                formats: parts.has_formats.then_some(parts.view),
                 metrics: parts.builder_metrics,
                 meter: parts.meter,
             },

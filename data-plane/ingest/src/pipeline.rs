@@ -236,7 +236,10 @@ fn sample(
         .sample
         .spawn("sampler", sampler.run(stages.sample.clone()));
     let LaneSettings { live, builder } = settings.dropped;
-    let of_lane = parts.of_lane(&parts.dropped, &parts.metrics.dropped);
+    let of_lane = lane::Parts {
+        has_formats: false,
+        ..parts.of_lane(&parts.dropped, &parts.metrics.dropped)
+    };
     let mut dropped = Lane::start(topics.dropped, live, builder, of_lane, stages.of_lane());
     dropped.topic = Topic::DROPPED;
     (arrivals, dropped)
@@ -251,6 +254,7 @@ impl Parts {
         lane::Parts {
             catalogue: catalogue.clone(),
             view: self.view.clone(),
+            has_formats: true,
             clock: Arc::clone(&self.clock),
             live_metrics: live.clone(),
             builder_metrics: builder.clone(),

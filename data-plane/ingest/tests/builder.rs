@@ -146,6 +146,7 @@ impl Run {
             clock: Arc::new(SystemClock),
             live_metrics: takt_live::Metrics::register(&mut registry),
             builder_metrics: builder::metrics::Metrics::register(&mut registry),
+            has_formats: true,
             meter: None,
         };
         let tasks = Tasks::default();

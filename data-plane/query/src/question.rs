@@ -222,7 +222,7 @@ impl Question {
         }
     }
 
-    /// Everything the question reads, of a block if it is one.
+    /// Everything the question reads, of a block if it is one with an index.
     pub(crate) fn columns(&self, opened: Option<&Opened>) -> Projection {
         match self {
             Self::Search(search) => search.plan.result_columns(),

@@ -10,7 +10,7 @@
 //! - for metrics over single spans, those of which a span came twice.
 
 mod dispatch;
-mod gather;
+pub(crate) mod gather;
 pub(crate) mod job;
 mod splits;
 pub(crate) mod wire;
@@ -548,7 +548,7 @@ fn planned(frontend: &Frontend, places: &[Source]) -> Progress {
 
 /// A block's row groups in runs of about `target` bytes.
 fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
-    let groups = (meta.groups as usize).max(1);
+    let groups = (meta.read_groups() as usize).max(1);
     let per_group = (meta.size / groups as u64).max(1);
     let at_once = usize::try_from(target / per_group)
         .unwrap_or(usize::MAX)

@@ -23,6 +23,7 @@ use crate::frontend::{Frontend, in_segment};
 use crate::request::trace::TraceById;
 use crate::run::job::EXPANSION;
 use crate::sources::Sources;
+use crate::trace_index::around;
 use crate::work::{Lease, QueryContext, in_order};
 
 pub use views::DiffRefusal;
@@ -199,8 +200,9 @@ impl Frontend {
             };
             fragments.extend(in_segment(self, segment, context, live).await?);
         }
-        // Of early blocks nobody knows what they hold, so only those of that time are opened.
-        let is_opened = |meta: &&Arc<Meta>| meta.takt.filter.is_some() || meta.overlaps(window);
+        // The metas of early blocks, and of Tempo's, do not say what they hold, so only those of that time are asked.
+        let is_opened =
+            |meta: &&Arc<Meta>| meta.takt.filter.is_some() || meta.overlaps(around(window));
         let may_hold = sources.blocks.iter().filter(|meta| meta.may_hold(id));
         let (opened, left): (Vec<_>, Vec<_>) = may_hold.partition(is_opened);
         let stored = opened.into_iter().map(|meta| {
@@ -212,7 +214,9 @@ impl Frontend {
         while let Some(fragment) = stored.try_next().await? {
             fragments.extend(fragment);
         }
-        Ok((fragments, left.is_empty()))
+        let may_go_on = |part: &Fragment| left.iter().any(|meta| meta.overlaps(part.times));
+        let is_complete = !fragments.iter().any(may_go_on);
+        Ok((fragments, is_complete))
     }
 
     /// What other cells have of the trace.
@@ -251,6 +255,9 @@ impl Frontend {
         projection: &Projection,
         context: &QueryContext,
     ) -> Result<Option<Fragment>, Failure> {
+        if !self.store().may_hold(meta, id).await? {
+            return Ok(None);
+        }
         let opened = self.store().opened(meta).await?;
         let Some(place) = opened.find(id) else {
             return Ok(None);

@@ -6,7 +6,9 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::{FutureExt, TryStreamExt as _};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use moka::policy::EvictionPolicy;
@@ -17,7 +19,7 @@ use takt_model::{BlockId, TenantId, TimeRange};
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
-use crate::work::QueryContext;
+use crate::work::{QueryContext, in_order};
 
 /// What a trace is known by here.
 pub(crate) type Number = u64;
@@ -37,27 +39,34 @@ impl Frontend {
         let index = self
             .trace_indexes()
             .of(tenants, needed.iter().chain(&others));
-        let mut is_complete = true;
-        let mut early = Vec::new();
-        for meta in needed.iter().filter(|meta| meta.takt.filter.is_none()) {
-            if index.read().has(meta.block) {
-                continue;
-            }
-            // Early blocks tell when they are opened, which the query does anyway.
-            let opened = self.store().opened(meta).await.map_err(Failure::from);
-            match context.given(meta.block, opened)? {
-                Some(opened) => early.push((meta.block, TraceFilter::of(opened.trace_ids()))),
-                None => is_complete = false,
-            }
-        }
-        is_complete &= others.iter().all(|meta| meta.takt.filter.is_some());
+        let (to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
+        let filters = to_open.into_iter().map(|meta| async move {
+            let opened = self.store().opened(&meta).await.map_err(Failure::from);
+            let Some(opened) = context.given(meta.block, opened)? else {
+                return Ok(None);
+            };
+            let filter = move |_: &QueryContext| Ok(TraceFilter::of(opened.trace_ids()));
+            Ok::<_, Failure>(Some((
+                meta.block,
+                self.workers().run(context, filter).await?,
+            )))
+        });
+        let filters = in_order(
+            filters.map(FutureExt::boxed).collect(),
+            self.settings().concurrent_blocks,
+        );
+        let early: Vec<_> = filters.try_collect().await?;
+        is_complete &= early.iter().all(Option::is_some);
         let (entered, most) = (Arc::clone(&index), self.trace_indexes().most_bytes);
         let enter = move |context: &QueryContext| {
             let known = needed.iter().chain(&others).filter_map(|meta| {
                 let filter = meta.takt.filter.as_ref()?;
                 Some((meta.block, filter))
             });
-            let early = early.iter().map(|(block, filter)| (*block, filter));
+            let early = early
+                .iter()
+                .flatten()
+                .map(|(block, filter)| (*block, filter));
             for (block, filter) in early.chain(known) {
                 if entered.read().has(block) {
                     continue;
@@ -72,6 +81,42 @@ impl Frontend {
         is_complete &= self.workers().run(context, enter).await?;
         self.trace_indexes().weigh(tenants, &index);
         Ok((index, is_complete))
+    }
+}
+
+/// The blocks that tell of their traces only when they are opened, as early ones and Tempo's do, and whether those are all that matter. What
+/// is `needed` the query opens anyway.
+fn to_open(
+    needed: &[Arc<Meta>],
+    others: &[Arc<Meta>],
+    near: TimeRange,
+    table: &Table,
+) -> (Vec<Arc<Meta>>, bool) {
+    /// So many are read before a query begins; the next one goes on.
+    const MOST_TRACES: u64 = 2_000_000;
+    let is_untold = |meta: &&Arc<Meta>| meta.takt.filter.is_none() && !table.has(meta.block);
+    let mut open: Vec<_> = needed.iter().filter(is_untold).cloned().collect();
+    let mut traces = 0;
+    for meta in others
+        .iter()
+        .filter(is_untold)
+        .filter(|it| it.overlaps(around(near)))
+    {
+        if traces >= MOST_TRACES {
+            return (open, false);
+        }
+        traces = meta.traces.saturating_add(traces);
+        open.push(Arc::clone(meta));
+    }
+    (open, true)
+}
+
+/// Where blocks that do not tell their traces are asked for parts of those of a time: an hour to both sides.
+pub(crate) fn around(time: TimeRange) -> TimeRange {
+    const APART: Duration = Duration::from_hours(1);
+    TimeRange {
+        start: time.start.minus(APART),
+        end: time.end.plus(APART),
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
-use takt_block::Opened;
+use takt_block::Reader;
 use takt_model::BlockId;
 use takt_trace::{Column, SpanColumns};
 
@@ -22,7 +22,7 @@ const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 /// Indexes and footers get a quarter of the bytes, columns the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
-    opened: Cache<BlockId, Arc<Opened>>,
+    opened: Cache<BlockId, Arc<Reader>>,
     columns: Cache<ColumnsKey, Arc<SpanColumns>>,
 }
 
@@ -30,7 +30,7 @@ impl Caches {
     pub(crate) fn new(bytes: u64) -> Self {
         let opened = Cache::builder()
             .max_capacity(bytes / 4)
-            .weigher(|_, opened: &Arc<Opened>| weight(opened.memory()))
+            .weigher(|_, opened: &Arc<Reader>| weight(opened.memory()))
             .build();
         // What was asked last is asked again soonest: a dashboard, a search made narrower. Counting how
         // often would keep yesterday's columns and turn today's away.
@@ -46,12 +46,16 @@ impl Caches {
     pub(crate) async fn opened(
         &self,
         block: BlockId,
-        read: impl Future<Output = Result<Arc<Opened>, Error>>,
-    ) -> Result<Arc<Opened>, Error> {
+        read: impl Future<Output = Result<Arc<Reader>, Error>>,
+    ) -> Result<Arc<Reader>, Error> {
         self.opened
             .try_get_with(block, read)
             .await
             .map_err(Error::Shared)
+    }
+
+    pub(crate) async fn opened_at_hand(&self, block: BlockId) -> Option<Arc<Reader>> {
+        self.opened.get(&block).await
     }
 
     pub(crate) async fn columns_at_hand(&self, key: &ColumnsKey) -> Option<Arc<SpanColumns>> {

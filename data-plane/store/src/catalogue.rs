@@ -299,25 +299,91 @@ impl Catalogue {
         block: Option<&Encoded>,
         removes: Vec<BlockId>,
     ) -> Result<(), CommitError> {
-        // Without an index the block would count as soon as it is stored, whatever comes of the change.
+        self.store.ensure_owns(removes.iter().copied())?;
+        match block {
+            Some(block) => self.stage(block).await?,
+            None => self.ensure_index(tenant).await?,
+        }
+        let adds = block.iter().map(|block| block.meta.clone()).collect();
+        self.commit(tenant, adds, removes).await
+    }
+
+    /// Stores a block that replaces others. It counts once it is [committed](Self::commit).
+    ///
+    /// # Errors
+    /// When what it replaces is Tempo's, or the store cannot be asked.
+    pub async fn stage(&self, block: &Encoded) -> Result<(), Error> {
+        self.store
+            .ensure_owns(block.meta.takt.replaces.iter().copied())?;
+        self.ensure_index(&block.meta.tenant).await?;
+        self.store.put_block(block).await
+    }
+
+    /// Without an index a block would count as soon as it is stored, whatever comes of the change.
+    async fn ensure_index(&self, tenant: &TenantId) -> Result<(), Error> {
         if !self.entry(tenant).has_index() {
             self.write_index(tenant).await?;
         }
-        if let Some(block) = block {
-            self.store.put_block(block).await?;
-        }
+        Ok(())
+    }
+
+    /// Puts [staged](Self::stage) blocks in the place of others.
+    ///
+    /// # Errors
+    /// As [`replace`](Self::replace).
+    pub async fn commit(
+        &self,
+        tenant: &TenantId,
+        adds: Vec<Meta>,
+        removes: Vec<BlockId>,
+    ) -> Result<(), CommitError> {
+        self.store.ensure_owns(removes.iter().copied())?;
+        let mut removed = self.entry(tenant).blocks().metas.clone();
+        removed.retain(|meta| removes.contains(&meta.block));
         let change = Change {
             at: self.clock.now(),
-            adds: block.iter().map(|block| block.meta.clone()).collect(),
+            adds: adds.clone(),
             removes,
             damaged: BTreeMap::new(),
         };
         let made = self.make(tenant, change).await;
-        if let (Err(CommitError::Gone(_)), Some(block)) = (&made, block) {
-            // Nobody will ever count it; if it cannot be deleted now, it is swept up later.
-            let _swept = self.store.delete_block(tenant, block.meta.block).await;
+        match &made {
+            Ok(()) => {
+                if let Err(error) = self.store.tell_tempo(&adds, &removed).await {
+                    tracing::warn!(%tenant, %error, "a Tempo would see blocks that were replaced, until they are deleted");
+                }
+            }
+            // Nobody will ever count them; what cannot be deleted now is swept up later.
+            Err(CommitError::Gone(_)) => {
+                for meta in &adds {
+                    let _swept = self.store.delete_block(tenant, meta.block).await;
+                }
+            }
+            Err(CommitError::Store(_)) => {}
         }
         made
+    }
+
+    /// Leaves a tenant so that who goes by metas alone, as Tempo does, sees each span once: blocks that were replaced, or can never
+    /// be committed, lose theirs.
+    ///
+    /// # Errors
+    /// When the store cannot be asked.
+    pub async fn hand_over(&self, tenant: &TenantId) -> Result<(), Error> {
+        let (entry, (_, found)) = (self.entry(tenant), self.write_index(tenant).await?);
+        for block in entry.uncounted(&found) {
+            let StoredMeta::Block(meta) = self.store.meta(tenant, block).await? else {
+                continue;
+            };
+            let mut replaces = meta.takt.replaces.iter();
+            if entry.has_removed(block) || replaces.any(|other| entry.has_removed(*other)) {
+                // Asked last: a change that came meanwhile may have removed them for this one.
+                if !entry.has(block) {
+                    self.store.retire(&meta).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
@@ -444,8 +510,17 @@ impl Catalogue {
         for (block, is_over) in
             entry.leftovers(&found, removed, now.minus(silent), now.minus(VOIDS_KEPT))
         {
+            // Who replaced one of Tempo's was allowed to.
+            if !self.store.owns(block) && !entry.has_removed(block) {
+                continue;
+            }
             if is_over {
                 self.store.delete_block(tenant, block).await?;
+                for name in found.others.get(&block).into_iter().flatten() {
+                    self.store
+                        .delete(&self.store.path(tenant, block, name))
+                        .await?;
+                }
                 tidied.deleted += 1;
             } else if !entry.has_removed(block) {
                 tidied.unfinished.push((block, cut(block)));
@@ -464,6 +539,9 @@ impl Catalogue {
         let index = entry.index(now);
         self.store.put_index(tenant, &index).await?;
         entry.wrote_index();
+        self.store
+            .put_tenant_index(tenant, &index.blocks, &found, now)
+            .await?;
         Ok((index, found))
     }
 

@@ -2,6 +2,7 @@
 //!
 //! - A block is `<prefix>/<tenant>/<block>/{data.parquet, index, meta.json}`; `meta.json` is stored
 //!   last, so a block that is listed is complete.
+//! - Tempo's blocks are read where they lie, and left alone unless they are [adopted](Settings::adopt).
 //! - Which blocks there are is known tenant by tenant ([`Catalogue`]), when somebody asks.
 //! - Reads fetch the bytes a query names, close ranges together in one request.
 //! - Caches are bounded by bytes, and may have [shared] ones behind them; every request has a deadline and is retried with jitter within it.
@@ -13,9 +14,10 @@ pub mod catalogue;
 mod metrics;
 mod objects;
 mod open;
+mod read;
 pub mod shared;
+mod tempo;
 
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +26,8 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt as _, PutPayload};
-use takt_block::{Encoded, Fetched, Meta, Opened};
+use takt_block::{Encoded, Meta};
 use takt_model::{BlockId, TenantId};
-use takt_trace::{Projection, SpanColumns, reorder};
 
 pub use catalogue::{Blocks, Catalogue, News, Unreadable};
 pub use metrics::Metrics;
@@ -34,7 +35,7 @@ pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
 
 use cache::Caches;
 use objects::persist;
-use shared::{Key, Role, SharedCaches};
+use shared::SharedCaches;
 
 const DATA: &str = "data.parquet";
 const INDEX: &str = "index";
@@ -71,6 +72,10 @@ pub enum Error {
     Catalogue { path: String, reason: String },
     #[error("block `{0}` exists, and is another one")]
     Taken(BlockId),
+    #[error(
+        "block `{0}` is Tempo's, and those are left alone; once no Tempo works on this bucket any more, set `storage.adopt_tempo_blocks`"
+    )]
+    Foreign(BlockId),
     #[error("a decoding thread ended")]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -96,6 +101,8 @@ pub struct Store {
     files: Option<open::Files>,
     /// See [`Settings::merged_class`].
     merged: Attributes,
+    /// See [`Settings::adopt`].
+    adopts: bool,
     caches: Caches,
     shared: SharedCaches,
     metrics: Metrics,
@@ -127,7 +134,7 @@ impl Store {
         let class = settings.merged_class.iter();
         let class = class.map(|class| (Attribute::StorageClass, class.clone()));
         store.merged = class.collect();
-        Ok(store)
+        Ok(store.adopting(settings.adopt))
     }
 
     /// A store over any client, such as one in memory.
@@ -143,6 +150,7 @@ impl Store {
             prefix,
             files: None,
             merged: Attributes::default(),
+            adopts: false,
             caches: Caches::new(cache_bytes),
             shared: SharedCaches::default(),
             metrics,
@@ -182,6 +190,7 @@ impl Store {
         };
         let path = self.path(&meta.tenant, meta.block, DATA);
         self.put(path, block.data.clone(), class).await?;
+        self.put_for_tempo(block).await?;
         let path = self.path(&meta.tenant, meta.block, INDEX);
         self.put(path, block.index.clone(), Attributes::default())
             .await?;
@@ -223,15 +232,18 @@ impl Store {
     /// # Errors
     /// When the store does not say.
     pub async fn has_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
-        let path = self.path(tenant, block, META);
-        match self.objects.head(&path).await {
+        self.has(&self.path(tenant, block, META)).await
+    }
+
+    async fn has(&self, path: &Path) -> Result<bool, Error> {
+        match self.objects.head(path).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
-            Err(source) => Err(failed(&path, source)),
+            Err(source) => Err(failed(path, source)),
         }
     }
 
-    /// Deletes whatever is stored of a block, its meta first: from then on it does not exist.
+    /// Deletes the meta of a block, from when on it does not exist, and its spans. Filters of Tempo's formats go with [`Catalogue::tidy`].
     ///
     /// # Errors
     /// When an object cannot be deleted; deleting again goes on.
@@ -273,83 +285,16 @@ impl Store {
         };
         Ok(match Meta::from_json(&bytes) {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
+            // Its objects would be looked for there.
+            Ok(meta) if meta.tenant != *tenant || meta.block != block => StoredMeta::Unreadable(
+                format!("its meta says that it is `{}/{}`", meta.tenant, meta.block),
+            ),
             Ok(meta) => StoredMeta::Block(Arc::new(meta)),
             Err(error) => StoredMeta::Unreadable(error.to_string()),
         })
     }
 
-    /// Reads all of a block, past every cache and checksum.
-    ///
-    /// # Errors
-    /// When it is damaged ([`Error::Block`]), or cannot be read.
-    pub async fn verify(&self, meta: &Meta) -> Result<(), Error> {
-        for (object, expected) in [(DATA, meta.size), (INDEX, meta.takt.index_size)] {
-            let path = self.path(&meta.tenant, meta.block, object);
-            let source = match self.objects.head(&path).await {
-                Ok(found) if found.size == expected => continue,
-                Ok(found) => takt_block::Error::Length {
-                    object,
-                    found: found.size,
-                    expected,
-                },
-                Err(object_store::Error::NotFound { .. }) => takt_block::Error::Missing(object),
-                Err(source) => return Err(failed(&path, source)),
-            };
-            let block = meta.block;
-            return Err(Error::Block { block, source });
-        }
-        let opened = self.open_block(meta, &SharedCaches::default()).await?;
-        if meta.takt.crc.is_some() && self.crc(meta).await? == meta.takt.crc {
-            return Ok(());
-        }
-        // The pages have checksums of their own: they tell where it is.
-        for group in 0..opened.groups() {
-            self.group(&opened, group).await?;
-        }
-        let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
-        meta.takt
-            .crc
-            .map_or(Ok(()), |_| Err(Error::Block { block, source }))
-    }
-
-    /// All spans of a block, past what is kept for questions.
-    ///
-    /// # Errors
-    /// When they cannot be read.
-    pub async fn spans(&self, meta: &Meta) -> Result<SpanColumns, Error> {
-        let opened = self.open_block(meta, &SharedCaches::default()).await?;
-        let first = self.group(&opened, 0).await?;
-        let mut all = Arc::unwrap_or_clone(first);
-        for group in 1..opened.groups() {
-            let part = self.group(&opened, group).await?;
-            all = takt_kit::blocking(move || {
-                reorder::append(&mut all, &part);
-                all
-            })
-            .await;
-        }
-        Ok(all)
-    }
-
-    async fn group(&self, opened: &Arc<Opened>, group: usize) -> Result<Arc<SpanColumns>, Error> {
-        let all = &Projection::All;
-        self.read_columns(opened, group, all, None, std::future::ready(|| ()))
-            .await
-    }
-
-    /// Of all of a block's data, which never is in memory at once.
-    async fn crc(&self, meta: &Meta) -> Result<Option<u32>, Error> {
-        let path = self.path(&meta.tenant, meta.block, DATA);
-        let error = |source| failed(&path, source);
-        let mut data = self.objects.get(&path).await.map_err(error)?.into_stream();
-        let mut crc = crc32fast::Hasher::new();
-        while let Some(bytes) = data.try_next().await.map_err(error)? {
-            crc.update(&bytes);
-        }
-        Ok(Some(crc.finalize()))
-    }
-
-    /// Deletes whatever there is of a tenant.
+    /// Deletes whatever there is of a tenant, but for what is Tempo's.
     ///
     /// # Errors
     /// When the store refuses; deleting again goes on.
@@ -360,7 +305,7 @@ impl Store {
             listed.map_ok(|object| object.location).try_collect().await
         };
         let objects: Vec<Path> = persist(&dir, list).await?;
-        for object in objects {
+        for object in self.own(&dir, objects) {
             self.delete(&object).await?;
         }
         // Nothing of it is being written any more.
@@ -378,142 +323,6 @@ impl Store {
         let swept = path.clone();
         let swept = takt_kit::blocking(move || open::sweep_staged(&swept, age)).await;
         swept.map_err(|source| Error::Directory { path, source })
-    }
-
-    /// A block's index and footer, read and parsed once.
-    ///
-    /// # Errors
-    /// When they cannot be read or are damaged.
-    pub async fn opened(&self, meta: &Meta) -> Result<Arc<Opened>, Error> {
-        // Mostly it is not needed, and then not allocated.
-        let read = async { Box::pin(self.open_block(meta, &self.shared)).await };
-        self.caches.opened(meta.block, read).await
-    }
-
-    async fn open_block(&self, meta: &Meta, shared: &SharedCaches) -> Result<Arc<Opened>, Error> {
-        let ((index, of_index), (footer, of_footer)) = futures::try_join!(
-            self.part(shared, Role::Index, meta, self.index_of(meta)),
-            self.part(shared, Role::Footer, meta, self.footer_of(meta)),
-        )?;
-        self.metrics.opens.inc();
-        let (block, parts) = (meta.block, (meta.clone(), index.clone(), footer.clone()));
-        let parse = move || Opened::parse(parts.0, &parts.1, &parts.2);
-        let opened = takt_kit::spawn_blocking(parse).await?;
-        let opened = opened.map_err(|source| Error::Block { block, source })?;
-        // Only now: what is damaged may be mended.
-        for (key, bytes) in [(of_index, index), (of_footer, footer)] {
-            if let Some(key) = key {
-                shared.put(key, || bytes);
-            }
-        }
-        Ok(Arc::new(opened))
-    }
-
-    /// From a shared cache; or by `read`, with the key under which it was missed.
-    async fn part(
-        &self,
-        shared: &SharedCaches,
-        role: Role,
-        meta: &Meta,
-        read: impl Future<Output = Result<Bytes, Error>>,
-    ) -> Result<(Bytes, Option<Key>), Error> {
-        let key = Key::new(role, meta, &[]);
-        if let Some(bytes) = shared.get(&key).await {
-            return Ok((bytes, None));
-        }
-        let bytes = read.await?;
-        self.metrics.read(bytes.len());
-        Ok((bytes, Some(key)))
-    }
-
-    async fn index_of(&self, meta: &Meta) -> Result<Bytes, Error> {
-        let path = self.path(&meta.tenant, meta.block, INDEX);
-        let error = |source| failed(&path, source);
-        let found = self.objects.get(&path).await.map_err(error)?;
-        found.bytes().await.map_err(error)
-    }
-
-    async fn footer_of(&self, meta: &Meta) -> Result<Bytes, Error> {
-        let mut ranges = self.data(meta, vec![Opened::footer_range(meta)]).await?;
-        Ok(ranges.pop().unwrap_or_default())
-    }
-
-    /// Spans of a row group, or of a range of its rows (of whole traces). Columns that were named are kept in memory for the
-    /// next query; all columns are read anew. Decoding takes a processor: it begins when `turn` comes,
-    /// calls what that is on the thread that works, and drops what it returns when it is done.
-    ///
-    /// # Errors
-    /// When they cannot be read or are damaged.
-    pub async fn columns<T>(
-        &self,
-        opened: &Arc<Opened>,
-        group: usize,
-        projection: &Projection,
-        rows: Option<Range<u32>>,
-        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
-    ) -> Result<Arc<SpanColumns>, Error> {
-        let read = self.read_columns(opened, group, projection, rows.clone(), turn);
-        match projection {
-            Projection::Only(columns) => {
-                let key = (opened.meta().block, group, rows, columns.clone());
-                self.caches.columns(key, read).await
-            }
-            Projection::All => read.await,
-        }
-    }
-
-    /// A whole row group, if it is in memory with just these columns.
-    pub async fn at_hand(
-        &self,
-        opened: &Opened,
-        group: usize,
-        projection: &Projection,
-    ) -> Option<Arc<SpanColumns>> {
-        match projection {
-            Projection::All => None,
-            Projection::Only(columns) => {
-                let key = (opened.meta().block, group, None, columns.clone());
-                self.caches.columns_at_hand(&key).await
-            }
-        }
-    }
-
-    async fn read_columns<T>(
-        &self,
-        opened: &Arc<Opened>,
-        group: usize,
-        projection: &Projection,
-        rows: Option<Range<u32>>,
-        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
-    ) -> Result<Arc<SpanColumns>, Error> {
-        let meta = opened.meta();
-        let block = meta.block;
-        let broken = |source| Error::Block { block, source };
-        let ranges = opened
-            .ranges(group, projection, rows.clone())
-            .map_err(broken)?;
-        let bytes = self.data(meta, ranges.clone()).await?;
-        self.metrics.read(bytes.iter().map(Bytes::len).sum());
-        let fetched = Fetched::new(&ranges, bytes);
-        let (opened, projection) = (Arc::clone(opened), projection.clone());
-        let begin = turn.await;
-        let decoded = takt_kit::spawn_blocking(move || {
-            let _working = begin();
-            opened.decode(group, &projection, rows, &fetched)
-        });
-        decoded.await?.map(Arc::new).map_err(broken)
-    }
-
-    /// Ranges of a block's data; close ones travel in one request.
-    async fn data(&self, meta: &Meta, ranges: Vec<Range<u64>>) -> Result<Vec<Bytes>, Error> {
-        if ranges.is_empty() {
-            return Ok(Vec::new());
-        }
-        let path = self.path(&meta.tenant, meta.block, DATA);
-        self.objects
-            .get_ranges(&path, &ranges)
-            .await
-            .map_err(|source| failed(&path, source))
     }
 
     async fn put(&self, path: Path, bytes: Bytes, attributes: Attributes) -> Result<(), Error> {
@@ -539,7 +348,7 @@ impl Store {
         Ok(names)
     }
 
-    fn path(&self, tenant: &TenantId, block: BlockId, object: &'static str) -> Path {
+    fn path(&self, tenant: &TenantId, block: BlockId, object: &str) -> Path {
         self.prefix
             .clone()
             .join(tenant.as_str())

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use takt_block::vparquet::tenant_index;
 use takt_model::{BlockId, TenantId, UnixNano};
 
 use crate::catalogue::{Change, Index, NoIndex};
-use crate::{Error, META, Store, failed};
+use crate::tempo::COMPACTED;
+use crate::{DATA, Error, META, Store, failed};
 
 /// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
 const OURS: &str = "takt";
@@ -25,6 +27,12 @@ pub(crate) struct Names {
     pub(crate) blocks: BTreeSet<BlockId>,
     /// Those with anything, and when that was written last.
     pub(crate) objects: BTreeMap<BlockId, UnixNano>,
+    /// The objects of each that a native block does not have.
+    pub(crate) others: BTreeMap<BlockId, Vec<String>>,
+    /// Those that Tempo takes for merged or deleted.
+    pub(crate) compacted: BTreeSet<BlockId>,
+    /// Whether there is a list of blocks for Tempo.
+    pub(crate) has_tenant_index: bool,
     /// Which version of the index is there.
     pub(crate) index: Option<String>,
     pub(crate) changes: Vec<ChangeName>,
@@ -37,7 +45,7 @@ pub(crate) struct ChangeName {
 }
 
 impl Store {
-    fn tenant(&self, tenant: &TenantId) -> Path {
+    pub(crate) fn tenant(&self, tenant: &TenantId) -> Path {
         self.prefix.clone().join(tenant.as_str())
     }
 
@@ -200,6 +208,11 @@ fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
 }
 
 impl Names {
+    /// Whether a Tempo may be at work here, of whose merges no change tells.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.has_tenant_index || self.objects.keys().any(|block| block.is_foreign())
+    }
+
     fn enter(&mut self, dir: &Path, object: &ObjectMeta) {
         let Some(parts) = object.location.prefix_match(dir) else {
             return;
@@ -222,10 +235,16 @@ impl Names {
                 };
                 let newest = self.objects.entry(block).or_insert(modified);
                 *newest = modified.max(*newest);
-                if name == META {
-                    self.blocks.insert(block);
+                match name {
+                    META => _ = self.blocks.insert(block),
+                    DATA | crate::INDEX => {}
+                    _ => self.others.entry(block).or_default().push(name.to_owned()),
+                }
+                if name == COMPACTED {
+                    self.compacted.insert(block);
                 }
             }
+            [name] => self.has_tenant_index |= tenant_index::NAMES.contains(&name),
             _ => {}
         }
     }

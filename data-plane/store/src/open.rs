@@ -27,6 +27,8 @@ pub struct Settings {
     pub deadline: Duration,
     /// The storage class of the data of merged blocks, by the backend's name for it; none is the bucket's own.
     pub merged_class: Option<String>,
+    /// Whether blocks that Tempo wrote may be replaced and deleted.
+    pub adopt: bool,
 }
 
 impl Settings {
@@ -39,6 +41,7 @@ impl Settings {
             try_timeout: Duration::from_secs(30),
             deadline: Duration::from_secs(90),
             merged_class: None,
+            adopt: false,
         }
     }
 }

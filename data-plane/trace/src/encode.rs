@@ -9,19 +9,16 @@ mod schema;
 use crate::columns::SpanColumns;
 use crate::wire::{put_bytes, put_fixed32, put_fixed64, put_message, put_number};
 
-use attributes::{Attributes, Cell};
-pub use json::trace_json;
-pub use otlp_json::{JsonError, from_otlp_json};
+pub use attributes::{Attributes, Cell};
+pub use json::{trace_json, value_json};
+pub use otlp_json::{JsonError, from_otlp_json, value_from_json};
 
 /// Encodes rows as OTLP `TracesData` (the same bytes as an `ExportTraceServiceRequest`), grouped by
 /// resource and then scope in the order of first use. `resource`, `scope` and `status` are always
 /// present, empty where nothing was said, as Tempo writes them.
 #[must_use]
 pub fn trace_proto(columns: &SpanColumns, rows: &[u32]) -> Vec<u8> {
-    let mut groups = Vec::new();
-    for (resource, rows) in grouped(rows, |row| columns.resource[row as usize]) {
-        groups.push((resource, grouped(&rows, |row| columns.scope[row as usize])));
-    }
+    let groups = batches(columns, rows);
     let mut out = Vec::with_capacity(rows.len() * 400);
     let mut writer = Writer::new(columns, &groups);
     for (resource, scopes) in &groups {
@@ -32,7 +29,18 @@ pub fn trace_proto(columns: &SpanColumns, rows: &[u32]) -> Vec<u8> {
     out
 }
 
-type Group<T> = (u32, Vec<T>);
+/// A row of the table of resources or of scopes, and what belongs to it.
+pub type Group<T> = (u32, Vec<T>);
+
+/// Rows by resource and then by scope, both in the order of first use.
+#[must_use]
+pub fn batches(columns: &SpanColumns, rows: &[u32]) -> Vec<Group<Group<u32>>> {
+    let by_scope = |rows: &[u32]| grouped(rows, |row| columns.scope[row as usize]);
+    let resources = grouped(rows, |row| columns.resource[row as usize]).into_iter();
+    resources
+        .map(|(resource, rows)| (resource, by_scope(&rows)))
+        .collect()
+}
 
 /// Rows by key, keys in the order of their first row.
 fn grouped(rows: &[u32], key: impl Fn(u32) -> u32) -> Vec<Group<u32>> {
@@ -200,7 +208,7 @@ fn put_attributes(out: &mut Vec<u8>, field: u32, attributes: &[(&[u8], Cell<'_>)
 }
 
 /// The fields of an `AnyValue`. One that is set is written even when it is zero: that is its type.
-fn put_value(out: &mut Vec<u8>, value: Cell<'_>) {
+pub fn put_value(out: &mut Vec<u8>, value: Cell<'_>) {
     match value {
         Cell::String(text) => put_bytes(out, 1, text),
         Cell::Bool(flag) => put_number(out, 2, u64::from(flag)),

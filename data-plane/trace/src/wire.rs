@@ -213,13 +213,13 @@ pub(crate) fn message_size(field: u32, length: usize) -> usize {
 }
 
 /// Appends a varint field.
-pub(crate) fn put_number(out: &mut Vec<u8>, field: u32, value: u64) {
+pub fn put_number(out: &mut Vec<u8>, field: u32, value: u64) {
     put_tag(out, field, 0);
     put_varint(out, value);
 }
 
 /// Appends a 64-bit field.
-pub(crate) fn put_fixed64(out: &mut Vec<u8>, field: u32, value: u64) {
+pub fn put_fixed64(out: &mut Vec<u8>, field: u32, value: u64) {
     put_tag(out, field, 1);
     out.extend_from_slice(&value.to_le_bytes());
 }

@@ -16,6 +16,7 @@ pub(crate) struct Storage {
     pub(crate) blocklist_poll: Duration,
     pub(crate) cache_bytes: ByteSize,
     pub(crate) merged_class: Option<String>,
+    pub(crate) adopt_tempo_blocks: bool,
 }
 
 /// The one place blocks are in, with what it takes to get there.
@@ -91,6 +92,11 @@ impl Storage {
             if merged_class.is_some() && kind == Kind::Local {
                 fields.refuse("merged_class", "is for object stores, not for a directory");
             }
+            let adopt_tempo_blocks = fields.value(
+                "adopt_tempo_blocks",
+                "false",
+                "Whether blocks that Tempo wrote are subject to retention, redaction, conversion and the deletion of their tenant. Otherwise they are only read. Set it once no Tempo works on the bucket any more, and look at `compaction.block_retention` first.",
+            );
             let path = local(fields, data);
             let s3 = s3(fields, kind == Kind::S3);
             let gcs = gcs(fields, kind == Kind::Gcs);
@@ -106,6 +112,7 @@ impl Storage {
                 blocklist_poll,
                 cache_bytes,
                 merged_class,
+                adopt_tempo_blocks,
             }
         })
     }

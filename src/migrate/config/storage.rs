@@ -25,8 +25,8 @@ const STORES: [(&str, &str, &str); 3] = [
 
 pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     draft.add("data_dir", DATA_DIR);
-    let text = "Takt does not read Tempo's blocks: keep Tempo for the traces that it has, until they have passed their retention";
-    draft.remarks.on_file(Why::NotBuilt, text);
+    let text = "Takt does not see Tempo's blocks while it has a place of its own; at the switch give it Tempo's, see docs/tempo-blocks.md";
+    draft.remarks.on_file(Why::Differs, text);
     draft.carry(tempo, ("storage.trace.", "storage."), VERBATIM, "backend");
     if let Some(poll) = tempo.take("storage.trace.blocklist_poll") {
         match poll.duration() {

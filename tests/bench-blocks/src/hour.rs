@@ -158,7 +158,7 @@ async fn merge(world: &World, spans: usize, blocks: &[Arc<Meta>]) -> anyhow::Res
         &SystemClock,
         tenant,
         blocks,
-        None,
+        takt_compact::Wanted::default(),
         |all| all,
     );
     let merged = merged.await?;

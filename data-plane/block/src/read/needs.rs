@@ -25,16 +25,7 @@ impl Opened {
         let (rows, _) = self.window(group, rows)?;
         let leaves = self.leaves(group, &self.widened(projection), &rows)?;
         let pages = leaves.into_iter().flat_map(|(_, pages)| pages);
-        let mut ranges: Vec<_> = pages.map(|(_, page)| page.bytes).collect();
-        ranges.sort_unstable_by_key(|range| range.start);
-        ranges.dedup_by(|next, range| {
-            let joins = range.end >= next.start;
-            if joins {
-                range.end = range.end.max(next.end);
-            }
-            joins
-        });
-        Ok(ranges)
+        Ok(pages::joined(pages.map(|(_, page)| page.bytes).collect()))
     }
 
     /// Whether the ids of parents that stand in the block are those of their rows.

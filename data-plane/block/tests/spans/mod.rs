@@ -278,7 +278,7 @@ fn shop_trace(n: u8) -> ExportTraceServiceRequest {
     }
 }
 
-fn of_service(name: &str, span: Span) -> ResourceSpans {
+pub(crate) fn of_service(name: &str, span: Span) -> ResourceSpans {
     ResourceSpans {
         resource: Some(Resource {
             attributes: vec![pair("service.name", Any::StringValue(name.into()))],
@@ -303,7 +303,7 @@ fn list(n: u8) -> Any {
     })
 }
 
-fn pair(key: &str, value: Any) -> KeyValue {
+pub(crate) fn pair(key: &str, value: Any) -> KeyValue {
     KeyValue {
         key: key.into(),
         value: Some(AnyValue { value: Some(value) }),
@@ -476,7 +476,7 @@ fn value() -> impl Strategy<Value = Option<AnyValue>> {
     ]
 }
 
-fn wrap(value: Any) -> AnyValue {
+pub(crate) fn wrap(value: Any) -> AnyValue {
     AnyValue { value: Some(value) }
 }
 

@@ -120,6 +120,8 @@ impl<S: Source> Worker<S> {
                 self.take_from_set_aside(tenant, only, traces).await?;
                 return self.leave_nothing(tenant, began, result).await;
             }
+            let store = self.parts.catalogue.store();
+            store.ensure_owns(holders.iter().map(|meta| meta.block))?;
             progress.of(holders.len());
             for meta in holders {
                 let gone = Arc::clone(traces);
@@ -237,25 +239,21 @@ impl<S: Source> Worker<S> {
         let set_aside = self.set_aside(tenant, only, |_, columns| Ok(columns));
         let mut parts = set_aside.await?;
         let beside = parts.iter().flat_map(|columns| &columns.traces.id);
-        let several = in_several(&near, &TraceFilter::of(beside));
+        let mut filters = vec![TraceFilter::of(beside)];
+        for meta in &near {
+            filters.extend(self.filter(meta).await?);
+        }
+        let several = in_several(&filters);
         let mut held: usize = parts.iter().map(SpanColumns::memory).sum();
         let mut traces = BTreeSet::new();
         for meta in near {
-            let columns = match self.parts.catalogue.store().spans(meta).await {
-                Ok(columns) => columns,
+            let (found, part) = match self.ask(meta, &selector, &several).await {
+                Ok(answer) => answer,
                 Err(error) => {
                     self.parts.leave_out(tenant, error).await?;
                     continue;
                 }
             };
-            let (asked, several) = (Arc::clone(&selector), Arc::clone(&several));
-            let ask = move || {
-                let mut found = asked.traces(&columns);
-                // A part may be what the whole is not.
-                found.retain(|trace| !several.contains(&TraceFilter::number(*trace)));
-                (found, parts_of(&columns, &several))
-            };
-            let (found, part) = takt_kit::blocking(ask).await;
             traces.extend(found);
             held += part.memory();
             parts.push(part);
@@ -269,6 +267,48 @@ impl<S: Source> Worker<S> {
         let ask = move || selector.traces(&reorder::each_once(reorder::join(&parts)));
         traces.extend(takt_kit::blocking(ask).await);
         Ok(traces)
+    }
+
+    /// The traces of a block; none if it is damaged.
+    async fn filter(&self, meta: &Meta) -> Result<Option<TraceFilter>, Failure> {
+        if meta.takt.filter.is_some() {
+            return Ok(meta.takt.filter.clone());
+        }
+        match self.parts.catalogue.store().opened(meta).await {
+            Ok(opened) => Ok(Some(
+                takt_kit::blocking(move || TraceFilter::of(opened.trace_ids())).await,
+            )),
+            Err(error) => Ok(self
+                .parts
+                .leave_out(&meta.tenant, error)
+                .await
+                .map(|_| None)?),
+        }
+    }
+
+    /// What a query finds in a block, a group at a time, and its parts of the traces that lie in several.
+    async fn ask(
+        &self,
+        meta: &Meta,
+        selector: &Arc<Selector>,
+        several: &Arc<HashSet<u64>>,
+    ) -> Result<(BTreeSet<TraceId>, SpanColumns), takt_store::Error> {
+        let store = self.parts.catalogue.store();
+        let (opened, mut answer) = (store.opened(meta).await?, <(BTreeSet<_>, _)>::default());
+        for group in 0..opened.groups() {
+            let columns = store.group(&opened, group).await?;
+            let (asked, several) = (Arc::clone(selector), Arc::clone(several));
+            let ask = move || {
+                let (mut found, mut parts) = answer;
+                // A part may be what the whole is not.
+                let is_whole = |trace: &TraceId| !several.contains(&TraceFilter::number(*trace));
+                found.extend(asked.traces(&columns).into_iter().filter(is_whole));
+                reorder::append(&mut parts, &parts_of(&columns, &several));
+                (found, parts)
+            };
+            answer = takt_kit::blocking(ask).await;
+        }
+        Ok(answer)
     }
 
     /// The blocks that have some of the traces, for certain.
@@ -325,16 +365,14 @@ impl<S: Source> Worker<S> {
     }
 }
 
-/// The [numbers](TraceFilter::number) of traces that more than one block has, or one and `beside`.
-fn in_several(blocks: &[&Arc<Meta>], beside: &TraceFilter) -> Arc<HashSet<u64>> {
+/// The [numbers](TraceFilter::number) of traces that more than one filter has.
+fn in_several(filters: &[TraceFilter]) -> Arc<HashSet<u64>> {
     /// All numbers at once may be too many for memory.
     const SHARES: u64 = 16;
-    let filters = || {
-        let of_blocks = blocks.iter().filter_map(|meta| meta.takt.filter.as_ref());
-        of_blocks.chain([beside]).flat_map(TraceFilter::numbers)
-    };
     let share = |share: u64| {
-        let mut numbers: Vec<u64> = filters()
+        let mut numbers: Vec<u64> = filters
+            .iter()
+            .flat_map(TraceFilter::numbers)
             .filter(|number| number % SHARES == share)
             .collect();
         numbers.sort_unstable();

@@ -449,6 +449,7 @@ async fn tenants_that_may_not_write_leave_nothing() {
         state: TenantState::Suspended,
         limits: Arc::new(Limits::default()),
         cell: String::new(),
+        block_format: takt_model::BlockFormat::Native,
     };
     world.view.publish(View {
         tenants: [(TenantId::single(), tenant)].into_iter().collect(),

@@ -204,7 +204,7 @@ async fn part(
 }
 
 /// What a block has of the traces, and in how many row groups.
-async fn stored(
+pub(crate) async fn stored(
     frontend: &Frontend,
     meta: &Arc<Meta>,
     traces: &[Number],

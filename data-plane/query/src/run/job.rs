@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use takt_block::{Meta, Opened, TraceFilter};
+use takt_block::{Meta, Reader, TraceFilter};
 use takt_engine::{
     self as engine, Bitmap, MetricsPlan, NEWEST_FIRST, Partial, Scope, SearchOptions, TraceHit,
 };
@@ -232,7 +232,7 @@ impl Job {
         }
         let may = {
             let job = Arc::clone(&job);
-            move |opened: &Opened, group| job.may_hold_some(opened, group)
+            move |opened: &Reader, group| job.may_hold_some(opened, group)
         };
         let cost = &mut done.cost;
         for group in groups_that_may(frontend, &opened, groups, context, cost, may).await? {
@@ -247,31 +247,34 @@ impl Job {
     async fn known(
         self: &Arc<Self>,
         frontend: &Frontend,
-        opened: &Arc<Opened>,
+        opened: &Arc<Reader>,
         context: &QueryContext,
     ) -> Result<Option<Listed>, Failure> {
         let (job, opened) = (Arc::clone(self), Arc::clone(opened));
         let Question::List(_) = &*job.question else {
             return Ok(None);
         };
-        let look = move |_: &QueryContext| match &*job.question {
-            Question::List(list) => list.known(&opened),
+        let look = move |_: &QueryContext| match (&*job.question, opened.index()) {
+            (Question::List(list), Some(index)) => list.known(index),
             _ => Ok(None),
         };
         frontend.workers().run(context, look).await
     }
 
-    fn may_hold_some(&self, opened: &Opened, group: usize) -> Result<bool, Failure> {
-        let times = opened.group_times(group);
+    fn may_hold_some(&self, opened: &Reader, group: usize) -> Result<bool, Failure> {
+        let Some(index) = opened.index() else {
+            return Ok(true);
+        };
+        let times = index.group_times(group);
         let is_near = self.question.window().overlaps(times.start, times.end);
         if !is_near && !self.has_parts(opened, group) {
             return Ok(false);
         }
-        Ok(prune::may_answer(opened, group, &self.question)?)
+        Ok(prune::may_answer(index, group, &self.question)?)
     }
 
     /// Whether a group holds traces that are to be [named](ask), which may overlap the window elsewhere.
-    fn has_parts(&self, opened: &Opened, group: usize) -> bool {
+    fn has_parts(&self, opened: &Reader, group: usize) -> bool {
         let here = || {
             opened
                 .numbered(&self.skip)
@@ -284,12 +287,12 @@ impl Job {
     async fn ask_group(
         self: &Arc<Self>,
         frontend: &Frontend,
-        opened: &Arc<Opened>,
+        opened: &Arc<Reader>,
         group: usize,
         context: &QueryContext,
         done: &mut Done,
     ) -> Result<(), Failure> {
-        let shows = self.question.columns(Some(opened));
+        let shows = self.question.columns(opened.index());
         let mut held = context.lease();
         if let Question::Search(search) = &*self.question {
             let decides = search.plan.predicate_columns();
@@ -339,8 +342,8 @@ impl Job {
 }
 
 impl Cost {
-    fn count(&mut self, opened: &Opened, group: usize) {
-        self.spans += u64::from(opened.group_rows(group));
+    fn count(&mut self, opened: &Reader, group: usize) {
+        self.spans += u64::from(opened.group_spans(group));
         self.traces += opened.group_traces(group).len() as u64;
     }
 }
@@ -349,11 +352,11 @@ impl Cost {
 /// can be many, and a pattern takes its time for each.
 async fn groups_that_may(
     frontend: &Frontend,
-    opened: &Arc<Opened>,
+    opened: &Arc<Reader>,
     groups: Range<usize>,
     context: &QueryContext,
     cost: &mut Cost,
-    may: impl Fn(&Opened, usize) -> Result<bool, Failure> + Send + 'static,
+    may: impl Fn(&Reader, usize) -> Result<bool, Failure> + Send + 'static,
 ) -> Result<Vec<usize>, Failure> {
     let (opened, all) = (Arc::clone(opened), groups.len());
     let look = move |context: &QueryContext| {
@@ -376,7 +379,7 @@ async fn groups_that_may(
 /// A group's columns, with room for them taken first.
 pub(crate) async fn load(
     frontend: &Frontend,
-    opened: &Arc<Opened>,
+    opened: &Arc<Reader>,
     group: usize,
     projection: &Projection,
     context: &QueryContext,

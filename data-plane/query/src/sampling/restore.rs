@@ -206,7 +206,10 @@ impl Frontend {
             .copied()
             .collect();
         let block = takt_kit::ids::block(&**self.clock());
-        let spec = Spec::new(block, tenant.clone());
+        let spec = Spec {
+            format: self.view().block_format(tenant),
+            ..Spec::new(block, tenant.clone())
+        };
         let encoded =
             takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
         let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;

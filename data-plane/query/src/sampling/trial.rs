@@ -183,7 +183,7 @@ impl<'a> Piece<'a> {
     /// By its index: one span with a wrong clock stretches the times in its meta over years.
     async fn stored(place: &'a Frontend, meta: &'a Meta) -> Result<Option<Self>, Failure> {
         let opened = place.store().opened(meta).await?;
-        let extent = Extent::new(opened.trace_starts(), meta.takt.spans);
+        let extent = Extent::new(opened.trace_starts(), opened.spans());
         Ok(extent.map(|extent| Self {
             extent,
             place,
@@ -209,6 +209,8 @@ impl<'a> Piece<'a> {
                 return held.hold(trial.memory()).map(|()| trial);
             }
         };
+        // Only an index tells the size of a trace without all its columns.
+        let projection = opened.index().map_or(&Projection::All, |_| projection);
         // None is read ahead: it could be given the worker that this waits for, while nobody polls it.
         for group in 0..opened.groups() {
             let columns = store.columns(opened, group, projection, None, workers.turn(context));

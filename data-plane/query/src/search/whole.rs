@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{Meta, TraceFilter};
+use takt_block::{Meta, Reader, TraceFilter};
 use takt_engine::TraceHit;
 use takt_model::{TimeRange, TraceId, UnixNano};
-use takt_trace::TraceSummary;
+use takt_trace::{Column, Projection, TraceSummary};
 
 use crate::failure::Failure;
 use crate::frontend::{Frontend, in_segment};
 use crate::recent::{Place, Recent};
-use crate::run::Source;
+use crate::run::{Source, gather};
 use crate::work::{QueryContext, in_order};
 
 /// Completes `wholes` by the heads of `hits`, each of which lies in one of the places.
@@ -81,17 +81,48 @@ async fn in_block(
     context: &QueryContext,
 ) -> Result<Vec<TraceSummary>, Failure> {
     let opened = frontend.store().opened(meta).await?;
+    if opened.index().is_none() {
+        return from_spans(frontend, meta, &opened, &ids, context).await;
+    }
     let look = move |ids: &[TraceId]| -> Vec<TraceSummary> {
-        ids.iter()
-            .filter_map(|id| opened.find(*id))
-            .map(|place| opened.summary(place.trace))
-            .collect()
+        let found = ids.iter().filter_map(|id| opened.find(*id));
+        let known = found.filter_map(|place| Some(opened.index()?.summary(place.trace)));
+        known.collect()
     };
     if ids.len() <= ON_THE_SPOT {
         return Ok(look(&ids));
     }
     let work = move |_: &QueryContext| Ok(look(&ids));
     frontend.workers().run(context, work).await
+}
+
+/// Of a block without an index.
+async fn from_spans(
+    frontend: &Frontend,
+    meta: &Arc<Meta>,
+    opened: &Reader,
+    ids: &[TraceId],
+    context: &QueryContext,
+) -> Result<Vec<TraceSummary>, Failure> {
+    let here = || ids.iter().filter(|id| opened.find(**id).is_some());
+    let mut numbers: Vec<_> = here().map(|id| TraceFilter::number(*id)).collect();
+    if numbers.is_empty() {
+        return Ok(Vec::new());
+    }
+    numbers.sort_unstable();
+    let shown = Projection::only([
+        Column::Resource,
+        Column::Status,
+        Column::Name,
+        Column::Start,
+    ]);
+    let (parts, _) = gather::stored(frontend, meta, &numbers, &shown, context).await?;
+    let summary = |id: &TraceId| {
+        parts
+            .iter()
+            .find_map(|part| Some(part.summary(part.traces.find(*id)?)))
+    };
+    Ok(here().filter_map(summary).collect())
 }
 
 /// A trace is in several places here only if the run could not know it.

@@ -73,7 +73,7 @@ impl List {
         })
     }
 
-    /// What is read, of a block if it is one.
+    /// What is read, of a block if it is one with an index.
     pub(crate) fn columns(&self, opened: Option<&Opened>) -> Projection {
         let filter = self.filter.as_ref();
         match (&self.of, opened) {

@@ -472,6 +472,7 @@ impl Fixture {
                 state: TenantState::Active,
                 limits,
                 cell: String::new(),
+                block_format: takt_model::BlockFormat::Native,
             },
         )]
         .into_iter()

@@ -193,6 +193,7 @@ fn view(tenants: &[(&str, &str, TenantState)]) -> View {
             state: *state,
             limits: Arc::new(limits),
             cell: String::new(),
+            block_format: takt_model::BlockFormat::Native,
         };
         (TenantId::new(tenant).unwrap(), known)
     });

@@ -88,6 +88,8 @@ struct State {
     voids: BTreeSet<BlockId>,
     /// Others told of them, and they are not there any more.
     absent: BTreeSet<BlockId>,
+    /// If a Tempo may be at work on the tenant: the blocks that it had merged at the last look.
+    compacted: Option<BTreeSet<BlockId>>,
 }
 
 /// What a look found, before it is put together.
@@ -262,12 +264,23 @@ impl Entry {
         self.publish(&state);
     }
 
-    /// Reads what is newer than the index.
+    /// Reads what is newer than the index; beside a Tempo, everything: its ids tell no time, and its merges make no changes.
     pub(super) async fn look(&self, store: &Store, tenant: &TenantId) -> Result<(), Error> {
+        let everywhere = async || {
+            Box::pin(self.look_everywhere(store, tenant))
+                .await
+                .map(drop)
+        };
+        if self.state.lock().compacted.is_some() {
+            return everywhere().await;
+        }
         let began = Instant::now();
         let index = self.any_index(store, tenant).await?;
         let from = index.as_ref().map(|(_, index)| index.listed);
         let names = store.names(tenant, from).await?;
+        if names.is_shared() {
+            return everywhere().await;
+        }
         let found = self.read(store, tenant, index, &names, began).await?;
         self.join(found, None);
         Ok(())
@@ -286,7 +299,12 @@ impl Entry {
             known.extend(index.blocks.iter().map(|meta| meta.block));
             known.extend(index.removed.keys());
         }
-        let names = store.names(tenant, None).await?;
+        let mut names = store.names(tenant, None).await?;
+        // A listing takes its time: it may pass the place of a merged block before that is there, and meet its sources when they are gone.
+        let before = self.state.lock().compacted.clone().unwrap_or_default();
+        if !names.compacted.is_subset(&before) {
+            names = store.names(tenant, None).await?;
+        }
         let found = self.read(store, tenant, index, &names, began).await?;
         let all = Everything {
             names: &names,
@@ -432,7 +450,7 @@ impl Entry {
             }
         } else {
             // Nobody can say what changed, so the metas have to.
-            let metas = state.metas.values();
+            let metas = state.metas.values().filter(|meta| !meta.takt.is_part);
             let replaced: BTreeMap<BlockId, UnixNano> = metas
                 .flat_map(|meta| {
                     let replaced = meta.takt.replaces.iter();
@@ -452,6 +470,8 @@ impl Entry {
         if let Some(all) = all {
             // Of the others nothing is left to be deleted.
             state.removed.retain(|block, _| !all.has_nothing(*block));
+            let names = all.names;
+            state.compacted = names.is_shared().then(|| names.compacted.clone());
         }
         state.keep_own(before.own, began, all.is_some());
         self.publish(&state);
@@ -483,6 +503,13 @@ impl Entry {
             }
         };
         all.objects.iter().filter_map(left).collect()
+    }
+
+    /// Blocks that have a meta and do not count.
+    pub(super) fn uncounted(&self, all: &Names) -> Vec<BlockId> {
+        let voids = self.state.lock().voids.clone();
+        let blocks = all.blocks.difference(&voids).copied();
+        blocks.filter(|block| !self.has(*block)).collect()
     }
 
     pub(super) fn has_removed(&self, block: BlockId) -> bool {

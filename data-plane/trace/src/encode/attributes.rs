@@ -6,17 +6,19 @@ use crate::attrs::{AttrTable, Sparse};
 const BATCH: usize = 1024;
 
 /// A value as it is written; texts need no check on their way from bytes to bytes.
-#[derive(Clone, Copy)]
-pub(super) enum Cell<'a> {
+#[derive(Debug, Clone, Copy)]
+pub enum Cell<'a> {
     String(&'a [u8]),
     Int(i64),
     Float(f64),
     Bool(bool),
+    /// An encoded OTLP `AnyValue` message.
     Other(&'a [u8]),
 }
 
 /// The attributes of a list of rows, asked for by position in that list, ascending.
-pub(super) struct Attributes<'a> {
+#[derive(Debug)]
+pub struct Attributes<'a> {
     table: &'a AttrTable,
     keys: Vec<&'a [u8]>,
     rows: Vec<u32>,
@@ -28,7 +30,8 @@ pub(super) struct Attributes<'a> {
 }
 
 impl<'a> Attributes<'a> {
-    pub(super) fn new(table: &'a AttrTable, rows: Vec<u32>) -> Self {
+    #[must_use]
+    pub fn new(table: &'a AttrTable, rows: Vec<u32>) -> Self {
         Self {
             table,
             keys: table.keys.iter().collect(),
@@ -40,7 +43,7 @@ impl<'a> Attributes<'a> {
     }
 
     /// Keys and values of the row at `position`, in the order in which the keys were first seen.
-    pub(super) fn of(&mut self, position: usize) -> &[(&'a [u8], Cell<'a>)] {
+    pub fn of(&mut self, position: usize) -> &[(&'a [u8], Cell<'a>)] {
         if position + 1 >= self.begin + self.starts.len() {
             self.look_up(position);
         }

@@ -20,6 +20,16 @@ pub fn trace_json(proto: &[u8]) -> Result<String, Malformed> {
     Ok(out)
 }
 
+/// Writes an encoded `AnyValue` as JSON.
+///
+/// # Errors
+/// As [`trace_json`].
+pub fn value_json(value: &[u8]) -> Result<String, Malformed> {
+    let mut out = String::new();
+    any_value(&mut out, value, MAX_DEPTH + 1)?;
+    Ok(out)
+}
+
 /// Writes one message: for each field, in the order of the schema, what the message has for it.
 fn message(
     out: &mut String,

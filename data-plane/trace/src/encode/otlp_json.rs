@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 
 use crate::wire::{put_bytes, put_fixed32, put_fixed64, put_message, put_number};
 
-use super::schema::{FieldSpec, Form, Message, REQUEST, SPAN};
+use super::schema::{FieldSpec, Form, Message, REQUEST, SPAN, VALUE};
 
 /// Why a text is no OTLP/JSON export request.
 #[derive(Debug, thiserror::Error)]
@@ -61,6 +61,24 @@ pub fn from_otlp_json(request: &[u8]) -> Result<Vec<u8>, JsonError> {
         }),
         Err(error) => Err(JsonError::Syntax(error)),
     }
+}
+
+/// What [`value_json`](super::value_json) writes, as an encoded `AnyValue`; nothing if it is none, or nests deeper than the decoder takes.
+#[must_use]
+pub fn value_from_json(text: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    let mut json = serde_json::Deserializer::from_slice(text);
+    let value = Value {
+        field: &VALUE,
+        is_item: false,
+        out: &mut out,
+        notes: &mut Notes::default(),
+    };
+    value
+        .deserialize(&mut json)
+        .and_then(|()| json.end())
+        .ok()?;
+    super::value_json(&out).is_ok().then_some(out)
 }
 
 /// What is told about a request besides its protobuf.

@@ -86,6 +86,7 @@ pub(super) fn snake_case(name: &str) -> impl Iterator<Item = u8> {
 
 /// The whole text, which stands in no field: number 0 is none.
 pub(super) static REQUEST: FieldSpec = one(0, "", Form::Message(&TRACES));
+pub(super) static VALUE: FieldSpec = one(0, "", Form::Message(&ANY_VALUE));
 
 /// `TracesData`, `ExportTraceServiceRequest` and Tempo's `Trace`: the same on the wire.
 pub(super) static TRACES: Message = Message(&[many(1, "resourceSpans", &RESOURCE_SPANS)]);

@@ -98,6 +98,7 @@ impl World {
         let parts = lane::Parts {
             catalogue: catalogue_over(&shim, &clock),
             view: view.clone(),
+            has_formats: true,
             clock: Arc::new(clock.clone()),
             live_metrics: takt_live::Metrics::default(),
             builder_metrics: builder::metrics::Metrics::default(),
@@ -289,6 +290,7 @@ fn retention((number, tenant): (usize, &TenantId)) -> (TenantId, Tenant) {
         state: TenantState::Active,
         limits: Arc::new(limits),
         cell: String::new(),
+        block_format: takt_model::BlockFormat::Native,
     };
     (tenant.clone(), tenant_view)
 }

@@ -1,0 +1,146 @@
+//! An open block of any format.
+
+use std::ops::Range;
+
+use takt_model::TraceId;
+use takt_trace::{Projection, SpanColumns};
+
+use crate::{Error, Fetched, Located, Meta, Opened, TraceFilter, vparquet};
+
+/// What all formats can do. A *group* has whole traces: a row group of a native block, an even share of the traces of one of Tempo's.
+#[derive(Debug)]
+pub enum Reader {
+    Native(Box<Opened>),
+    Vparquet(Box<vparquet::Opened>),
+}
+
+/// The same call of either.
+macro_rules! either {
+    ($reader:expr, $opened:ident => $call:expr) => {
+        match $reader {
+            Reader::Native($opened) => $call,
+            Reader::Vparquet($opened) => $call,
+        }
+    };
+}
+
+impl Reader {
+    /// The index that tells of keys, values and traces without reading columns. Tempo's blocks have none.
+    #[must_use]
+    pub fn index(&self) -> Option<&Opened> {
+        match self {
+            Self::Native(opened) => Some(opened),
+            Self::Vparquet(_) => None,
+        }
+    }
+
+    #[must_use]
+    pub fn meta(&self) -> &Meta {
+        either!(self, opened => opened.meta())
+    }
+
+    /// Bytes held in memory, for the cache's budget.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        either!(self, opened => opened.memory())
+    }
+
+    /// The columns of `data.parquet`, and the bytes that each takes there.
+    #[must_use]
+    pub fn column_bytes(&self) -> Vec<(String, u64)> {
+        let parquet = either!(self, opened => opened.parquet());
+        let columns = parquet.file_metadata().schema_descr().columns().iter();
+        let bytes = |at| {
+            parquet
+                .row_groups()
+                .iter()
+                .map(move |group| group.column(at).compressed_size().unsigned_abs())
+        };
+        columns
+            .enumerate()
+            .map(|(at, column)| (column.path().string(), bytes(at).sum()))
+            .collect()
+    }
+
+    /// The number of groups; [`Meta::read_groups`] at most.
+    #[must_use]
+    pub fn groups(&self) -> usize {
+        either!(self, opened => opened.groups())
+    }
+
+    #[must_use]
+    pub fn group_spans(&self, group: usize) -> u32 {
+        match self {
+            Self::Native(opened) => opened.group_rows(group),
+            Self::Vparquet(opened) => opened.group_spans(group),
+        }
+    }
+
+    /// The number of spans.
+    #[must_use]
+    pub fn spans(&self) -> u64 {
+        (0..self.groups())
+            .map(|group| u64::from(self.group_spans(group)))
+            .sum()
+    }
+
+    /// The traces of a group by their number in the block.
+    #[must_use]
+    pub fn group_traces(&self, group: usize) -> Range<u32> {
+        either!(self, opened => opened.group_traces(group))
+    }
+
+    /// The ids of all traces, by their number in the block.
+    #[must_use]
+    pub fn trace_ids(&self) -> &[TraceId] {
+        either!(self, opened => opened.trace_ids())
+    }
+
+    /// When they began, in nanoseconds since the Unix epoch.
+    #[must_use]
+    pub fn trace_starts(&self) -> &[u64] {
+        either!(self, opened => opened.trace_starts())
+    }
+
+    #[must_use]
+    pub fn find(&self, id: TraceId) -> Option<Located> {
+        either!(self, opened => opened.find(id))
+    }
+
+    /// The traces whose [numbers](TraceFilter::number) are among `numbers`, which are sorted.
+    #[must_use]
+    pub fn numbered(&self, numbers: &[u64]) -> Vec<(TraceId, Located)> {
+        let ids = (0..).zip(self.trace_ids());
+        let found = ids.filter(|(_, id)| numbers.binary_search(&TraceFilter::number(**id)).is_ok());
+        found
+            .map(|(trace, id)| (*id, either!(self, opened => opened.locate(trace))))
+            .collect()
+    }
+
+    /// The bytes of `data.parquet` that [`Reader::decode`] needs, ascending, adjacent ones joined.
+    ///
+    /// # Errors
+    /// When there is no such group, or `rows` are not those of [located](Self::find) traces.
+    pub fn ranges(
+        &self,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+    ) -> Result<Vec<Range<u64>>, Error> {
+        either!(self, opened => opened.ranges(group, projection, rows))
+    }
+
+    /// The spans of a group, or of some of its rows. Only what the projection names may be looked at, and the ids and times of traces.
+    ///
+    /// # Errors
+    /// As [`ranges`](Self::ranges), and when bytes are missing or damaged.
+    pub fn decode(
+        &self,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+        bytes: &Fetched,
+    ) -> Result<SpanColumns, Error> {
+        either!(self, opened => opened.decode(group, projection, rows, bytes))
+    }
+}

@@ -1,0 +1,397 @@
+//! A block of Tempo's opened in two steps, and read in groups of traces that fit into memory, whatever its row groups are.
+
+mod needs;
+mod otlp;
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parquet::column::reader::{ColumnReader, get_column_reader};
+use parquet::errors::ParquetError;
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::serialized_reader::SerializedPageReader;
+use parquet::schema::types::SchemaDescriptor;
+use takt_model::{BlockFormat, TraceId};
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::{Projection, SpanColumns};
+
+use super::schema::{Leaf, Schema};
+use super::table::Table;
+use crate::pages::{self, Page};
+use crate::{Error, Fetched, Located, Meta};
+use needs::Needs;
+
+/// So many traces are between Parquet and span columns at a time.
+const BATCH: usize = 256;
+
+/// The first step: a block whose columns are those of its version.
+#[derive(Debug)]
+pub struct Footer {
+    meta: Meta,
+    schema: Schema,
+    parquet: ParquetMetaData,
+    /// For each column of the schema, its number in the file.
+    numbers: Vec<usize>,
+}
+
+/// A block ready to be asked. Its rows are traces.
+#[derive(Debug)]
+pub struct Opened {
+    file: Footer,
+    /// Ascending.
+    ids: Vec<TraceId>,
+    starts: Vec<u64>,
+    /// The first trace of each group; one more at the end.
+    firsts: Vec<u32>,
+    spans: Vec<u32>,
+}
+
+impl Footer {
+    /// The bytes at the end of `data.parquet` that [`Footer::parse`] takes.
+    #[must_use]
+    pub fn range(meta: &Meta) -> Range<u64> {
+        meta.size.saturating_sub(u64::from(meta.footer_size) + 8)..meta.size
+    }
+
+    /// # Errors
+    /// When it is damaged, or a column is not there as the meta's version has it.
+    pub fn parse(meta: Meta, footer: &Bytes) -> Result<Self, Error> {
+        let parquet = guarded(|| {
+            let mut reader = ParquetMetaDataReader::new();
+            reader.try_parse_sized(footer, meta.size)?;
+            reader.finish()
+        });
+        let parquet = parquet.map_err(Error::FooterDecode)?;
+        let is_v5 = meta.block_format() == BlockFormat::Vparquet5;
+        let schema = Schema::new(is_v5, &meta.dedicated_columns);
+        let found = parquet.file_metadata().schema_descr().columns();
+        let expected = SchemaDescriptor::new(Arc::clone(&schema.parquet));
+        let numbers = expected.columns().iter().map(|expected| {
+            let number = found.iter().position(|found| {
+                found.path() == expected.path()
+                    && found.physical_type() == expected.physical_type()
+                    && found.max_def_level() == expected.max_def_level()
+                    && found.max_rep_level() == expected.max_rep_level()
+            });
+            number.ok_or_else(|| Error::Schema(expected.path().string(), meta.format.clone()))
+        });
+        let numbers = numbers.collect::<Result<_, _>>()?;
+        Ok(Self {
+            meta,
+            schema,
+            parquet,
+            numbers,
+        })
+    }
+
+    /// The bytes that [`Footer::open`] needs: what is known of each trace, and where the pages are.
+    ///
+    /// # Errors
+    /// When they are not within the file.
+    pub fn ranges(&self) -> Result<Vec<Range<u64>>, Error> {
+        let tail = self.tail()?;
+        let mut ranges = Vec::new();
+        for group in self.parquet.row_groups() {
+            for leaf in self.of_traces() {
+                ranges.push(pages::chunk(
+                    group.column(self.numbers[leaf.0]),
+                    tail.start,
+                )?);
+            }
+        }
+        ranges.push(tail);
+        Ok(pages::joined(ranges))
+    }
+
+    /// # Errors
+    /// When bytes are missing or damaged, or the traces are not in order.
+    pub fn open(mut self, bytes: &Fetched) -> Result<Opened, Error> {
+        let tail = bytes.get(&self.tail()?)?;
+        let indexed = guarded(|| Ok(pages::footer(&tail, self.meta.size)));
+        self.parquet = indexed.map_err(Error::FooterDecode)??;
+        let count = u32::try_from(self.parquet.file_metadata().num_rows());
+        let count = count.map_err(|_| Error::Footer("a row number does not fit 32 bits"))?;
+        let (mut ids, mut starts, mut spans) = (Vec::new(), Vec::new(), Vec::new());
+        let trace = &self.schema.trace;
+        self.scan(&self.of_traces(), 0..count, bytes, |table, batch| {
+            for at in 0..batch.len() {
+                let id = table.bytes(trace.id, at).try_into();
+                ids.push(TraceId(
+                    id.map_err(|_| Error::Traces("an id does not have 16 bytes"))?,
+                ));
+                starts.push(table.number(trace.start, at));
+                let services = table.items(trace.services.list, at);
+                spans.push(
+                    services
+                        .map(|it| table.number(trace.services.spans, it))
+                        .sum::<u64>(),
+                );
+            }
+            Ok(())
+        })?;
+        if ids.len() != count as usize || !ids.is_sorted_by(|one, next| one.0 < next.0) {
+            return Err(Error::Traces(
+                "they are not all there once, in the order of their ids",
+            ));
+        }
+        let groups = self.meta.read_groups().min(count.max(1));
+        let first = |group| u64::from(count) * u64::from(group) / u64::from(groups);
+        let firsts: Vec<u32> = (0..=groups).map(|group| saturated(first(group))).collect();
+        let of_group =
+            |ends: &[u32]| saturated(spans[ends[0] as usize..ends[1] as usize].iter().sum());
+        ids.shrink_to_fit();
+        starts.shrink_to_fit();
+        Ok(Opened {
+            spans: firsts.windows(2).map(of_group).collect(),
+            file: self,
+            ids,
+            starts,
+            firsts,
+        })
+    }
+
+    fn of_traces(&self) -> [Leaf; 3] {
+        let trace = &self.schema.trace;
+        [trace.id, trace.start, trace.services.spans]
+    }
+
+    /// From the first index of pages to the end.
+    fn tail(&self) -> Result<Range<u64>, Error> {
+        let columns = self.parquet.row_groups().iter().flat_map(|it| it.columns());
+        let start = columns
+            .map(ColumnChunkMetaData::offset_index_offset)
+            .min()
+            .flatten();
+        let start = start.and_then(|start| u64::try_from(start).ok());
+        let start = start.filter(|start| *start < self.meta.size);
+        Ok(start.ok_or(Error::Footer("a column has no page index"))?..self.meta.size)
+    }
+
+    /// The row groups that have some of the traces: number, first trace, and which of its rows.
+    fn row_groups(&self, traces: Range<u32>) -> impl Iterator<Item = (usize, u32, Range<u32>)> {
+        let mut next = 0_u32;
+        let groups = self.parquet.row_groups().iter().enumerate();
+        groups.filter_map(move |(number, group)| {
+            let first = next;
+            next = first.saturating_add(u32::try_from(group.num_rows()).unwrap_or(u32::MAX));
+            let (start, end) = (traces.start.max(first), traces.end.min(next));
+            (start < end).then(|| (number, first, start - first..end - first))
+        })
+    }
+
+    /// The pages of a column that have some rows of a row group, its dictionary first.
+    fn pages(&self, group: usize, leaf: Leaf, rows: &Range<u32>) -> Result<Vec<Page>, Error> {
+        let mut pages = pages::of(&self.parquet, self.meta.size, group, self.numbers[leaf.0])?;
+        pages.retain(|page| page.rows.start < rows.end && rows.start < page.rows.end);
+        Ok(pages)
+    }
+
+    /// Hands over some columns of some traces, a batch at a time.
+    fn scan(
+        &self,
+        leaves: &[Leaf],
+        traces: Range<u32>,
+        bytes: &Fetched,
+        mut take: impl FnMut(&Table<'_>, Range<usize>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        for (group, first, rows) in self.row_groups(traces) {
+            let columns = leaves
+                .iter()
+                .map(|leaf| self.column(group, *leaf, &rows, bytes));
+            let mut columns: Vec<ColumnReader> = columns.collect::<Result<_, _>>()?;
+            let (start, end) = ((first + rows.start) as usize, (first + rows.end) as usize);
+            for start in (start..end).step_by(BATCH) {
+                let batch = start..end.min(start + BATCH);
+                let mut table = Table::new(&self.schema, batch.len());
+                for (leaf, column) in leaves.iter().zip(&mut columns) {
+                    let read = guarded(|| table.read(*leaf, column));
+                    read.map_err(|source| self.damaged(group, *leaf, source))?;
+                }
+                take(&table, batch)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A reader that stands at the first of `rows`. It sees the pages that have them as if they were the whole column.
+    fn column(
+        &self,
+        group: usize,
+        leaf: Leaf,
+        rows: &Range<u32>,
+        bytes: &Fetched,
+    ) -> Result<ColumnReader, Error> {
+        let pages = self.pages(group, leaf, rows)?;
+        let first = pages.iter().find(|page| !page.dictionary);
+        let before = first.map_or(0, |page| rows.start - page.rows.start) as usize;
+        let ranges = pages::joined(pages.into_iter().map(|page| page.bytes).collect());
+        let parts: Vec<Bytes> = ranges
+            .iter()
+            .map(|range| bytes.get(range))
+            .collect::<Result<_, _>>()?;
+        let pages = match &parts[..] {
+            [whole] => whole.clone(),
+            parts => parts.concat().into(),
+        };
+        let stored = self.parquet.row_group(group).column(self.numbers[leaf.0]);
+        let column = guarded(|| {
+            let chunk = ColumnChunkMetaData::builder(stored.column_descr_ptr())
+                .set_compression(stored.compression())
+                .set_total_compressed_size(pages.len().try_into()?)
+                .build()?;
+            let pages = SerializedPageReader::new(Arc::new(pages), &chunk, rows.len(), None)?;
+            let mut column = get_column_reader(stored.column_descr_ptr(), Box::new(pages));
+            skip(&mut column, before).map(|_| column)
+        });
+        column.map_err(|source| self.damaged(group, leaf, source))
+    }
+
+    fn damaged(&self, group: usize, leaf: Leaf, source: ParquetError) -> Error {
+        let column = self.parquet.row_group(group).column(self.numbers[leaf.0]);
+        Error::Column {
+            column: column.column_path().string(),
+            group,
+            source,
+        }
+    }
+}
+
+impl Opened {
+    #[must_use]
+    pub fn meta(&self) -> &Meta {
+        &self.file.meta
+    }
+
+    pub(crate) fn parquet(&self) -> &ParquetMetaData {
+        &self.file.parquet
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        let columns = 1000 * self.file.numbers.len();
+        self.ids.len() * (size_of::<TraceId>() + size_of::<u64>())
+            + self.file.parquet.memory_size()
+            + columns
+    }
+
+    pub(crate) fn groups(&self) -> usize {
+        self.spans.len()
+    }
+
+    /// As its traces say of their services.
+    pub(crate) fn group_spans(&self, group: usize) -> u32 {
+        self.spans.get(group).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn group_traces(&self, group: usize) -> Range<u32> {
+        let ends = self.firsts.get(group..group + 2);
+        ends.map_or(0..0, |ends| ends[0]..ends[1])
+    }
+
+    pub(crate) fn trace_ids(&self) -> &[TraceId] {
+        &self.ids
+    }
+
+    pub(crate) fn trace_starts(&self) -> &[u64] {
+        &self.starts
+    }
+
+    pub(crate) fn find(&self, id: TraceId) -> Option<Located> {
+        let trace = self.ids.binary_search_by_key(&id.0, |id| id.0).ok()?;
+        Some(self.locate(u32::try_from(trace).ok()?))
+    }
+
+    pub(crate) fn locate(&self, trace: u32) -> Located {
+        let group = self.firsts.partition_point(|first| *first <= trace) - 1;
+        let row = trace - self.firsts[group];
+        Located {
+            trace,
+            group,
+            rows: row..row + 1,
+        }
+    }
+
+    pub(crate) fn ranges(
+        &self,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+    ) -> Result<Vec<Range<u64>>, Error> {
+        let leaves = Needs::of(projection).leaves(&self.file.schema);
+        let mut ranges = Vec::new();
+        for (group, _, rows) in self.file.row_groups(self.traces(group, rows)?) {
+            for leaf in &leaves {
+                let pages = self.file.pages(group, *leaf, &rows)?;
+                ranges.extend(pages.into_iter().map(|page| page.bytes));
+            }
+        }
+        Ok(pages::joined(ranges))
+    }
+
+    /// As spans that have just come in: not clustered, and with parents yet to be found. What the projection does not name is empty or zero.
+    pub(crate) fn decode(
+        &self,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+        bytes: &Fetched,
+    ) -> Result<SpanColumns, Error> {
+        let (needs, schema) = (Needs::of(projection), &self.file.schema);
+        let (mut columns, mut decoder, mut request) =
+            (SpanColumns::default(), Decoder::default(), Vec::new());
+        let whole = DecodeLimits {
+            max_attribute_bytes: 0,
+        };
+        self.file.scan(
+            &needs.leaves(schema),
+            self.traces(group, rows)?,
+            bytes,
+            |table, batch| {
+                request.clear();
+                otlp::put_traces(&mut request, (schema, table), &needs, &self.ids[batch]);
+                decoder
+                    .append(&mut columns, &request, &whole)
+                    .map(drop)
+                    .map_err(Error::Spans)
+            },
+        )?;
+        columns.shrink();
+        Ok(columns)
+    }
+
+    fn traces(&self, group: usize, rows: Option<Range<u32>>) -> Result<Range<u32>, Error> {
+        let all = self.group_traces(group);
+        match rows {
+            _ if group >= self.groups() => Err(Error::NoGroup(group)),
+            None => Ok(all),
+            Some(Range { start, end }) if start <= end && end <= all.end - all.start => {
+                Ok(all.start + start..all.start + end)
+            }
+            Some(Range { start, end }) => Err(Error::Rows { group, start, end }),
+        }
+    }
+}
+
+fn skip(column: &mut ColumnReader, rows: usize) -> Result<usize, ParquetError> {
+    match column {
+        ColumnReader::BoolColumnReader(it) => it.skip_records(rows),
+        ColumnReader::Int32ColumnReader(it) => it.skip_records(rows),
+        ColumnReader::Int64ColumnReader(it) => it.skip_records(rows),
+        ColumnReader::Int96ColumnReader(it) => it.skip_records(rows),
+        ColumnReader::FloatColumnReader(it) => it.skip_records(rows),
+        ColumnReader::DoubleColumnReader(it) => it.skip_records(rows),
+        ColumnReader::ByteArrayColumnReader(it) => it.skip_records(rows),
+        ColumnReader::FixedLenByteArrayColumnReader(it) => it.skip_records(rows),
+    }
+}
+
+/// No checksum covers the footer or the headers of pages, and the `parquet` crate panics at some of what damage makes of them.
+fn guarded<T>(decode: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, ParquetError> {
+    let panicked = |_| Err(ParquetError::General("it does not decode".to_owned()));
+    catch_unwind(AssertUnwindSafe(decode)).unwrap_or_else(panicked)
+}
+
+fn saturated(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,142 @@
+//! Which columns, and which keys of the attribute columns, a projection needs.
+
+use takt_trace::{Column, Projection};
+
+use crate::vparquet::schema::{Attrs, Leaf, Schema};
+
+/// A span with a link of this kind into its own trace is no root.
+const REFERENCE_TYPE: &str = "opentracing.ref_type";
+
+pub(super) struct Needs<'a> {
+    projection: &'a Projection,
+    pub(super) of_spans: Keys<'a>,
+    pub(super) of_events: Keys<'a>,
+    pub(super) of_links: Keys<'a>,
+    /// Whether the table of traces has to know their roots.
+    roots: bool,
+}
+
+pub(super) enum Keys<'a> {
+    All,
+    Only(Vec<&'a str>),
+}
+
+impl Keys<'_> {
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(keys) => keys.iter().any(|known| known.as_bytes() == key),
+        }
+    }
+
+    /// A key with a column of its own is among the others when its value has another type.
+    fn leaves(&self, attrs: &Attrs) -> Vec<Leaf> {
+        if matches!(self, Self::Only(keys) if keys.is_empty()) {
+            return Vec::new();
+        }
+        let own = attrs.own.iter();
+        let own = own.filter(|own| own.key.as_ref().is_some_and(|key| self.has(key.as_bytes())));
+        let values = [
+            attrs.texts,
+            attrs.ints,
+            attrs.doubles,
+            attrs.bools,
+            attrs.json,
+        ];
+        let values = own
+            .map(|own| own.values)
+            .chain(values)
+            .map(|many| many.leaf);
+        values.chain([attrs.key, attrs.is_array]).collect()
+    }
+}
+
+impl<'a> Needs<'a> {
+    pub(super) fn of(projection: &'a Projection) -> Self {
+        let of_roots = [
+            Column::Name,
+            Column::Resource,
+            Column::Parent,
+            Column::ParentId,
+        ];
+        let roots = of_roots.iter().any(|column| projection.has(column));
+        let (mut of_spans, mut of_events, mut of_links) = (Keys::All, Keys::All, Keys::All);
+        if let Projection::Only(columns) = projection {
+            let (mut spans, mut events, mut links) = (Vec::new(), Vec::new(), Vec::new());
+            for column in columns {
+                match column {
+                    Column::Attr(key) => spans.push(key.as_str()),
+                    Column::EventAttr(key) => events.push(key.as_str()),
+                    Column::LinkAttr(key) => links.push(key.as_str()),
+                    _ => {}
+                }
+            }
+            links.extend(roots.then_some(REFERENCE_TYPE));
+            (of_spans, of_events, of_links) =
+                (Keys::Only(spans), Keys::Only(events), Keys::Only(links));
+        }
+        Self {
+            projection,
+            of_spans,
+            of_events,
+            of_links,
+            roots,
+        }
+    }
+
+    /// Start and duration are always among them: the times of traces follow from those.
+    pub(super) fn leaves(&self, schema: &Schema) -> Vec<Leaf> {
+        let resources = &schema.trace.resources;
+        let (scopes, spans) = (&resources.scopes, &resources.scopes.spans);
+        let (events, links) = (&spans.events, &spans.links);
+        let has = |column| self.projection.has(&column);
+        let mut leaves = vec![spans.start, spans.duration];
+        let mut add =
+            |is_needed: bool, more: &[Leaf]| leaves.extend(more.iter().filter(|_| is_needed));
+        add(has(Column::SpanId), &[spans.id]);
+        add(self.roots, &[spans.parent_id, links.trace_id]);
+        add(has(Column::Parent), &[spans.id, spans.kind]);
+        add(has(Column::Name), &[spans.name]);
+        add(has(Column::Kind), &[spans.kind]);
+        add(has(Column::Status), &[spans.status]);
+        add(has(Column::StatusMessage), &[spans.status_message]);
+        add(
+            has(Column::Resource),
+            &[resources.service, resources.dropped_attributes],
+        );
+        add(has(Column::Resource), &Keys::All.leaves(&resources.attrs));
+        add(
+            has(Column::Scope),
+            &[scopes.name, scopes.version, scopes.dropped_attributes],
+        );
+        add(has(Column::Scope), &Keys::All.leaves(&scopes.attrs));
+        add(
+            has(Column::Events),
+            &[events.since_start, events.name, events.dropped_attributes],
+        );
+        add(
+            has(Column::Links),
+            &[
+                links.trace_id,
+                links.span_id,
+                links.trace_state,
+                links.dropped_attributes,
+            ],
+        );
+        add(
+            has(Column::Rest),
+            &[
+                spans.trace_state,
+                spans.dropped_attributes,
+                spans.dropped_events,
+                spans.dropped_links,
+            ],
+        );
+        leaves.extend(self.of_spans.leaves(&spans.attrs));
+        leaves.extend(self.of_events.leaves(&events.attrs));
+        leaves.extend(self.of_links.leaves(&links.attrs));
+        leaves.sort_unstable();
+        leaves.dedup();
+        leaves
+    }
+}

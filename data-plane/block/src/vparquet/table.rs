@@ -1,0 +1,243 @@
+//! Some traces as lists and columns, and Parquet's definition and repetition levels for them (Melnik et al., *Dremel*, 2010).
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
+use parquet::column::writer::ColumnWriter;
+use parquet::data_type::{ByteArray, DataType};
+use parquet::errors::{ParquetError, Result};
+
+use super::schema::{Form, Leaf, List, Schema};
+
+/// What was not read is empty, or zero.
+#[derive(Debug)]
+pub(super) struct Table<'a> {
+    schema: &'a Schema,
+    traces: usize,
+    lists: Vec<Items>,
+    leaves: Vec<Values>,
+}
+
+#[derive(Debug, Default, Clone)]
+struct Items {
+    count: usize,
+    /// For each owner, where its items end.
+    ends: Vec<usize>,
+}
+
+#[derive(Debug, Default, Clone)]
+struct Values {
+    /// The bits of anything but bytes.
+    numbers: Vec<u64>,
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Levels {
+    definition: Vec<i16>,
+    repetition: Vec<i16>,
+}
+
+fn span_of(ends: &[usize], at: usize) -> Range<usize> {
+    let start = |at: usize| at.checked_sub(1).map_or(0, |before| ends[before]);
+    ends.get(at).map_or(0..0, |end| start(at)..*end)
+}
+
+impl<'a> Table<'a> {
+    pub(super) fn new(schema: &'a Schema, traces: usize) -> Self {
+        Self {
+            schema,
+            traces,
+            lists: vec![Items::default(); schema.lists.len()],
+            leaves: vec![Values::default(); schema.leaves.len()],
+        }
+    }
+
+    /// The items that an owner has in a list.
+    pub(super) fn items(&self, list: List, owner: usize) -> Range<usize> {
+        span_of(&self.lists[list.0].ends, owner)
+    }
+
+    pub(super) fn number(&self, leaf: Leaf, at: usize) -> u64 {
+        self.leaves[leaf.0].numbers.get(at).copied().unwrap_or(0)
+    }
+
+    pub(super) fn bytes(&self, leaf: Leaf, at: usize) -> &[u8] {
+        let values = &self.leaves[leaf.0];
+        &values.bytes[span_of(&values.ends, at)]
+    }
+
+    /// Says how many items the next owner has in a list.
+    pub(super) fn push_items(&mut self, list: List, count: usize) {
+        let items = &mut self.lists[list.0];
+        items.count += count;
+        items.ends.push(items.count);
+    }
+
+    pub(super) fn push_number(&mut self, leaf: Leaf, number: impl Into<u64>) {
+        self.leaves[leaf.0].numbers.push(number.into());
+    }
+
+    pub(super) fn push_bytes(&mut self, leaf: Leaf, bytes: &[u8]) {
+        let values = &mut self.leaves[leaf.0];
+        values.bytes.extend_from_slice(bytes);
+        values.ends.push(values.bytes.len());
+    }
+
+    /// Takes the table's traces from a column. The first column of a list tells its items, and the others have to agree.
+    pub(super) fn read(&mut self, leaf: Leaf, column: &mut ColumnReader) -> Result<()> {
+        let (mut levels, traces) = (Levels::default(), self.traces);
+        let numbers: Vec<u64> = match column {
+            ColumnReader::BoolColumnReader(it) => levels.read(it, traces)?.map(u64::from).collect(),
+            ColumnReader::Int32ColumnReader(it) => {
+                let numbers = levels.read(it, traces)?;
+                numbers.map(|it| it.cast_unsigned().into()).collect()
+            }
+            ColumnReader::Int64ColumnReader(it) => {
+                levels.read(it, traces)?.map(i64::cast_unsigned).collect()
+            }
+            ColumnReader::DoubleColumnReader(it) => {
+                levels.read(it, traces)?.map(f64::to_bits).collect()
+            }
+            ColumnReader::ByteArrayColumnReader(it) => {
+                let values = levels.read(it, traces)?;
+                values.for_each(|value| self.push_bytes(leaf, value.data()));
+                Vec::new()
+            }
+            _ => return Err(general("it has a type that no column has")),
+        };
+        let mut count = numbers.len().max(self.leaves[leaf.0].ends.len());
+        self.leaves[leaf.0].numbers = numbers;
+        for list in self.schema.lists_of(leaf) {
+            let items = &mut self.lists[list.0];
+            if items.ends.is_empty() {
+                *items = levels.items(self.schema.lists[list.0].depth);
+            }
+            if items.count != count {
+                return Err(general("it has other items than the columns beside it"));
+            }
+            count = items.ends.len();
+        }
+        match count == traces {
+            true => Ok(()),
+            false => Err(general("it has fewer rows than its row group")),
+        }
+    }
+
+    /// The levels of the items of each list.
+    pub(super) fn levels(&self) -> Vec<Levels> {
+        let traces = Levels {
+            definition: vec![0; self.traces],
+            repetition: vec![0; self.traces],
+        };
+        let mut all = Vec::<Levels>::with_capacity(self.lists.len());
+        for (list, items) in self.schema.lists.iter().zip(&self.lists) {
+            let owners = list.around.map_or(&traces, |around| &all[around.0]);
+            all.push(owners.within(items, list.depth));
+        }
+        all
+    }
+
+    /// Hands a column over, given the [levels](Self::levels).
+    #[expect(clippy::cast_possible_truncation, reason = "the bits are those of 32")]
+    pub(super) fn write(
+        &mut self,
+        leaf: Leaf,
+        levels: &[Levels],
+        column: &mut ColumnWriter<'_>,
+    ) -> Result<usize> {
+        let Values {
+            numbers,
+            bytes,
+            ends,
+        } = std::mem::take(&mut self.leaves[leaf.0]);
+        let spec = &self.schema.leaves[leaf.0];
+        let levels = spec.list.map(|list| &levels[list.0]);
+        let definition = levels.map(|levels| &levels.definition[..]);
+        let repetition = levels.map(|levels| &levels.repetition[..]);
+        fn each<T>(numbers: &[u64], convert: impl Fn(u64) -> T) -> Vec<T> {
+            numbers.iter().copied().map(convert).collect()
+        }
+        match (spec.form, column) {
+            (Form::Bool, ColumnWriter::BoolColumnWriter(it)) => {
+                it.write_batch(&each(&numbers, |bits| bits != 0), definition, repetition)
+            }
+            (Form::I32 | Form::U32, ColumnWriter::Int32ColumnWriter(it)) => {
+                it.write_batch(&each(&numbers, |bits| bits as i32), definition, repetition)
+            }
+            (Form::I64 | Form::U64, ColumnWriter::Int64ColumnWriter(it)) => {
+                it.write_batch(&each(&numbers, u64::cast_signed), definition, repetition)
+            }
+            (Form::Double, ColumnWriter::DoubleColumnWriter(it)) => {
+                it.write_batch(&each(&numbers, f64::from_bits), definition, repetition)
+            }
+            (Form::Bytes | Form::Text, ColumnWriter::ByteArrayColumnWriter(it)) => {
+                let bytes = Bytes::from(bytes);
+                let values =
+                    (0..ends.len()).map(|at| ByteArray::from(bytes.slice(span_of(&ends, at))));
+                it.write_batch(&values.collect::<Vec<_>>(), definition, repetition)
+            }
+            _ => Err(general("it has another type than the schema says")),
+        }
+    }
+}
+
+impl Levels {
+    fn read<T: DataType>(
+        &mut self,
+        column: &mut ColumnReaderImpl<T>,
+        traces: usize,
+    ) -> Result<std::vec::IntoIter<T::T>> {
+        let mut values = Vec::new();
+        let (definition, repetition) = (Some(&mut self.definition), Some(&mut self.repetition));
+        column.read_records(traces, definition, repetition, &mut values)?;
+        Ok(values.into_iter())
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (i16, i16)> {
+        self.definition
+            .iter()
+            .copied()
+            .zip(self.repetition.iter().copied())
+    }
+
+    /// What the levels of a column tell of the list at a depth that it is in.
+    fn items(&self, depth: i16) -> Items {
+        let mut items = Items::default();
+        for (definition, repetition) in self.pairs() {
+            if repetition < depth && definition >= depth - 1 {
+                items.ends.push(items.count);
+            }
+            if repetition <= depth && definition >= depth {
+                items.count += 1;
+                if let Some(end) = items.ends.last_mut() {
+                    *end = items.count;
+                }
+            }
+        }
+        items
+    }
+
+    /// The levels of the items of a list, where these are those of its owners.
+    fn within(&self, items: &Items, depth: i16) -> Self {
+        let (mut within, mut owners) = (Self::default(), 0..);
+        for (definition, repetition) in self.pairs() {
+            let owner = (definition == depth - 1).then(|| owners.next()).flatten();
+            let count = owner.map_or(0, |owner| span_of(&items.ends, owner).len());
+            within
+                .definition
+                .push(if count == 0 { definition } else { depth });
+            within.repetition.push(repetition);
+            let further = std::iter::repeat_n(depth, count.saturating_sub(1));
+            within.definition.extend(further.clone());
+            within.repetition.extend(further);
+        }
+        within
+    }
+}
+
+fn general(why: &str) -> ParquetError {
+    ParquetError::General(why.to_owned())
+}

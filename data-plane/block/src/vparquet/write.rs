@@ -1,0 +1,105 @@
+//! Span columns in, a block of Tempo's out.
+
+mod attributes;
+mod nested_sets;
+mod shred;
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use parquet::basic::Encoding;
+use parquet::errors::ParquetError;
+use parquet::file::properties::{WriterProperties, WriterVersion};
+use parquet::file::writer::SerializedFileWriter;
+use parquet::schema::types::SchemaDescriptor;
+use takt_model::BlockFormat;
+use takt_trace::SpanColumns;
+
+use super::schema::{Coding, Leaf, Schema};
+use super::{Dedicated, bloom};
+use crate::{Encoded, Error, Meta, Spec};
+
+/// Tempo's are of about this size, and a trace by its id takes one of each column.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// Writes all spans. A row group ends with the first trace that brings it to `group_spans`.
+pub(crate) fn write(
+    columns: &SpanColumns,
+    spec: &Spec,
+    group_spans: u32,
+) -> Result<Encoded, Error> {
+    let is_v5 = spec.format == BlockFormat::Vparquet5;
+    let dedicated = Dedicated::defaults(is_v5);
+    let schema = Schema::new(is_v5, &dedicated);
+    let ids = &columns.traces.id;
+    let mut traces: Vec<u32> = (0..).take(ids.len()).collect();
+    traces.sort_unstable_by_key(|trace| ids[*trace as usize].0);
+    let mut spans = 0;
+    let is_last = |trace: &u32| {
+        spans += columns.traces.spans[*trace as usize];
+        let is_full = spans >= group_spans;
+        spans *= u32::from(!is_full);
+        is_full
+    };
+    let groups: Vec<&[u32]> = traces.split_inclusive(is_last).collect();
+    let data = encode(columns, &schema, &groups).map_err(Error::Encode)?;
+    let lasts = groups.iter().filter_map(|group| group.last());
+    let lasts: Vec<String> = lasts
+        .map(|last| BASE64_STANDARD.encode(ids[*last as usize].0))
+        .collect();
+    let index = Bytes::from(serde_json::json!({ "rowGroups": lasts }).to_string());
+    let blooms = bloom::write(ids);
+    let mut meta = Meta::of(columns, spec, &data, &index, groups.len())?;
+    meta.index_page_size = Some(0);
+    meta.bloom_shards = u32::try_from(blooms.len()).ok();
+    meta.dedicated_columns = dedicated;
+    Ok(Encoded {
+        meta,
+        data,
+        index,
+        blooms,
+    })
+}
+
+fn encode(
+    columns: &SpanColumns,
+    schema: &Schema,
+    groups: &[&[u32]],
+) -> Result<Bytes, ParquetError> {
+    let properties = Arc::new(properties(schema));
+    let mut file = SerializedFileWriter::new(Vec::new(), Arc::clone(&schema.parquet), properties)?;
+    for traces in groups {
+        let mut table = shred::table(columns, schema, traces);
+        let (levels, mut leaves) = (table.levels(), (0..).map(Leaf));
+        let mut group = file.next_row_group()?;
+        while let (Some(mut column), Some(leaf)) = (group.next_column()?, leaves.next()) {
+            table.write(leaf, &levels, column.untyped())?;
+            column.close()?;
+        }
+        group.close()?;
+    }
+    Ok(file.into_inner()?.into())
+}
+
+fn properties(schema: &Schema) -> WriterProperties {
+    let mut builder = WriterProperties::builder()
+        .set_writer_version(WriterVersion::PARQUET_2_0)
+        .set_created_by("takt".to_owned())
+        .set_data_page_size_limit(PAGE_BYTES)
+        // As in Tempo's files no column leaves its dictionary halfway, so readers may take that for all its values.
+        .set_dictionary_page_size_limit(usize::MAX);
+    let described = SchemaDescriptor::new(Arc::clone(&schema.parquet));
+    for (column, leaf) in described.columns().iter().zip(&schema.leaves) {
+        let (path, Coding(encoding, compression)) = (column.path(), leaf.coding);
+        let has_dictionary = encoding == Encoding::RLE_DICTIONARY;
+        builder = builder
+            .set_column_compression(path.clone(), compression)
+            .set_column_dictionary_enabled(path.clone(), has_dictionary);
+        if !has_dictionary {
+            builder = builder.set_column_encoding(path.clone(), encoding);
+        }
+    }
+    builder.build()
+}

@@ -1,0 +1,250 @@
+//! Spans out of blocks: the bytes that a question names, through the caches.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use object_store::ObjectStoreExt as _;
+use takt_block::{Fetched, Meta, Opened, Reader};
+use takt_model::BlockFormat;
+use takt_trace::{Projection, SpanColumns, reorder};
+
+use crate::shared::{Key, Role, SharedCaches};
+use crate::{DATA, Error, INDEX, Store, failed};
+
+impl Store {
+    /// Reads all of a block, past every cache and checksum.
+    ///
+    /// # Errors
+    /// When it is damaged ([`Error::Block`]), or cannot be read.
+    pub async fn verify(&self, meta: &Meta) -> Result<(), Error> {
+        // Nothing reads the index of Tempo's formats.
+        let is_native = meta.block_format() == BlockFormat::Native;
+        let index = is_native.then_some((INDEX, meta.takt.index_size));
+        for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
+            let path = self.path(&meta.tenant, meta.block, object);
+            let source = match self.objects.head(&path).await {
+                Ok(found) if found.size == expected => continue,
+                Ok(found) => takt_block::Error::Length {
+                    object,
+                    found: found.size,
+                    expected,
+                },
+                Err(object_store::Error::NotFound { .. }) => takt_block::Error::Missing(object),
+                Err(source) => return Err(failed(&path, source)),
+            };
+            let block = meta.block;
+            return Err(Error::Block { block, source });
+        }
+        let opened = self.open_block(meta, &SharedCaches::default()).await?;
+        if !is_native {
+            self.verify_blooms(&opened).await?;
+        }
+        if meta.takt.crc.is_some() && self.crc(meta).await? == meta.takt.crc {
+            return Ok(());
+        }
+        // The pages have checksums of their own: they tell where it is.
+        for group in 0..opened.groups() {
+            self.group(&opened, group).await?;
+        }
+        let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
+        meta.takt
+            .crc
+            .map_or(Ok(()), |_| Err(Error::Block { block, source }))
+    }
+
+    /// All spans of a block, past what is kept for questions.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub async fn spans(&self, meta: &Meta) -> Result<SpanColumns, Error> {
+        let opened = self.open_block(meta, &SharedCaches::default()).await?;
+        let first = self.group(&opened, 0).await?;
+        let mut all = Arc::unwrap_or_clone(first);
+        for group in 1..opened.groups() {
+            let part = self.group(&opened, group).await?;
+            all = takt_kit::blocking(move || {
+                reorder::append(&mut all, &part);
+                all
+            })
+            .await;
+        }
+        Ok(all)
+    }
+
+    /// All spans of a group, past what is kept for questions.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub async fn group(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+    ) -> Result<Arc<SpanColumns>, Error> {
+        let all = &Projection::All;
+        self.read_columns(opened, group, all, None, std::future::ready(|| ()))
+            .await
+    }
+
+    /// Of all of a block's data, which never is in memory at once.
+    async fn crc(&self, meta: &Meta) -> Result<Option<u32>, Error> {
+        let path = self.path(&meta.tenant, meta.block, DATA);
+        let error = |source| failed(&path, source);
+        let mut data = self.objects.get(&path).await.map_err(error)?.into_stream();
+        let mut crc = crc32fast::Hasher::new();
+        while let Some(bytes) = data.try_next().await.map_err(error)? {
+            crc.update(&bytes);
+        }
+        Ok(Some(crc.finalize()))
+    }
+
+    /// What it takes to find a block's spans, read and parsed once.
+    ///
+    /// # Errors
+    /// When they cannot be read or are damaged.
+    pub async fn opened(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
+        // Mostly it is not needed, and then not allocated.
+        let read = async { Box::pin(self.open_block(meta, &self.shared)).await };
+        self.caches.opened(meta.block, read).await
+    }
+
+    async fn open_block(&self, meta: &Meta, shared: &SharedCaches) -> Result<Arc<Reader>, Error> {
+        if meta.block_format() != BlockFormat::Native {
+            return self.open_vparquet(meta).await;
+        }
+        let ((index, of_index), (footer, of_footer)) = futures::try_join!(
+            self.part(
+                shared,
+                Key::new(Role::Index, meta, &[]),
+                self.object(meta, INDEX)
+            ),
+            self.part(
+                shared,
+                Key::new(Role::Footer, meta, &[]),
+                self.footer_of(meta)
+            ),
+        )?;
+        self.metrics.opens.inc();
+        let (block, parts) = (meta.block, (meta.clone(), index.clone(), footer.clone()));
+        let parse = move || Opened::parse(parts.0, &parts.1, &parts.2);
+        let opened = takt_kit::spawn_blocking(parse).await?;
+        let opened = opened.map_err(|source| Error::Block { block, source })?;
+        // Only now: what is damaged may be mended.
+        for (key, bytes) in [(of_index, index), (of_footer, footer)] {
+            if let Some(key) = key {
+                shared.put(key, || bytes);
+            }
+        }
+        Ok(Arc::new(Reader::Native(Box::new(opened))))
+    }
+
+    /// From a shared cache; or by `read`, with the key under which it was missed.
+    pub(crate) async fn part(
+        &self,
+        shared: &SharedCaches,
+        key: Key,
+        read: impl Future<Output = Result<Bytes, Error>>,
+    ) -> Result<(Bytes, Option<Key>), Error> {
+        if let Some(bytes) = shared.get(&key).await {
+            return Ok((bytes, None));
+        }
+        let bytes = read.await?;
+        self.metrics.read(bytes.len());
+        Ok((bytes, Some(key)))
+    }
+
+    pub(crate) async fn object(&self, meta: &Meta, name: &str) -> Result<Bytes, Error> {
+        let path = self.path(&meta.tenant, meta.block, name);
+        let error = |source| failed(&path, source);
+        let found = self.objects.get(&path).await.map_err(error)?;
+        found.bytes().await.map_err(error)
+    }
+
+    async fn footer_of(&self, meta: &Meta) -> Result<Bytes, Error> {
+        let mut ranges = self.data(meta, vec![Opened::footer_range(meta)]).await?;
+        Ok(ranges.pop().unwrap_or_default())
+    }
+
+    /// Spans of a row group, or of a range of its rows (of whole traces). Columns that were named are kept in memory for the
+    /// next query; all columns are read anew. Decoding takes a processor: it begins when `turn` comes,
+    /// calls what that is on the thread that works, and drops what it returns when it is done.
+    ///
+    /// # Errors
+    /// When they cannot be read or are damaged.
+    pub async fn columns<T>(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
+    ) -> Result<Arc<SpanColumns>, Error> {
+        let read = self.read_columns(opened, group, projection, rows.clone(), turn);
+        match projection {
+            Projection::Only(columns) => {
+                let key = (opened.meta().block, group, rows, columns.clone());
+                self.caches.columns(key, read).await
+            }
+            Projection::All => read.await,
+        }
+    }
+
+    /// A whole row group, if it is in memory with just these columns.
+    pub async fn at_hand(
+        &self,
+        opened: &Reader,
+        group: usize,
+        projection: &Projection,
+    ) -> Option<Arc<SpanColumns>> {
+        match projection {
+            Projection::All => None,
+            Projection::Only(columns) => {
+                let key = (opened.meta().block, group, None, columns.clone());
+                self.caches.columns_at_hand(&key).await
+            }
+        }
+    }
+
+    async fn read_columns<T>(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+        projection: &Projection,
+        rows: Option<Range<u32>>,
+        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
+    ) -> Result<Arc<SpanColumns>, Error> {
+        let meta = opened.meta();
+        let block = meta.block;
+        let broken = |source| Error::Block { block, source };
+        let ranges = opened
+            .ranges(group, projection, rows.clone())
+            .map_err(broken)?;
+        let bytes = self.data(meta, ranges.clone()).await?;
+        self.metrics.read(bytes.iter().map(Bytes::len).sum());
+        let fetched = Fetched::new(&ranges, bytes);
+        let (opened, projection) = (Arc::clone(opened), projection.clone());
+        let begin = turn.await;
+        let decoded = takt_kit::spawn_blocking(move || {
+            let _working = begin();
+            opened.decode(group, &projection, rows, &fetched)
+        });
+        decoded.await?.map(Arc::new).map_err(broken)
+    }
+
+    /// Ranges of a block's data; close ones travel in one request.
+    pub(crate) async fn data(
+        &self,
+        meta: &Meta,
+        ranges: Vec<Range<u64>>,
+    ) -> Result<Vec<Bytes>, Error> {
+        if ranges.is_empty() {
+            return Ok(Vec::new());
+        }
+        let path = self.path(&meta.tenant, meta.block, DATA);
+        self.objects
+            .get_ranges(&path, &ranges)
+            .await
+            .map_err(|source| failed(&path, source))
+    }
+}

@@ -1,0 +1,253 @@
+//! `takt block`: the blocks of a bucket, without a server. One may run meanwhile: changes go through the catalogue, as its own do.
+
+mod convert;
+mod export;
+mod show;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Subcommand;
+use indicatif::{ProgressBar, ProgressStyle};
+use takt_block::Meta;
+use takt_kit::SystemClock;
+use takt_model::{BlockId, TenantId, TimeRange, UnixNano};
+use takt_store::{Backend, Catalogue, Store, Unreadable, catalogue};
+
+use crate::place::Place;
+use crate::{config, serve};
+
+/// Enough for the block that is being read.
+const CACHE_BYTES: u64 = 64 << 20;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+    /// The server's configuration file, for its `storage`; without it and `--store`, the default directory.
+    #[arg(long, global = true, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// A directory or a URL such as `s3://bucket/prefix`, with a directory for each tenant. Credentials come from the environment.
+    #[arg(long, global = true, value_name = "PLACE", conflicts_with = "config")]
+    store: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the blocks that count, the newest first.
+    List(show::List),
+    /// Show a block's meta, and what each of its columns takes.
+    Inspect(show::Inspect),
+    /// Read blocks from end to end; exit 1 if one is damaged.
+    Verify(Selection),
+    /// Write blocks anew in another format, each in the place of the old one. If it is stopped, run it again.
+    Convert(convert::Args),
+    /// Write the spans of blocks as OTLP, JSON or CSV.
+    Export(export::Args),
+}
+
+/// Which blocks.
+#[derive(Debug, Default, clap::Args)]
+struct Selection {
+    /// Only these; otherwise all.
+    #[arg(value_name = "BLOCK")]
+    blocks: Vec<BlockId>,
+    /// Only of this tenant; may be given several times.
+    #[arg(long = "tenant", value_name = "TENANT", value_parser = TenantId::new)]
+    tenants: Vec<TenantId>,
+    /// Only blocks with spans after then: Unix seconds or RFC 3339.
+    #[arg(long, value_parser = moment)]
+    start: Option<UnixNano>,
+    /// Only blocks with spans before then.
+    #[arg(long, value_parser = moment)]
+    end: Option<UnixNano>,
+}
+
+#[derive(Debug, Default)]
+struct Selected {
+    tenants: Vec<TenantId>,
+    metas: Vec<Arc<Meta>>,
+    unreadable: Vec<(TenantId, Unreadable)>,
+}
+
+/// # Errors
+/// When the store cannot be asked, or a block cannot be read; the others are done first.
+pub(crate) async fn run(args: Args) -> Result<()> {
+    let mut store = open(args.config, args.store)?;
+    if matches!(&args.command, Command::Convert(convert) if convert.adopt) {
+        store = store.adopting(true);
+    }
+    let (settings, metrics) = (
+        catalogue::Settings::default(),
+        takt_store::Metrics::default(),
+    );
+    let catalogue = Catalogue::new(store, settings, Arc::new(SystemClock), metrics);
+    match args.command {
+        Command::List(args) => show::list(&catalogue, args).await,
+        Command::Inspect(args) => show::inspect(&catalogue, args).await,
+        Command::Verify(selection) => verify(&catalogue, &selection).await,
+        Command::Convert(args) => convert::run(&catalogue, args).await,
+        Command::Export(args) => export::run(&catalogue, args).await,
+    }
+}
+
+fn open(config: Option<PathBuf>, place: Option<String>) -> Result<Store> {
+    let metrics = takt_store::Metrics::default();
+    if let Some(place) = place {
+        let Place { store, path } = Place::parse(&place)?;
+        return Ok(Store::over(store, path, CACHE_BYTES, metrics));
+    }
+    let settings = takt_store::Settings {
+        cache_bytes: CACHE_BYTES,
+        ..serve::wire::store(&config::load(config.as_deref(), None)?.settings)
+    };
+    if let Backend::Local { path } = &settings.backend {
+        ensure!(
+            path.is_dir(),
+            "there is no directory `{}`: say where the blocks are by `--config` or `--store`",
+            path.display()
+        );
+    }
+    Ok(Store::open(&settings, metrics)?)
+}
+
+async fn verify(catalogue: &Catalogue, selection: &Selection) -> Result<()> {
+    let selected = selection.find(catalogue).await?;
+    let verify =
+        async |meta: &Arc<Meta>, _: &ProgressBar| Ok(catalogue.store().verify(meta).await?);
+    let outcome = selected.each(verify).await;
+    println!("{} sound", counted(outcome.done));
+    outcome.ended()
+}
+
+impl Selection {
+    async fn find(&self, catalogue: &Catalogue) -> Result<Selected> {
+        let mut tenants = catalogue.store().list_tenants().await?;
+        if let Some(unknown) = self.tenants.iter().find(|it| !tenants.contains(it)) {
+            bail!(
+                "nothing is stored of a tenant `{unknown}`; `takt block list` shows whose blocks there are"
+            );
+        }
+        ensure!(
+            !tenants.is_empty(),
+            "there are no blocks here: name the place that has a directory for each tenant"
+        );
+        tenants.retain(|tenant| self.tenants.is_empty() || self.tenants.contains(tenant));
+        let time = TimeRange {
+            start: self.start.unwrap_or(UnixNano::MIN),
+            end: self.end.unwrap_or(UnixNano::MAX),
+        };
+        ensure!(time.start <= time.end, "`--end` is before `--start`");
+        let is_named = |block: BlockId| self.blocks.is_empty() || self.blocks.contains(&block);
+        let mut found = Selected::default();
+        for tenant in &tenants {
+            let blocks = catalogue.refresh(tenant).await?;
+            let metas = blocks.metas.iter().filter(|meta| is_named(meta.block));
+            found.metas.extend(metas.cloned());
+            let unreadable = blocks
+                .unreadable
+                .iter()
+                .filter(|known| is_named(known.block));
+            found
+                .unreadable
+                .extend(unreadable.map(|known| (tenant.clone(), known.clone())));
+        }
+        let is_found = |block: &&BlockId| {
+            found.metas.iter().any(|meta| meta.block == **block)
+                || found
+                    .unreadable
+                    .iter()
+                    .any(|(_, known)| known.block == **block)
+        };
+        if let Some(block) = self.blocks.iter().find(|block| !is_found(block)) {
+            bail!("there is no block `{block}`; it may have been merged, converted or deleted");
+        }
+        found.metas.retain(|meta| meta.overlaps(time));
+        Ok(Selected { tenants, ..found })
+    }
+}
+
+/// How many blocks.
+#[derive(Debug, Clone, Copy)]
+struct Outcome {
+    done: usize,
+    failed: usize,
+}
+
+impl Selected {
+    /// Does something to each block, with a bar of their bytes on a terminal. One that fails is named, and stops no other.
+    async fn each(
+        &self,
+        mut work: impl AsyncFnMut(&Arc<Meta>, &ProgressBar) -> Result<()>,
+    ) -> Outcome {
+        let template = "{wide_bar} {binary_bytes} of {binary_total_bytes}, {eta} left";
+        let style =
+            ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+        let bar = ProgressBar::new(
+            self.metas
+                .iter()
+                .map(|meta| meta.size)
+                .fold(0, u64::saturating_add),
+        )
+        .with_style(style);
+        bar.enable_steady_tick(Duration::from_millis(250));
+        let mut outcome = self.unread();
+        for meta in &self.metas {
+            let before = bar.position();
+            match work(meta, &bar).await {
+                Ok(()) => outcome.done += 1,
+                Err(error) => {
+                    outcome.failed += 1;
+                    bar.suspend(|| complain(&meta.tenant, meta.block, &error.to_string()));
+                }
+            }
+            bar.set_position(before.saturating_add(meta.size));
+        }
+        bar.finish_and_clear();
+        outcome
+    }
+
+    /// Names the blocks of which not even the meta can be used.
+    fn unread(&self) -> Outcome {
+        for (tenant, known) in &self.unreadable {
+            complain(tenant, known.block, &known.reason);
+        }
+        Outcome {
+            done: 0,
+            failed: self.unreadable.len(),
+        }
+    }
+}
+
+impl Outcome {
+    fn ended(self) -> Result<()> {
+        ensure!(self.failed == 0, "{} failed", counted(self.failed));
+        Ok(())
+    }
+}
+
+#[expect(clippy::print_stderr, reason = "standard output may be the spans")]
+fn complain(tenant: &TenantId, block: BlockId, why: &str) {
+    let why = why
+        .strip_prefix(&format!("block `{block}`: "))
+        .unwrap_or(why);
+    eprintln!("{tenant}/{block}: {}", crate::ctl::harmless(why, ""));
+}
+
+fn counted(blocks: usize) -> String {
+    match blocks {
+        1 => "1 block".to_owned(),
+        _ => format!("{blocks} blocks"),
+    }
+}
+
+fn moment(text: &str) -> Result<UnixNano> {
+    let seconds = text.parse().ok().or_else(|| {
+        let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
+        u64::try_from(time.timestamp()).ok()
+    });
+    let seconds = seconds.context("write Unix seconds, or a time such as 2026-09-21T14:00:00Z")?;
+    Ok(UnixNano::from_secs(seconds))
+}

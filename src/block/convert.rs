@@ -1,0 +1,116 @@
+//! `takt block convert`.
+
+use std::sync::Arc;
+
+use anyhow::{Result, bail, ensure};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use indicatif::{BinaryBytes, ProgressBar};
+use takt_block::Meta;
+use takt_compact::{RewriteError, Wanted, replace_in_parts};
+use takt_kit::SystemClock;
+use takt_model::{BlockFormat, ByteSize};
+use takt_store::Catalogue;
+
+use super::{Selection, counted};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(flatten)]
+    selection: Selection,
+    /// Blocks that have this format stay as they are.
+    #[arg(long, value_name = "FORMAT", value_parser = format())]
+    to: BlockFormat,
+    /// Blocks that Tempo wrote are replaced, too, as with `storage.adopt_tempo_blocks`. No Tempo may merge blocks meanwhile.
+    #[arg(long)]
+    pub(super) adopt: bool,
+    /// A block is cut into as many as it takes to convert it within about so much.
+    #[arg(long, value_name = "BYTES", default_value = "1GiB")]
+    memory: ByteSize,
+    /// Only say what would be converted.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+fn format() -> impl TypedValueParser<Value = BlockFormat> {
+    PossibleValuesParser::new(BlockFormat::ALL.map(BlockFormat::name)).map(|name| {
+        let mut all = BlockFormat::ALL.into_iter();
+        all.find(|format| format.name() == name).unwrap_or_default()
+    })
+}
+
+pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
+    let (store, to) = (catalogue.store(), args.to.name());
+    let mut selected = args.selection.find(catalogue).await?;
+    selected.metas.retain(|meta| meta.block_format() != args.to);
+    let foreign = selected
+        .metas
+        .iter()
+        .filter(|meta| !store.owns(meta.block))
+        .count();
+    ensure!(
+        foreign == 0,
+        "Tempo wrote {} of them, and nothing was converted: `--adopt` replaces those too, once no Tempo works on this bucket any more",
+        counted(foreign)
+    );
+    if args.dry_run {
+        let bytes = BinaryBytes(
+            selected
+                .metas
+                .iter()
+                .map(|meta| meta.size)
+                .fold(0, u64::saturating_add),
+        );
+        println!(
+            "{} of {bytes} would become {to}",
+            counted(selected.metas.len())
+        );
+        return selected.unread().ended();
+    }
+    let (mut read, mut written, mut blocks) = (0, 0, 0);
+    let convert = async |meta: &Arc<Meta>, bar: &ProgressBar| {
+        if store.is_provisional(meta).await? {
+            bail!(
+                "it has a `nocompact.flg`, so Tempo may write it anew; if none runs, delete that object"
+            );
+        }
+        let wanted = Wanted {
+            format: args.to,
+            expires: meta.takt.expires,
+        };
+        let within = (wanted, args.memory.as_usize());
+        match replace_in_parts(
+            (catalogue, &SystemClock),
+            meta,
+            within,
+            |all| all,
+            |bytes| bar.inc(bytes),
+        )
+        .await
+        {
+            Err(RewriteError::Gone(_)) => {
+                bail!("a server has replaced it meanwhile: run this again")
+            }
+            done => {
+                let done = done?;
+                (read, written) = (read + done.bytes_read, written + done.bytes_written);
+                blocks += done.blocks.len();
+                Ok(())
+            }
+        }
+    };
+    let outcome = selected.each(convert).await;
+    for tenant in &selected.tenants {
+        catalogue.hand_over(tenant).await?;
+    }
+    match outcome.done {
+        0 => println!("no block was converted to {to}"),
+        done => println!(
+            "{} of {} became {} of {}, {to}",
+            counted(done),
+            BinaryBytes(read),
+            counted(blocks),
+            BinaryBytes(written)
+        ),
+    }
+    outcome.ended()
+}

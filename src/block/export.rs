@@ -1,0 +1,223 @@
+//! `takt block export`.
+
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, ensure};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use indicatif::ProgressBar;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
+use prost::Message as _;
+use serde_json::Value;
+use takt_block::Meta;
+use takt_store::{Catalogue, Store};
+use takt_trace::encode::trace_proto;
+use takt_trace::{Kind, SpanColumns, Status};
+
+use super::{Selection, counted};
+
+/// A request has so many spans: receivers commonly take 4 MB.
+const BATCH: usize = 1000;
+
+const HEADINGS: [&str; 13] = [
+    "tenant",
+    "trace_id",
+    "span_id",
+    "parent_span_id",
+    "service",
+    "name",
+    "kind",
+    "start_unix_nano",
+    "duration_nano",
+    "status",
+    "status_message",
+    "attributes",
+    "resource",
+];
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(flatten)]
+    selection: Selection,
+    /// How the spans are written.
+    #[arg(long, value_enum)]
+    format: Format,
+    /// Write `TENANT/BLOCK.FORMAT` below this directory, and pass over the files that are there; otherwise all goes to standard output.
+    #[arg(long, value_name = "DIR")]
+    into: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, clap::ValueEnum)]
+enum Format {
+    /// Requests in protobuf, each behind its length in 32 bits, little endian; `takt send` reads them.
+    Otlp,
+    /// A request in OTLP/JSON on each line; `takt send` and the Collector's `otlpjsonfile` read them.
+    Json,
+    /// A row for each span, with its attributes as JSON; without events, links and scopes.
+    Csv,
+}
+
+pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
+    let (store, format) = (catalogue.store(), args.format);
+    let selected = args.selection.find(catalogue).await?;
+    let Some(dir) = args.into else {
+        let mut pairs = selected.metas.windows(2);
+        ensure!(
+            format == Format::Csv || pairs.all(|pair| pair[0].tenant == pair[1].tenant),
+            "the spans of several tenants could not be told apart: name one by `--tenant`, or write `--into` a directory"
+        );
+        let mut out = BufWriter::new(std::io::stdout());
+        format.begin(&mut out)?;
+        // Not as the other commands: what follows a block that broke off would look as if nothing were missing.
+        for meta in &selected.metas {
+            write(store, meta, format, &mut out, &ProgressBar::hidden()).await?;
+        }
+        out.flush()?;
+        return selected.unread().ended();
+    };
+    let mut there = 0;
+    let export = async |meta: &Arc<Meta>, bar: &ProgressBar| {
+        let path =
+            dir.join(meta.tenant.as_str())
+                .join(format!("{}.{}", meta.block, format.extension()));
+        if path.exists() {
+            there += 1;
+            return Ok(());
+        }
+        let partial = path.with_extension("partial");
+        let mut out = create(&partial)?;
+        format.begin(&mut out)?;
+        write(store, meta, format, &mut out, bar).await?;
+        out.into_inner()?.sync_all()?;
+        Ok(std::fs::rename(partial, path)?)
+    };
+    let outcome = selected.each(export).await;
+    println!(
+        "{} written below `{}`; {there} were there already",
+        counted(outcome.done - there),
+        dir.display()
+    );
+    outcome.ended()
+}
+
+fn create(path: &Path) -> Result<BufWriter<File>> {
+    let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let file = made.and_then(|()| File::create(path));
+    let file =
+        file.map_err(|error| anyhow::anyhow!("cannot write `{}`: {error}", path.display()))?;
+    Ok(BufWriter::new(file))
+}
+
+async fn write(
+    store: &Store,
+    meta: &Meta,
+    format: Format,
+    out: &mut impl Write,
+    bar: &ProgressBar,
+) -> Result<()> {
+    let opened = store.opened(meta).await?;
+    for group in 0..opened.groups() {
+        let columns = store.group(&opened, group).await?;
+        let rows: Vec<u32> = (0..).take(columns.len()).collect();
+        for rows in rows.chunks(BATCH) {
+            out.write_all(&format.encode(meta, &columns, rows)?)?;
+        }
+        bar.inc(meta.size / opened.groups() as u64);
+    }
+    Ok(())
+}
+
+impl Format {
+    fn extension(self) -> &'static str {
+        match self {
+            Self::Otlp => "otlp",
+            Self::Json => "jsonl",
+            Self::Csv => "csv",
+        }
+    }
+
+    fn begin(self, out: &mut impl Write) -> std::io::Result<()> {
+        match self {
+            Self::Otlp | Self::Json => Ok(()),
+            Self::Csv => writeln!(out, "{}", HEADINGS.join(",")),
+        }
+    }
+
+    fn encode(self, meta: &Meta, columns: &SpanColumns, rows: &[u32]) -> Result<Vec<u8>> {
+        let request = trace_proto(columns, rows);
+        let decoded =
+            || ExportTraceServiceRequest::decode(&request[..]).context("its spans are no OTLP");
+        match self {
+            Self::Otlp => Ok([&u32::try_from(request.len())?.to_le_bytes(), &request[..]].concat()),
+            Self::Json => Ok([&serde_json::to_vec(&decoded()?)?[..], b"\n"].concat()),
+            Self::Csv => rows_of(meta, &decoded()?),
+        }
+    }
+}
+
+fn rows_of(meta: &Meta, request: &ExportTraceServiceRequest) -> Result<Vec<u8>> {
+    let mut out = csv::Writer::from_writer(Vec::new());
+    let hex = |id: &[u8]| {
+        id.iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<String>()
+    };
+    let named = |names: &[&str], number: i32| {
+        let name = usize::try_from(number).ok().and_then(|at| names.get(at));
+        name.map_or_else(|| number.to_string(), ToString::to_string)
+    };
+    for batch in &request.resource_spans {
+        let resource = object(batch.resource.as_ref().map_or(&[], |it| &it.attributes));
+        let (service, resource) = (resource["service.name"].as_str(), resource.to_string());
+        for span in batch.scope_spans.iter().flat_map(|scope| &scope.spans) {
+            let status = span.status.clone().unwrap_or_default();
+            let duration = span
+                .end_time_unix_nano
+                .saturating_sub(span.start_time_unix_nano);
+            out.write_record([
+                meta.tenant.as_str(),
+                &hex(&span.trace_id),
+                &hex(&span.span_id),
+                &hex(&span.parent_span_id),
+                service.unwrap_or_default(),
+                &span.name,
+                &named(&Kind::NAMES, span.kind),
+                &span.start_time_unix_nano.to_string(),
+                &duration.to_string(),
+                &named(&Status::NAMES, status.code),
+                &status.message,
+                &object(&span.attributes).to_string(),
+                &resource,
+            ])?;
+        }
+    }
+    Ok(out.into_inner()?)
+}
+
+fn object(attributes: &[KeyValue]) -> Value {
+    let entries = attributes
+        .iter()
+        .map(|it| (it.key.clone(), it.value.as_ref().map_or(Value::Null, plain)));
+    Value::Object(entries.collect())
+}
+
+fn plain(value: &AnyValue) -> Value {
+    use any_value::Value::{
+        ArrayValue, BoolValue, BytesValue, DoubleValue, IntValue, KvlistValue, StringValue,
+    };
+    match &value.value {
+        Some(StringValue(text)) => text.as_str().into(),
+        Some(BoolValue(flag)) => (*flag).into(),
+        Some(IntValue(number)) => (*number).into(),
+        Some(DoubleValue(number)) if number.is_finite() => (*number).into(),
+        Some(DoubleValue(number)) => number.to_string().into(),
+        Some(ArrayValue(array)) => array.values.iter().map(plain).collect(),
+        Some(KvlistValue(list)) => object(&list.values),
+        Some(BytesValue(bytes)) => BASE64_STANDARD.encode(bytes).into(),
+        _ => Value::Null,
+    }
+}
