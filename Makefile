@@ -95,9 +95,9 @@ fix: $(PYTHON) $(NODE) $(MODULES) ## writes what verify checks, where a machine 
 	cargo fmt --all
 	$(TOOLS)/python/bin/typos --write-changes
 
-bench: ## the tables of docs/performance.md, on this machine; PEER=http://host:3200 asks a second server the same
+bench: ## the tables of docs/performance.md, on this machine; held against those last committed, which RECORD=1 replaces; PEER=http://host:3200 asks a second server the same
 	cargo build --locked --release --workspace --bin takt --bin takt-bench
-	$(CARGO_TARGET_DIR)/release/takt-bench --takt $(CARGO_TARGET_DIR)/release/takt $(if $(PEER),--peer $(PEER)) $(BENCH_ARGS)
+	$(CARGO_TARGET_DIR)/release/takt-bench --takt $(CARGO_TARGET_DIR)/release/takt $(if $(PEER),--peer $(PEER)) $(if $(RECORD),--record) $(BENCH_ARGS)
 	cargo run --locked --release --package takt-gateway --example cost
 	cargo run --locked --release --package takt-meter --example metering
 

@@ -169,6 +169,9 @@ pub struct Native {
     /// When its spans came in.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub arrived: Option<TimeRange>,
+    /// The earliest and the latest start of its spans, whatever their clocks were.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
+    pub starts: Option<TimeRange>,
     /// From the earliest start to the latest end of traces that lie more than a day before they came in. One
     /// clock that is wrong by years does not make the block one of all those years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]

@@ -271,6 +271,7 @@ impl Meta {
         footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
         let (times, strays) = times(columns, spec.arrived);
         let filter = TraceFilter::of(&columns.traces.id);
+        let starts = || columns.start.iter().copied().map(UnixNano);
         Ok(Self {
             format: format_name(spec.format).to_owned(),
             block: spec.block,
@@ -295,6 +296,10 @@ impl Meta {
                 crc: Some(crc32fast::hash(data)),
                 journal: spec.journal,
                 arrived: spec.arrived,
+                starts: starts()
+                    .min()
+                    .zip(starts().max())
+                    .map(|(start, end)| TimeRange { start, end }),
                 strays,
                 replaces: spec.replaces.clone(),
                 is_part: false,

@@ -270,4 +270,11 @@ fn a_merged_block_is_smaller_and_says_the_same() {
             assert_eq!(flat(&before), flat(&after));
         }
     }
+    let roots =
+        |columns: &SpanColumns| Vec::from_iter(columns.parent_id.iter().map(|id| id.is_zero()));
+    let expected = roots(&read(&before, &fresh, &Projection::All));
+    for (opened, block) in [(&before, &fresh), (&after, &merged)] {
+        let alone = read(opened, block, &Projection::only([Column::IsRoot]));
+        assert!(roots(&alone) == expected && alone.span_id.is_empty());
+    }
 }

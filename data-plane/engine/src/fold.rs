@@ -1,5 +1,7 @@
 //! Aggregates of spansets, all at once, and the comparisons that keep some of them.
 
+use std::rc::Rc;
+
 use takt_traceql::{
     Aggregate, BinaryOp, Expr, Field, Intrinsic, Scalar, ScalarFilter, Scope, What,
 };
@@ -15,6 +17,9 @@ use crate::value::{Val, arithmetic, as_number, compare, of_static};
 /// A number of each spanset; none where it has no value.
 type Numbers = Vec<Option<Val<'static>>>;
 
+/// Counts below this are compared once, not once for each spanset.
+const FEW: i64 = 64;
+
 /// Keeps the spansets for which the comparison holds, and notes what was counted.
 pub(crate) fn keep(
     search: &Search<'_>,
@@ -24,13 +29,22 @@ pub(crate) fn keep(
     let mut seen = Vec::new();
     let left = side(search, &filter.left, sets, &mut seen)?;
     let right = side(search, &filter.right, sets, &mut seen)?;
-    let mut passing = Bitmap::none(sets.count);
-    search.guard.each(indexes(sets.count), |set| {
-        if let (Some(left), Some(right)) = (left.of(set), right.of(set))
-            && compare(filter.op, left, right)
-        {
-            passing.insert(set);
-        }
+    let holds = |left: Option<Val<'_>>, right| {
+        left.zip(right)
+            .is_some_and(|(left, right)| compare(filter.op, left, right))
+    };
+    let of_few: Vec<bool> = match right {
+        Side::Same(right) => (0..FEW)
+            .map(|count| holds(Some(Val::Int(count)), right))
+            .collect(),
+        Side::Each(_) => Vec::new(),
+    };
+    let passing = search.guard.filter(&Bitmap::all(sets.count), |set| {
+        let known = match left.of(set) {
+            Some(Val::Int(count)) => usize::try_from(count).ok().and_then(|at| of_few.get(at)),
+            _ => None,
+        };
+        known.map_or_else(|| holds(left.of(set), right.of(set)), |holds| *holds)
     })?;
     sets.rows = sets.among(&sets.rows, &passing, search)?;
     for (key, numbers) in seen {
@@ -41,7 +55,7 @@ pub(crate) fn keep(
 
 enum Side {
     Same(Option<Val<'static>>),
-    Each(Numbers),
+    Each(Rc<Numbers>),
 }
 
 impl Side {
@@ -57,13 +71,13 @@ fn side(
     search: &Search<'_>,
     scalar: &Scalar,
     sets: &Spansets<'_>,
-    seen: &mut Vec<(String, Numbers)>,
+    seen: &mut Vec<(String, Rc<Numbers>)>,
 ) -> Result<Side, Stopped> {
     Ok(match scalar {
         Scalar::Static(literal) => Side::Same(of_static(literal).and_then(as_number)),
         Scalar::Aggregate(aggregate) => {
-            let numbers = aggregated(search, aggregate, sets)?;
-            seen.push((aggregate.to_string(), numbers.clone()));
+            let numbers = Rc::new(aggregated(search, aggregate, sets)?);
+            seen.push((aggregate.to_string(), Rc::clone(&numbers)));
             Side::Each(numbers)
         }
         Scalar::Binary { op, left, right } => {
@@ -74,7 +88,7 @@ fn side(
                 (Side::Same(_), Side::Same(_)) => Side::Same(value(0)),
                 _ => {
                     search.guard.hold_many::<Option<Val<'_>>>(sets.count)?;
-                    Side::Each(indexes(sets.count).map(value).collect())
+                    Side::Each(Rc::new(indexes(sets.count).map(value).collect()))
                 }
             }
         }
@@ -86,7 +100,7 @@ fn aggregated(
     aggregate: &Aggregate,
     sets: &Spansets<'_>,
 ) -> Result<Numbers, Stopped> {
-    // Twice: what is noted is kept beside what is compared.
+    // Twice: they are made of counts or sums.
     search.guard.hold_many::<[Option<Val<'_>>; 2]>(sets.count)?;
     match aggregate {
         Aggregate::Count => {

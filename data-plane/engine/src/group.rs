@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::hint::select_unpredictable;
 
 use takt_trace::{KeyColumn, Value};
 use takt_traceql::{Expr, Field, Intrinsic, Kind, Scope, Static, Status, What};
@@ -27,23 +28,26 @@ pub(crate) fn by<'a>(
     let mut set_of = vec![0; search.columns.len()];
     // For each code, the last spanset it was met in and the new spanset it stands for there.
     let mut met = vec![(u32::MAX, 0); coded.values.len()];
-    let (mut parents, mut codes) = (Vec::new(), Vec::new());
+    // Each row writes the next spanset, which stays if the row has begun it: whether one does cannot be foreseen.
+    let most = sets.rows.count() + 1;
+    guard.hold_many::<[u32; 2]>(most)?;
+    let (mut parents, mut codes, mut next) = (vec![0; most], vec![0; most], 0_u32);
+    let (parent_of, code_of) = (&*sets.set_of, &*coded.codes);
     let visit = |row: u32| {
-        let (parent, code) = (sets.set_of[row as usize], coded.codes[row as usize]);
+        let (parent, code) = (parent_of[row as usize], code_of[row as usize]);
+        (parents[next as usize], codes[next as usize]) = (parent, code);
         let met = &mut met[code as usize];
-        if met.0 != parent {
-            let new = u32::try_from(parents.len()).expect("rows are u32 by construction");
-            *met = (parent, new);
-            parents.push(parent);
-            codes.push(code);
-        }
+        let is_new = met.0 != parent;
+        *met = (parent, select_unpredictable(is_new, next, met.1));
+        next += u32::from(is_new);
         set_of[row as usize] = met.1;
     };
     match rows {
         None => guard.each(sets.rows.iter(), visit)?,
         Some(rows) => guard.each(rows.into_iter(), visit)?,
     }
-    guard.hold_many::<[u32; 2]>(parents.len())?;
+    parents.truncate(next as usize);
+    codes.truncate(next as usize);
     let inherited = sets
         .attributes
         .iter()

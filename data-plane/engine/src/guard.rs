@@ -123,19 +123,19 @@ impl<'a> Guard<'a> {
 
     pub(crate) fn try_each<T>(
         &self,
-        items: impl Iterator<Item = T>,
+        mut items: impl Iterator<Item = T>,
         mut visit: impl FnMut(T) -> Result<(), Stopped>,
     ) -> Result<(), Stopped> {
         let mut left = 0;
-        for item in items {
+        // Not `for`: the rows of a bitmap are a loop within a loop, which only this way stays one.
+        items.try_for_each(|item| {
             if left == 0 {
                 self.check()?;
                 left = Self::EVERY;
             }
             left -= 1;
-            visit(item)?;
-        }
-        Ok(())
+            visit(item)
+        })
     }
 
     /// Calls `visit` with `0..len` in pieces, so that the loop inside needs no check.

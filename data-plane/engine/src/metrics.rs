@@ -24,6 +24,7 @@ mod interval;
 mod kernel;
 mod matching;
 mod measure;
+mod narrow;
 mod operators;
 mod partial;
 mod quantile;
@@ -39,6 +40,7 @@ pub use accumulate::accumulate;
 pub use confidence::Bound;
 pub use evaluate::evaluate;
 pub use interval::Interval;
+pub use narrow::narrowed;
 pub use partial::{Bounds, Candidate, Cells, Group, Mean, Partial};
 pub use sampling::Sampling;
 pub use series::{Exemplar, Series};
@@ -151,11 +153,11 @@ impl MetricsPlan {
     /// What [`accumulate`](accumulate()) reads.
     #[must_use]
     pub fn columns(&self) -> Projection {
-        if let Function::Compare(_) = self.query.function {
-            return Projection::All;
-        }
         let mut columns =
             matching::columns(&self.query.pipeline).union(Projection::only([Column::Start]));
+        if let Function::Compare(compare) = &self.query.function {
+            columns = columns.union(compare::columns(compare));
+        }
         let mut fields = self.fields();
         if self.exemplars() > 0 {
             columns = columns.union(Projection::only([Column::SpanId]));
@@ -232,9 +234,7 @@ impl MetricsPlan {
 
     /// In how many parts of the interval examples are looked for, and how many in each.
     fn slots(&self) -> (usize, usize) {
-        let most = self.exemplars();
-        let slots = (most / 2).clamp(1, self.interval.steps());
-        (slots, (most / slots).max(usize::from(most > 0)))
+        slots(self.exemplars(), self.interval.steps())
     }
 
     /// How many examples may be shown.
@@ -265,6 +265,12 @@ impl MetricsPlan {
             .sample
             .filter(|ratio| *ratio > 0.0 && *ratio < 1.0)
     }
+}
+
+/// See [`MetricsPlan::slots`].
+fn slots(exemplars: usize, steps: usize) -> (usize, usize) {
+    let slots = (exemplars / 2).clamp(1, steps);
+    (slots, (exemplars / slots).max(usize::from(exemplars > 0)))
 }
 
 /// How many fields a query may group by; buckets and averages take the place of one.

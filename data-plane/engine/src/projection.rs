@@ -109,7 +109,7 @@ fn add_node(node: &Node, columns: &mut BTreeSet<Column>) {
     match node {
         Node::Const(_) => {}
         Node::Leaf(leaf) if leaf.asks_for_roots() => {
-            columns.insert(Column::ParentId);
+            columns.insert(Column::IsRoot);
             if leaf.field.parent {
                 columns.insert(Column::Parent);
             }

@@ -37,7 +37,7 @@ pub(crate) struct Attribute {
 #[derive(Clone)]
 pub(crate) enum Values {
     /// By number of the spanset.
-    Numbers(Vec<Option<Val<'static>>>),
+    Numbers(Rc<Vec<Option<Val<'static>>>>),
     /// A code for each number of a spanset, and a value for each code.
     Coded { codes: Vec<u32>, values: Vec<Value> },
 }
@@ -86,6 +86,9 @@ impl<'a> Spansets<'a> {
         if sets.is_full() {
             return Ok(rows.clone());
         }
+        if sets.is_empty() {
+            return Ok(Bitmap::none(rows.len()));
+        }
         search.filter(rows, |row| sets.has(self.set_of[row as usize]))
     }
 
@@ -111,9 +114,9 @@ impl Attribute {
     /// The same for new spansets, each of which was part of one of `parents`.
     pub(crate) fn inherited(&self, parents: &[u32]) -> Self {
         let of = match &self.of {
-            Values::Numbers(numbers) => {
-                Values::Numbers(parents.iter().map(|set| numbers[*set as usize]).collect())
-            }
+            Values::Numbers(numbers) => Values::Numbers(Rc::new(
+                parents.iter().map(|set| numbers[*set as usize]).collect(),
+            )),
             Values::Coded { codes, values } => Values::Coded {
                 codes: parents.iter().map(|set| codes[*set as usize]).collect(),
                 values: values.clone(),

@@ -86,6 +86,16 @@ impl Search {
     }
 }
 
+fn plans(
+    expr: &MetricsExpr,
+    interval: Interval,
+    options: MetricsOptions,
+) -> Result<Vec<MetricsPlan>, takt_engine::metrics::Refusal> {
+    let mut plans = Vec::new();
+    expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, interval, options)));
+    plans.into_iter().collect()
+}
+
 impl Metrics {
     pub(crate) fn new(
         query: &Query,
@@ -98,22 +108,28 @@ impl Metrics {
             )
             .into());
         };
-        let mut plans = Vec::new();
-        let mut refused = None;
-        expr.for_each_query(
-            &mut |query| match MetricsPlan::new(query, interval, options) {
-                Ok(plan) => plans.push(plan),
-                Err(refusal) => refused = Some(refusal),
-            },
-        );
-        if let Some(refusal) = refused {
-            return Err(Invalid::rule(format!("invalid TraceQL query: {refusal}")).into());
-        }
+        let plans = plans(expr, interval, options);
+        let plans =
+            plans.map_err(|refusal| Invalid::rule(format!("invalid TraceQL query: {refusal}")))?;
         Ok(Self {
             text: query.to_string(),
             seen: None,
             expr: expr.clone(),
             plans,
+            interval,
+            options,
+        })
+    }
+
+    /// The same about the steps alone in which some spans start, if it has them all.
+    pub(crate) fn narrowed(&self, starts: TimeRange) -> Option<Self> {
+        let (interval, options) =
+            takt_engine::metrics::narrowed(self.interval, self.options, starts)?;
+        Some(Self {
+            text: self.text.clone(),
+            expr: self.expr.clone(),
+            seen: self.seen.clone(),
+            plans: plans(&self.expr, interval, options).ok()?,
             interval,
             options,
         })

@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 pub enum Column {
     SpanId,
     ParentId,
+    /// Of `parent_id` only whether it is zero, which spares reading ids.
+    IsRoot,
     /// `SpanColumns::parent`.
     Parent,
     Start,
@@ -23,6 +25,8 @@ pub enum Column {
     Scope,
     /// A span attribute, all its types.
     Attr(String),
+    /// Every [`Column::Attr`].
+    Attrs,
     /// Events with span, time and name.
     Events,
     EventAttr(String),
@@ -50,7 +54,10 @@ impl Projection {
     pub fn has(&self, column: &Column) -> bool {
         match self {
             Self::All => true,
-            Self::Only(columns) => columns.contains(column),
+            Self::Only(columns) => {
+                columns.contains(column)
+                    || matches!(column, Column::Attr(_)) && columns.contains(&Column::Attrs)
+            }
         }
     }
 

@@ -1,8 +1,9 @@
 //! Measures the real server end to end: the shop corpus at full rate over gRPC, from acceptance to
 //! block written, then questions to what is stored; and TraceQL over many spans, by one thread, with
-//! warm columns. Prints two Markdown tables.
+//! warm columns and cold. Prints a Markdown table, and what has become slower.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
+mod figures;
 mod load;
 mod numbers;
 mod questions;
@@ -17,7 +18,8 @@ use std::time::Duration;
 use clap::Parser;
 use takt_testkit::Corpus;
 
-use crate::numbers::{Numbers, table};
+use crate::figures::{Figure, Ratios, table};
+use crate::numbers::Numbers;
 use crate::target::{Peer, Target};
 
 #[derive(Debug, Parser)]
@@ -29,14 +31,23 @@ struct Arguments {
     #[arg(long, default_value = "tests/golden/shop-3k/shop-3k.otlp.zst")]
     corpus: PathBuf,
     /// How many spans at least; the corpus is sent over and over with fresh ids.
-    #[arg(long, default_value_t = 1_000_000)]
+    #[arg(long, default_value_t = SPANS)]
     spans: usize,
     /// How many spans the scans go over; zero leaves them out.
-    #[arg(long, default_value_t = 10_000_000)]
+    #[arg(long, default_value_t = SCAN_SPANS)]
     scan_spans: usize,
     /// Requests under way at once.
     #[arg(long, default_value_t = 8)]
     concurrency: usize,
+    /// In which format Takt writes blocks.
+    #[arg(long, default_value = "native")]
+    format: String,
+    /// The figures that this run is held against, if its load is the usual one.
+    #[arg(long, default_value = "tests/bench/figures.tsv")]
+    figures: PathBuf,
+    /// Write those of this run there instead.
+    #[arg(long, conflicts_with_all = ["spans", "scan_spans", "concurrency", "format", "corpus"])]
+    record: bool,
     /// A second server that is asked the same: the base of its HTTP API.
     #[arg(long)]
     peer: Option<String>,
@@ -59,6 +70,9 @@ struct Arguments {
     #[arg(long, conflicts_with = "scale", value_name = "JARS")]
     roles: Option<PathBuf>,
 }
+
+const SPANS: usize = 1_000_000;
+const SCAN_SPANS: usize = 10_000_000;
 
 /// Between one time over and the next, so that the spans spread over hours.
 const APART: Duration = Duration::from_secs(60);
@@ -97,68 +111,62 @@ async fn main() -> anyhow::Result<()> {
         println!("{table}");
         return Ok(());
     }
-    let mut columns = vec![(
-        "Takt",
-        measure(
-            Target::start(&arguments.takt, "").await?,
-            &arguments,
-            &corpus,
-        )
-        .await?,
-    )];
-    if let Some(peer) = arguments.peer() {
-        columns.push(("peer", measure(peer, &arguments, &corpus).await?));
+    let before = figures::reference(&corpus)?;
+    let start = async |more| Target::start(&arguments.takt, more, &arguments.format).await;
+    let mut own = measure(start("").await?, &arguments, &corpus).await?;
+    own.extend(scan(start(ONE_THREAD).await?, &arguments, &corpus).await?);
+    let reference = before.min(figures::reference(&corpus)?);
+    let mut peer = Vec::new();
+    if let Some((one, other)) = arguments.peer().zip(arguments.peer()) {
+        peer = measure(one, &arguments, &corpus).await?;
+        peer.extend(scan(other, &arguments, &corpus).await?);
     }
-    println!("{}", table(&columns));
-    if arguments.scan_spans > 0 {
-        println!("{}", scan(&arguments, &corpus).await?);
+    let now = Ratios::of(&own, reference);
+    let is_usual = (arguments.spans, arguments.scan_spans, &*arguments.format)
+        == (SPANS, SCAN_SPANS, "native");
+    let committed = (is_usual && !arguments.record).then(|| Ratios::read(&arguments.figures));
+    let committed = committed.transpose()?;
+    println!(
+        "{}",
+        table(&own, &peer, committed.as_ref().map(|it| (&now, it)))
+    );
+    println!("The reference took {reference:.1?}.");
+    committed.inspect(|committed| print!("{}", now.verdict(committed)));
+    if arguments.record {
+        now.write(&arguments.figures)?;
     }
     Ok(())
 }
 
-/// The table of scans.
-async fn scan(arguments: &Arguments, corpus: &Corpus) -> anyhow::Result<String> {
-    let mut servers = Vec::new();
-    let own = Target::start(&arguments.takt, ONE_THREAD).await?;
-    let spans = fill(&own, arguments, corpus).await?;
-    servers.push(("Takt", questions_over(&own, spans, corpus).await?));
-    drop(own);
-    if let Some(peer) = arguments.peer() {
-        let spans = fill(&peer, arguments, corpus).await?;
-        servers.push(("peer", questions_over(&peer, spans, corpus).await?));
-    }
-    Ok(scans::table(&servers, spans))
-}
-
-/// Sends what is scanned and waits until it is stored.
-async fn fill(target: &Target, arguments: &Arguments, corpus: &Corpus) -> anyhow::Result<usize> {
-    let sent = load::send(
-        &[target.otlp()],
-        corpus,
-        0..arguments.scan_spans,
-        arguments.concurrency,
-        APART,
-    )
-    .await?;
-    target.settled(sent.spans).await?;
-    Ok(sent.spans)
-}
-
-async fn questions_over(
-    target: &Target,
-    spans: usize,
+/// Sends what is scanned, waits until it is stored, and asks.
+async fn scan(
+    mut target: Target,
+    arguments: &Arguments,
     corpus: &Corpus,
-) -> anyhow::Result<scans::Times> {
+) -> anyhow::Result<Vec<Figure>> {
+    if arguments.scan_spans == 0 {
+        return Ok(Vec::new());
+    }
+    let (otlp, spans) = ([target.otlp()], 0..arguments.scan_spans);
+    let spans = load::send(&otlp, corpus, spans, arguments.concurrency, APART)
+        .await?
+        .spans;
+    target.settled(spans).await?;
     let rounds = spans.div_ceil(corpus.spans()) as u64;
-    let seconds = rounds * APART.as_secs() + 3600;
-    scans::ask(&target.client(), load::now()?.as_secs() + 60, seconds).await
+    let end = load::now()?.as_secs() + 60;
+    scans::ask(
+        &mut target,
+        spans,
+        end - rounds * APART.as_secs() - 3600..end,
+    )
+    .await
 }
 
 async fn measure(
-    target: Target,
+    mut target: Target,
     arguments: &Arguments,
     corpus: &Corpus,
-) -> anyhow::Result<Numbers> {
+) -> anyhow::Result<Vec<Figure>> {
     let before = target.usage()?;
     let sent = load::send(
         &[target.otlp()],
@@ -170,8 +178,8 @@ async fn measure(
     .await?;
     let stored = target.settled(sent.spans).await?;
     let after = target.usage()?;
-    let asked = questions::ask(&target.client(), &sent.traces).await?;
-    Ok(Numbers {
+    let asked = questions::ask(&mut target, &sent.traces).await?;
+    let numbers = Numbers {
         sent,
         cpu_seconds: before
             .zip(after)
@@ -179,5 +187,6 @@ async fn measure(
         peak_bytes: after.map(|after| after.peak_resident_bytes),
         stored,
         asked,
-    })
+    };
+    Ok(numbers.figures())
 }

@@ -1,10 +1,10 @@
-//! The results as a table beside their first marks.
+//! What taking spans in costs, and the commonest questions.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use takt_testkit::Stored;
 
+use crate::figures::{Cost, Figure};
 use crate::load::Sent;
 use crate::questions::Asked;
 
@@ -17,57 +17,64 @@ pub(crate) struct Numbers {
     pub(crate) asked: Asked,
 }
 
-type Row = (&'static str, &'static str, fn(&Numbers) -> Option<String>);
-
-const ROWS: &[Row] = &[
-    ("spans sent", "", |n| Some(n.sent.spans.to_string())),
-    (
-        "processor seconds per million spans, acceptance to block",
-        "≤ 8",
-        |n| {
-            n.cpu_seconds
-                .map(|seconds| format!("{:.1}", seconds / n.millions()))
-        },
-    ),
-    ("spans per second, beside the sender", "≥ 100,000", |n| {
-        Some(format!(
-            "{:.0}",
-            n.millions() * 1e6 / n.sent.elapsed.as_secs_f64()
-        ))
-    }),
-    ("acknowledged within, median / p99", "", |n| {
-        Some(percentiles(&n.sent.acknowledged))
-    }),
-    (
-        "peak memory",
-        "≤ 100 MB + 0.4 GB per million live spans",
-        |n| {
-            n.peak_bytes
-                .map(|bytes| format!("{} MB", bytes / 1_000_000))
-        },
-    ),
-    ("stored bytes per span, index included", "≤ 60", |n| {
-        n.stored.map(|stored| {
-            format!(
-                "{:.1} ({} blocks)",
-                ratio(stored.bytes, stored.spans),
-                stored.blocks
-            )
-        })
-    }),
-    ("trace by id, median / p99", "≤ 5 ms at the median", |n| {
-        Some(percentiles(&n.asked.trace_by_id))
-    }),
-    (
-        "selective search, median / p99",
-        "≤ 20 ms at the median",
-        |n| Some(percentiles(&n.asked.search)),
-    ),
-];
-
 impl Numbers {
-    fn millions(&self) -> f64 {
-        ratio(self.sent.spans as u64, 1_000_000)
+    pub(crate) fn figures(&self) -> Vec<Figure> {
+        let (sent, millions) = (&self.sent, ratio(self.sent.spans as u64, 1_000_000));
+        let figure = |what: &str, mark: &str, seen: Option<(String, Cost)>| Figure {
+            what: what.to_owned(),
+            mark: mark.to_owned(),
+            cost: seen.as_ref().map(|(_, cost)| *cost),
+            shown: seen.map_or_else(|| "not seen".to_owned(), |(shown, _)| shown),
+        };
+        let latency =
+            |times: &[Duration]| Some((percentiles(times), Cost::Time(percentile(times, 50)?)));
+        let work = self.cpu_seconds.map(|seconds| seconds / millions);
+        let work = work.map(|it| (format!("{it:.1}"), Cost::Time(Duration::from_secs_f64(it))));
+        let rate = format!("{:.0}", millions * 1e6 / sent.elapsed.as_secs_f64());
+        let peak = self.peak_bytes.map(|bytes| ratio(bytes, 1_000_000));
+        let stored = self.stored.map(|stored| ratio(stored.bytes, stored.spans));
+        vec![
+            figure(
+                "processor seconds per million spans, acceptance to block",
+                "≤ 4",
+                work,
+            ),
+            figure(
+                "spans per second, beside the sender",
+                "≥ 400,000",
+                Some((rate, Cost::Time(sent.elapsed.div_f64(millions)))),
+            ),
+            figure(
+                "acknowledged within, median / p99",
+                "",
+                latency(&sent.acknowledged),
+            ),
+            figure(
+                "peak memory",
+                "≤ 100 MB + 100 for each million live spans",
+                peak.map(|it| (format!("{it:.0} MB"), Cost::Bytes(it))),
+            ),
+            figure(
+                "stored bytes per span, index included",
+                "≤ 36",
+                stored.map(|it| (format!("{it:.1}"), Cost::Bytes(it))),
+            ),
+            figure(
+                "trace by id, median / p99",
+                "≤ 2 / 5 ms",
+                latency(&self.asked.trace_by_id),
+            ),
+            figure(
+                "selective search, median / p99",
+                "≤ 5 / 25 ms",
+                latency(&self.asked.search),
+            ),
+            figure(
+                "the same as the first question after a start",
+                "p99 ≤ 25 ms",
+                latency(&self.asked.cold_search),
+            ),
+        ]
     }
 }
 
@@ -76,40 +83,17 @@ fn ratio(part: u64, whole: usize) -> f64 {
     part as f64 / whole as f64
 }
 
-/// Columns side by side.
-pub(crate) fn table(columns: &[(&str, Numbers)]) -> String {
-    let mut out = String::from("| |");
-    for (name, _) in columns {
-        let _ = write!(out, " {name} |");
-    }
-    out.push_str(" first mark |\n|---|");
-    for _ in columns {
-        out.push_str("---|");
-    }
-    out.push_str("---|\n");
-    for (what, mark, value) in ROWS {
-        let _ = write!(out, "| {what} |");
-        for (_, numbers) in columns {
-            let _ = write!(
-                out,
-                " {} |",
-                value(numbers).unwrap_or_else(|| "not seen".to_owned())
-            );
-        }
-        let _ = writeln!(out, " {mark} |");
-    }
-    out
+fn percentile(times: &[Duration], percent: usize) -> Option<Duration> {
+    let mut sorted = times.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() * percent / 100).copied()
 }
 
 pub(crate) fn percentiles(times: &[Duration]) -> String {
-    let mut sorted = times.to_vec();
-    sorted.sort_unstable();
-    let at =
-        |part: usize| sorted.get((sorted.len() * part / 100).min(sorted.len().saturating_sub(1)));
-    let shown = |time: Option<&Duration>| {
-        time.map_or_else(String::new, |time| {
+    let [median, high] = [50, 99].map(|percent| {
+        percentile(times, percent).map_or_else(String::new, |time| {
             format!("{:.1}", time.as_secs_f64() * 1e3)
         })
-    };
-    format!("{} / {} ms", shown(at(50)), shown(at(99)))
+    });
+    format!("{median} / {high} ms")
 }

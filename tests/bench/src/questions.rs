@@ -6,6 +6,8 @@ use anyhow::ensure;
 use takt_testkit::Client;
 use tokio::time::Instant;
 
+use crate::target::Target;
+
 /// Each matches few spans; together they touch every kind of column.
 const SELECTIVE: &[&str] = &[
     r#"{ span.app.user_id = "u-0000012" }"#,
@@ -15,17 +17,22 @@ const SELECTIVE: &[&str] = &[
     r#"{ event.exception.type = "PaymentDeclined" }"#,
 ];
 const ROUNDS: usize = 20;
+const COLD_ROUNDS: usize = 2;
 
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) trace_by_id: Vec<Duration>,
     pub(crate) search: Vec<Duration>,
+    /// Of a process that has read nothing yet; none of a peer.
+    pub(crate) cold_search: Vec<Duration>,
 }
 
-pub(crate) async fn ask(client: &Client, traces: &[String]) -> anyhow::Result<Asked> {
+pub(crate) async fn ask(target: &mut Target, traces: &[String]) -> anyhow::Result<Asked> {
+    let client = target.client();
     let mut asked = Asked {
         trace_by_id: Vec::new(),
         search: Vec::new(),
+        cold_search: Vec::new(),
     };
     for trace in traces {
         let began = Instant::now();
@@ -39,10 +46,22 @@ pub(crate) async fn ask(client: &Client, traces: &[String]) -> anyhow::Result<As
         );
     }
     for query in SELECTIVE.iter().cycle().take(SELECTIVE.len() * ROUNDS) {
-        let began = Instant::now();
-        let found = client.search(query, 20, 3).await?;
-        asked.search.push(began.elapsed());
-        ensure!(!found.is_empty(), "{query} finds nothing");
+        asked.search.push(search(&client, query).await?);
+    }
+    for query in SELECTIVE.iter().cycle().take(SELECTIVE.len() * COLD_ROUNDS) {
+        if target.restart().await? {
+            asked
+                .cold_search
+                .push(search(&target.client(), query).await?);
+        }
     }
     Ok(asked)
+}
+
+async fn search(client: &Client, query: &str) -> anyhow::Result<Duration> {
+    let began = Instant::now();
+    let found = client.search(query, 20, 3).await?;
+    let time = began.elapsed();
+    ensure!(!found.is_empty(), "{query} finds nothing");
+    Ok(time)
 }

@@ -1,11 +1,13 @@
-//! TraceQL over stored spans with warm columns: whole scans in spans a second, lookups in milliseconds.
+//! TraceQL over stored spans, with warm columns and for the first time: whole scans in spans a second, lookups in milliseconds.
 
-use std::fmt::Write as _;
+use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::ensure;
 use takt_testkit::Client;
 use tokio::time::Instant;
+
+use crate::figures::{Cost, Figure};
+use crate::target::Target;
 
 /// Times a question is asked; the first is not counted.
 const ROUNDS: usize = 6;
@@ -19,167 +21,116 @@ enum Mark {
     Within(u32),
 }
 
-#[derive(Debug)]
-struct Question {
-    what: &'static str,
-    path: &'static str,
-    query: &'static str,
-    mark: Mark,
-}
+/// What it is called, the path, the query, and the mark.
+type Question = (&'static str, &'static str, &'static str, Mark);
 
 const RANGE: &str = "/api/metrics/query_range";
 const SEARCH: &str = "/api/search";
 
-const QUESTIONS: &[Question] = &[
-    Question {
-        what: "`rate()`",
-        path: RANGE,
-        query: "{ } | rate()",
-        mark: Mark::Scan(100),
-    },
-    Question {
-        what: "`rate()` by service",
-        path: RANGE,
-        query: "{ } | rate() by (resource.service.name)",
-        mark: Mark::Scan(80),
-    },
-    Question {
-        what: "p99 of duration by service",
-        path: RANGE,
-        query: "{ } | quantile_over_time(duration, .99) by (resource.service.name)",
-        mark: Mark::Scan(50),
-    },
-    Question {
-        what: "no match, whole scan",
-        path: SEARCH,
-        query: "{ duration < 1ns && kind = server }",
-        mark: Mark::Scan(100),
-    },
-    Question {
-        what: "structural `>>`",
-        path: SEARCH,
-        query: r#"{ resource.service.name = "orders" } >> { span.db.system = "mysql" && duration > 10m }"#,
-        mark: Mark::Scan(20),
-    },
-    Question {
-        what: "structural `>>`, counted",
-        path: RANGE,
-        query: r#"{ resource.service.name = "orders" } >> { span.db.system = "mysql" } | rate()"#,
-        mark: Mark::Scan(20),
-    },
-    Question {
-        what: "service and duration, newest 20",
-        path: SEARCH,
-        query: r#"{ resource.service.name = "orders" && duration > 50ms }"#,
-        mark: Mark::Within(10),
-    },
-    Question {
-        what: "equality on a key of many values",
-        path: SEARCH,
-        query: r#"{ span.app.user_id = "nobody" }"#,
-        mark: Mark::Within(30),
-    },
-    Question {
-        what: "values of a tag",
-        path: "/api/v2/search/tag/resource.service.name/values",
-        query: "",
-        mark: Mark::Within(5),
-    },
+const RATE: &str = "{ } | rate()";
+const BY_SERVICE: &str = "{ } | rate() by (resource.service.name)";
+const QUANTILES: &str = "{ } | quantile_over_time(duration, .99) by (resource.service.name)";
+const NO_MATCH: &str = "{ duration < 1ns && kind = server }";
+
+#[rustfmt::skip]
+const WARM: &[Question] = &[
+    ("`rate()`", RANGE, RATE, Mark::Scan(150)),
+    ("`rate()` with 100 exemplars", RANGE, "{ } | rate() with (exemplars=100)", Mark::Scan(136)),
+    ("`rate()` by service", RANGE, BY_SERVICE, Mark::Scan(120)),
+    ("p99 of duration by service", RANGE, QUANTILES, Mark::Scan(80)),
+    ("`rate()` of roots", RANGE, "{ nestedSetParent < 0 } | rate()", Mark::Scan(150)),
+    ("`compare()`", RANGE, "{ } | compare({ status = error })", Mark::Scan(20)),
+    ("`by(service)` and `count()`", SEARCH, "{ } | by(resource.service.name) | count() > 1000", Mark::Scan(60)),
+    ("no match, whole scan", SEARCH, NO_MATCH, Mark::Scan(300)),
+    ("structural `>>`", SEARCH, r#"{ resource.service.name = "orders" } >> { span.db.system = "mysql" && duration > 10m }"#, Mark::Scan(30)),
+    ("structural `>>`, counted", RANGE, r#"{ resource.service.name = "orders" } >> { span.db.system = "mysql" } | rate()"#, Mark::Scan(30)),
+    ("service and duration, newest 20", SEARCH, r#"{ resource.service.name = "orders" && duration > 50ms }"#, Mark::Within(5)),
+    ("equality on a key of many values", SEARCH, r#"{ span.app.user_id = "nobody" }"#, Mark::Within(20)),
+    ("values of a tag", "/api/v2/search/tag/resource.service.name/values", "", Mark::Within(5)),
 ];
 
-/// What one server answered, in the order of the questions.
-pub(crate) type Times = Vec<Result<Duration, String>>;
+/// Each is asked once, after a start.
+#[rustfmt::skip]
+const FIRST: &[Question] = &[
+    ("first answer: `rate()`", RANGE, RATE, Mark::Scan(40)),
+    ("first answer: p99 of duration by service", RANGE, QUANTILES, Mark::Scan(40)),
+    ("first answer: no match", SEARCH, NO_MATCH, Mark::Scan(40)),
+];
 
-/// Asks everything, one question at a time, over a window of `seconds` that ends at `end` (Unix seconds).
-pub(crate) async fn ask(client: &Client, end: u64, seconds: u64) -> anyhow::Result<Times> {
-    let (start, end) = ((end - seconds).to_string(), end.to_string());
-    let mut times = Vec::new();
-    for question in QUESTIONS {
-        let mut parameters = vec![("start", start.as_str()), ("end", end.as_str())];
-        if !question.query.is_empty() {
-            parameters.push(("q", question.query));
+/// Asks everything, one question at a time, about so many spans in a window of Unix seconds.
+pub(crate) async fn ask(
+    target: &mut Target,
+    spans: usize,
+    window: Range<u64>,
+) -> anyhow::Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    for question in WARM {
+        let mut times = Vec::new();
+        while times.len() < ROUNDS && times.last().is_none_or(Result::is_ok) {
+            times.push(time(&target.client(), question, &window).await?);
         }
-        if question.path == RANGE {
-            parameters.extend([("step", "60"), ("exemplars", "0")]);
-        }
-        times.push(time(client, question.path, &parameters).await?);
+        let median = times
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()
+            .map(|mut times| {
+                times[1..].sort_unstable();
+                times[ROUNDS / 2]
+            });
+        figures.push(figure(question, median, spans));
     }
-    Ok(times)
+    for question in FIRST {
+        let first = match target.restart().await? {
+            true => time(&target.client(), question, &window).await?,
+            false => Err("not seen".to_owned()),
+        };
+        figures.push(figure(question, first, spans));
+    }
+    Ok(figures)
 }
 
-/// The median of some rounds after the first.
+/// How long an answer takes, or why there is none.
 async fn time(
     client: &Client,
-    path: &str,
-    parameters: &[(&str, &str)],
+    (_, path, query, _): &Question,
+    window: &Range<u64>,
 ) -> anyhow::Result<Result<Duration, String>> {
-    let mut times = Vec::new();
-    for _ in 0..ROUNDS {
-        let began = Instant::now();
-        let answer = client.get_with(path, parameters).await?;
-        times.push(began.elapsed());
-        if answer.status != 200 {
-            return Ok(Err(format!("status {}: {}", answer.status, answer.text())));
-        }
-    }
-    ensure!(times.len() == ROUNDS, "every round is timed");
-    let mut counted = times.split_off(1);
-    counted.sort_unstable();
-    Ok(Ok(counted[counted.len() / 2]))
-}
-
-/// Questions as rows, servers side by side; the ratio is the last server's time over the first's.
-pub(crate) fn table(servers: &[(&str, Times)], spans: usize) -> String {
-    let mut out = String::from("| |");
-    for (name, _) in servers {
-        let _ = write!(out, " {name} |");
-    }
-    let ratio = servers.len() > 1;
-    out.push_str(if ratio {
-        " times as fast | mark |\n"
+    let (start, end) = (window.start.to_string(), window.end.to_string());
+    let mut parameters = vec![("start", start.as_str()), ("end", end.as_str())];
+    // Exemplars are on unless a hint says otherwise: a parameter of 0 means the default.
+    let hint = if *path == RANGE && !query.contains("exemplars") {
+        " with (exemplars=false)"
     } else {
-        " mark |\n"
-    });
-    out.push_str("|---|");
-    out.push_str(&"---|".repeat(servers.len() + 1 + usize::from(ratio)));
-    out.push('\n');
-    for (at, question) in QUESTIONS.iter().enumerate() {
-        let _ = write!(out, "| {} |", question.what);
-        for (_, times) in servers {
-            let _ = write!(out, " {} |", shown(question.mark, &times[at], spans));
-        }
-        if ratio {
-            let _ = write!(out, " {} |", faster(servers, at));
-        }
-        let _ = match question.mark {
-            Mark::Scan(millions) => writeln!(out, " ≥ {millions} M spans/s |"),
-            Mark::Within(millis) => writeln!(out, " ≤ {millis} ms |"),
-        };
-    }
-    out
+        ""
+    };
+    let query = format!("{query}{hint}");
+    parameters.extend((!query.is_empty()).then_some(("q", query.as_str())));
+    parameters.extend((*path == RANGE).then_some(("step", "60")));
+    let began = Instant::now();
+    let answer = client.get_with(path, &parameters).await?;
+    Ok(match answer.status {
+        200 => Ok(began.elapsed()),
+        status => Err(format!("status {status}: {:.48}", answer.text())),
+    })
 }
 
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
-fn shown(mark: Mark, time: &Result<Duration, String>, spans: usize) -> String {
-    match (time, mark) {
-        (Err(refused), _) => refused.chars().take(60).collect(),
-        (Ok(time), Mark::Within(_)) => format!("{:.1} ms", time.as_secs_f64() * 1e3),
-        (Ok(time), Mark::Scan(_)) => format!(
-            "{:.0} M spans/s ({:.0} ms)",
-            spans as f64 / time.as_secs_f64() / 1e6,
-            time.as_secs_f64() * 1e3
-        ),
-    }
-}
-
-fn faster(servers: &[(&str, Times)], at: usize) -> String {
-    match (servers.first(), servers.last()) {
-        (Some((_, first)), Some((_, last))) => match (&first[at], &last[at]) {
-            (Ok(ours), Ok(theirs)) => {
-                format!("{:.1}", theirs.as_secs_f64() / ours.as_secs_f64())
-            }
-            _ => "not comparable".to_owned(),
+fn figure((what, _, _, mark): &Question, time: Result<Duration, String>, spans: usize) -> Figure {
+    let millis = |time: &Duration| time.as_secs_f64() * 1e3;
+    Figure {
+        what: (*what).to_owned(),
+        mark: match mark {
+            Mark::Scan(millions) => format!("≥ {millions} M spans/s"),
+            Mark::Within(millis) => format!("≤ {millis} ms"),
         },
-        _ => String::new(),
+        shown: match (&time, mark) {
+            (Err(refused), _) => refused.clone(),
+            (Ok(time), Mark::Within(_)) => format!("{:.1} ms", millis(time)),
+            (Ok(time), Mark::Scan(_)) => format!(
+                "{:.1} M spans/s ({:.0} ms)",
+                spans as f64 / millis(time) / 1e3,
+                millis(time)
+            ),
+        },
+        cost: time.ok().map(Cost::Time),
     }
 }

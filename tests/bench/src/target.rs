@@ -28,12 +28,29 @@ pub(crate) struct Peer {
 }
 
 impl Target {
-    /// A server of our own, with `more` configuration.
-    pub(crate) async fn start(takt: &Path, more: &str) -> anyhow::Result<Self> {
+    /// A server of our own, with `more` configuration, that writes blocks in a format.
+    pub(crate) async fn start(takt: &Path, more: &str, format: &str) -> anyhow::Result<Self> {
         let dir = TempDir::new()?;
         let options = format!("{OPTIONS}{more}");
         let server = Server::start(&takt.canonicalize()?, dir.path(), &options).await?;
+        server.tell(&[
+            "tenant",
+            "create",
+            "single-tenant",
+            "--block-format",
+            format,
+        ])?;
         Ok(Self::Own { server, _dir: dir })
+    }
+
+    /// Has it forget what it has read; the system's cache of files stays. False for a peer, with which that cannot be done.
+    pub(crate) async fn restart(&mut self) -> anyhow::Result<bool> {
+        let Self::Own { server, .. } = self else {
+            return Ok(false);
+        };
+        server.stop().await?;
+        server.run().await?;
+        Ok(true)
     }
 
     pub(crate) fn client(&self) -> Client {

@@ -4,12 +4,16 @@ use std::ops::Range;
 
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReaderBuilder, RowSelection, RowSelector};
+use takt_model::SpanId;
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Sparse};
 
 use super::fetch::{Checked, Fetched};
 use super::unpack::Unpacker;
 use super::{Opened, columns};
 use crate::{Error, pages};
+
+/// The parent of a span of which only [`Column::IsRoot`] was asked.
+const NO_ROOT: SpanId = SpanId([u8::MAX; 8]);
 
 impl Opened {
     /// Spans of a row group. Filled is what the projection names, and always: the traces, `trace`,
@@ -74,7 +78,7 @@ impl Opened {
         if by_row {
             for (row, parent) in out.parent.iter().enumerate() {
                 if *parent != NO_ROW {
-                    out.parent_id[row] = out.span_id[*parent as usize];
+                    out.parent_id[row] = *out.span_id.get(*parent as usize).unwrap_or(&NO_ROOT);
                 }
             }
         }

@@ -30,16 +30,24 @@ impl Opened {
 
     /// Whether the ids of parents that stand in the block are those of their rows.
     pub(super) fn has_parents_by_row(&self, projection: &Projection) -> bool {
-        self.meta.takt.version >= 2 && projection.has(&Column::ParentId)
+        self.meta.takt.version >= 2
+            && (projection.has(&Column::ParentId) || projection.has(&Column::IsRoot))
     }
 
     /// With what it takes to fill the columns that were asked for.
     pub(super) fn widened<'a>(&self, projection: &'a Projection) -> Cow<'a, Projection> {
-        if !self.has_parents_by_row(projection) {
-            return Cow::Borrowed(projection);
-        }
-        let rows = Projection::only([Column::Parent, Column::SpanId]);
-        Cow::Owned(projection.clone().union(rows))
+        let by_row = self.has_parents_by_row(projection);
+        let more = [
+            (Column::ParentId, projection.has(&Column::IsRoot)),
+            (Column::Parent, by_row),
+            (Column::SpanId, by_row && projection.has(&Column::ParentId)),
+        ];
+        let more = more
+            .into_iter()
+            .filter(|(column, is_needed)| *is_needed && !projection.has(column));
+        more.fold(Cow::Borrowed(projection), |projection, (column, _)| {
+            Cow::Owned(projection.into_owned().union(Projection::only([column])))
+        })
     }
 
     /// The leaf columns a projection needs, ascending, with their pages. A column that has no value

@@ -1,15 +1,18 @@
 //! Spans to a partial, a few thousand rows at a time.
 
+use std::marker::PhantomData;
+
 use takt_model::TimeRange;
 use takt_trace::SpanColumns;
 use takt_traceql::Function;
 
 use super::MetricsPlan;
+use super::batch::Batch;
 use super::compare;
 use super::confidence;
-use super::exemplar;
+use super::exemplar::Examples;
 use super::first::First;
-use super::kernel::{Buckets, Counts, Greatest, Least, Means};
+use super::kernel::{Buckets, Count, Counts, Greatest, Least, Means};
 use super::matching;
 use super::measure::Measure;
 use super::partial::Partial;
@@ -54,8 +57,9 @@ pub fn accumulate(
         rows,
         weights: plan.weighs().then(|| Weights::new(columns)),
     };
-    run.fill(&mut partial)?;
-    exemplar::choose(&run, &mut partial)?;
+    let mut examples = Examples::new(plan);
+    run.fill(&mut |batch| examples.offer(batch, &run), &mut partial)?;
+    examples.enter(&run, &mut partial)?;
     if plan.sample().is_some() || plan.weighs() {
         let clusters = sampling::count_matched(&run, &mut partial.sampling)?;
         if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
@@ -65,7 +69,7 @@ pub fn accumulate(
             })?;
             weights.clusters = Some(clusters);
             let mut variances = plan.empty();
-            run.fill(&mut variances)?;
+            run.fill(&mut |_| {}, &mut variances)?;
             confidence::attach(&mut partial, variances);
         }
     }
@@ -84,22 +88,41 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Reads the spans with what their function needs.
-    fn fill(&self, partial: &mut Partial) -> Result<(), Stopped> {
+    /// Reads the spans with what their function needs. `also` sees each batch once, unless they are compared.
+    fn fill(&self, also: &mut dyn FnMut(&Batch), partial: &mut Partial) -> Result<(), Stopped> {
+        match self.weights {
+            Some(_) => self.fill_with::<f64>(also, partial),
+            None => self.fill_with::<u32>(also, partial),
+        }
+    }
+
+    fn fill_with<C: Count>(
+        &self,
+        also: &mut dyn FnMut(&Batch),
+        partial: &mut Partial,
+    ) -> Result<(), Stopped> {
         match &self.plan.query.function {
-            Function::Rate | Function::CountOverTime => tally(self, &Counts, partial),
+            Function::Rate | Function::CountOverTime => {
+                tally(self, &Counts::<C>(PhantomData), also, partial)
+            }
             Function::MinOverTime(field) => {
-                tally(self, &Least(Measure::numbers(field, self)?), partial)
+                tally(self, &Least(Measure::numbers(field, self)?), also, partial)
             }
-            Function::MaxOverTime(field) => {
-                tally(self, &Greatest(Measure::numbers(field, self)?), partial)
-            }
+            Function::MaxOverTime(field) => tally(
+                self,
+                &Greatest(Measure::numbers(field, self)?),
+                also,
+                partial,
+            ),
             Function::AvgOverTime(field) | Function::SumOverTime(field) => {
-                tally(self, &Means(Measure::numbers(field, self)?), partial)
+                tally(self, &Means(Measure::numbers(field, self)?), also, partial)
             }
-            Function::QuantileOverTime(field, _) | Function::HistogramOverTime(field) => {
-                tally(self, &Buckets(Measure::buckets(field, self)?), partial)
-            }
+            Function::QuantileOverTime(field, _) | Function::HistogramOverTime(field) => tally(
+                self,
+                &Buckets::<C>(Measure::buckets(field, self)?, PhantomData),
+                also,
+                partial,
+            ),
             Function::Compare(compare) => compare::fill(self, compare, partial),
         }
     }

@@ -23,6 +23,14 @@ impl Number for f64 {
     }
 }
 
+/// A count of spans that all weigh the same.
+impl Number for u32 {
+    const EMPTY: Self = 0;
+    fn is_empty(&self) -> bool {
+        *self == 0
+    }
+}
+
 /// The least or the greatest value.
 #[derive(Clone, Copy)]
 pub(super) struct Extreme(pub(super) f64);

@@ -4,7 +4,7 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
-use takt_trace::{KeyColumn, SpanColumns, Value};
+use takt_trace::{Dict, KeyColumn, SpanColumns, Value};
 use takt_traceql::{Field, Intrinsic, Kind, Scope, Status, What, format_duration};
 
 use super::accumulate::Run;
@@ -23,6 +23,8 @@ pub(super) struct Codes<'a> {
     count: u32,
     /// Bytes that `values` holds.
     held: usize,
+    /// The values of the first codes, if those are a dictionary's: they can be compared without being made.
+    texts: Option<&'a Dict>,
     values: Box<dyn Fn(u32) -> Option<Value> + 'a>,
 }
 
@@ -73,20 +75,25 @@ impl<'a> Codes<'a> {
                 of: Of::Direct(&columns.name),
                 count: count_of(columns.names.len()),
                 held: 0,
+                texts: None,
                 values: Box::new(|code| Some(text(columns.names.text(code - 1)))),
             }),
             What::Intrinsic(Intrinsic::Kind) => Ok(Self {
                 of: Of::Bytes(&columns.kind),
                 count: 257,
                 held: 0,
+                texts: None,
                 values: Box::new(|code| Some(text(Kind::of_otlp(byte(code)).name()))),
             }),
             What::Intrinsic(Intrinsic::Status) => Ok(Self {
                 of: Of::Bytes(&columns.status),
                 count: 257,
                 held: 0,
+                texts: None,
                 values: Box::new(|code| Some(text(Status::of_otlp(byte(code)).name()))),
             }),
+            What::Intrinsic(Intrinsic::StatusMessage) => Ok(Self::of_messages(columns)),
+            What::Intrinsic(Intrinsic::ChildCount) => Self::of_children(run),
             What::Intrinsic(
                 intrinsic @ (Intrinsic::TraceRootName
                 | Intrinsic::TraceRootService
@@ -123,6 +130,26 @@ impl<'a> Codes<'a> {
         (code != NONE).then(|| (self.values)(code))?
     }
 
+    /// Leaves so many of some codes, in the order of their values.
+    pub(super) fn keep_smallest(&self, codes: &mut Vec<u32>, most: usize) {
+        let text = |code: u32| {
+            Some(
+                self.texts
+                    .filter(|texts| code as usize <= texts.len())?
+                    .get(code - 1),
+            )
+        };
+        let order = |one: &u32, other: &u32| match (text(*one), text(*other)) {
+            (Some(one), Some(other)) => one.cmp(other),
+            _ => order_of_values(self.value(*one).as_ref(), self.value(*other).as_ref()),
+        };
+        if codes.len() > most {
+            codes.select_nth_unstable_by(most, order);
+            codes.truncate(most);
+        }
+        codes.sort_unstable_by(order);
+    }
+
     /// Bytes held for the sake of speed.
     pub(super) fn memory(&self) -> usize {
         let codes = match &self.of {
@@ -153,23 +180,39 @@ impl<'a> Codes<'a> {
             of: Of::Nowhere,
             count: 1,
             held: 0,
+            texts: None,
             values: Box::new(|_| None),
         }
     }
 
-    /// A span attribute: texts have their code in the dictionary, and other values come after those.
     fn of_column(column: &'a KeyColumn, rows: usize) -> Self {
+        let (sparse, others) = Self::sparse(column);
         let mut codes = vec![NONE; rows];
-        for (row, code) in column.string.iter() {
-            codes[row as usize] = code + 1;
+        for (row, code) in column
+            .string
+            .iter()
+            .map(|(row, code)| (row, code + 1))
+            .chain(others)
+        {
+            codes[row as usize] = code;
         }
-        let texts = count_of(column.strings.len());
-        let mut others = Interner::default();
-        each_but_texts(column, |row, value| {
-            codes[row as usize] = texts - 1 + others.code(value);
-        });
         Self {
             of: Of::Rows(codes),
+            ..sparse
+        }
+    }
+
+    /// A span attribute, of which no row can be [read](Self::read). A text has one more than its code in the dictionary, and other values
+    /// come after those: their rows and codes are listed.
+    pub(super) fn sparse(column: &'a KeyColumn) -> (Self, Vec<(u32, u32)>) {
+        let texts = count_of(column.strings.len());
+        let (mut others, mut rows) = (Interner::default(), Vec::new());
+        each_but_texts(column, |row, value| {
+            rows.push((row, texts - 1 + others.code(value)))
+        });
+        let codes = Self {
+            of: Of::Nowhere,
+            texts: Some(&column.strings),
             count: texts + count_of(others.values.len()) - 1,
             held: others.memory(),
             values: Box::new(move |code| {
@@ -179,7 +222,34 @@ impl<'a> Codes<'a> {
                     others.values[(code - texts) as usize].clone()
                 })
             }),
+        };
+        (codes, rows)
+    }
+
+    /// A span without one has the empty text.
+    fn of_messages(columns: &'a SpanColumns) -> Self {
+        let mut interner = Interner::default();
+        let mut codes = vec![interner.code(text("")); columns.len()];
+        for (row, code) in columns.status_message.iter() {
+            codes[row as usize] = interner.code(text(columns.messages.text(code)));
         }
+        interner.codes(Of::Rows(codes))
+    }
+
+    fn of_children(run: &Run<'a>) -> Result<Self, Stopped> {
+        let mut codes = vec![NONE; run.search.columns.len()];
+        run.search.guard.each(run.rows.iter(), |row| {
+            let children = run.search.reader.family.children(row);
+            codes[row as usize] =
+                u32::try_from(children + 1).expect("there are fewer children than rows");
+        })?;
+        Ok(Self {
+            count: codes.iter().max().map_or(1, |most| most + 1),
+            of: Of::Rows(codes),
+            held: 0,
+            texts: None,
+            values: Box::new(|code| Some(Value::Int(i64::from(code) - 1))),
+        })
     }
 
     /// An attribute of what the rows point at.
@@ -320,6 +390,7 @@ impl Interner {
             of,
             count: count_of(self.values.len()),
             held: self.memory(),
+            texts: None,
             values: Box::new(move |code| self.values.get(code as usize - 1).cloned()),
         }
     }

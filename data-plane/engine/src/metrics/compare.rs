@@ -1,22 +1,23 @@
 //! `compare()`: how often each value of each attribute occurs in a selection of spans, and in all others.
 
+mod spans;
+
 use std::cmp::Ordering;
 
-use takt_trace::{AttrTable, Value};
+use takt_trace::{AttrTable, Column, Projection, Value};
 use takt_traceql::{Compare, Field, Intrinsic, Scope};
 
 use super::MetricsPlan;
 use super::accumulate::Run;
-use super::batch::each_batch;
-use super::cells::Tally;
 use super::codes::Codes;
 use super::evaluate::dense;
-use super::partial::{Cells, Group, Partial, order_of_keys, order_of_values};
+use super::partial::{Cells, Group, Partial, order_of_keys};
 use super::series::{Series, text};
 use crate::Bitmap;
 use crate::Stopped;
 use crate::guard::Guard;
 use crate::plan::plan;
+use spans::Spans;
 
 /// What is compared besides attributes: no durations and no ids, of which most values are unique.
 const INTRINSICS: [Intrinsic; 9] = [
@@ -31,26 +32,55 @@ const INTRINSICS: [Intrinsic; 9] = [
     Intrinsic::InstrumentationVersion,
 ];
 
+/// What it reads beside the columns of the pipeline.
+pub(super) fn columns(compare: &Compare) -> Projection {
+    let of = |intrinsic| crate::tag_columns(&Field::intrinsic(intrinsic), None);
+    let attributes = Projection::only([Column::Attrs, Column::Resource, Column::Scope]);
+    let shown = INTRINSICS
+        .map(of)
+        .into_iter()
+        .fold(attributes, Projection::union);
+    shown.union(crate::predicate_columns(&compare.selection))
+}
+
 /// Counts the values of everything that the matching spans have; what their events and links have is
 /// not compared, as in Tempo.
 pub(super) fn fill(run: &Run<'_>, compare: &Compare, partial: &mut Partial) -> Result<(), Stopped> {
-    let selection = selection(run, compare)?;
     let columns = run.search.columns;
-    for intrinsic in INTRINSICS {
-        let field = Field::intrinsic(intrinsic);
-        let codes = Codes::new(&field, run)?;
-        by_row(run, &selection, &field, &codes, partial)?;
-    }
-    for (scope, table) in [
-        (Scope::Span, &columns.attrs),
-        (Scope::Resource, &columns.resources.attrs),
-        (Scope::Instrumentation, &columns.scopes.attrs),
-    ] {
-        for key in keys(table) {
-            let field = Field::attribute(scope, key);
-            let codes = Codes::new(&field, run)?;
-            by_row(run, &selection, &field, &codes, partial)?;
+    let spans = Spans::new(run, &selection(run, compare)?)?;
+    let resources = spans.by(&columns.resource, columns.resources.service.len())?;
+    let scopes = spans.by(&columns.scope, columns.scopes.name.len())?;
+    let traces = spans.by(&columns.trace, columns.traces.len())?;
+    let intrinsics = INTRINSICS.map(|intrinsic| match intrinsic {
+        Intrinsic::TraceRootName | Intrinsic::TraceRootService => {
+            (Field::intrinsic(intrinsic), &traces)
         }
+        Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion => {
+            (Field::intrinsic(intrinsic), &scopes)
+        }
+        _ => (Field::intrinsic(intrinsic), &spans.each),
+    });
+    let of_resources = keys(&columns.resources.attrs)
+        .map(|key| (Field::attribute(Scope::Resource, key), &resources));
+    let of_scopes = keys(&columns.scopes.attrs)
+        .map(|key| (Field::attribute(Scope::Instrumentation, key), &scopes));
+    for (field, shares) in intrinsics.into_iter().chain(of_resources).chain(of_scopes) {
+        let codes = Codes::new(&field, run)?;
+        spans.count(&field, &codes, shares.coded(&codes), partial)?;
+    }
+    for (key, column) in columns.attrs.iter() {
+        let (codes, others) = Codes::sparse(column);
+        let coded = column
+            .string
+            .iter()
+            .map(|(row, code)| (row, code + 1))
+            .chain(others);
+        spans.count(
+            &Field::attribute(Scope::Span, key),
+            &codes,
+            spans.among(coded),
+            partial,
+        )?;
     }
     partial.groups.sort_by(|a, b| order_of_keys(&a.key, &b.key));
     partial.cut();
@@ -76,115 +106,7 @@ fn keys(table: &AttrTable) -> impl Iterator<Item = &str> {
 }
 
 /// Places within a step: baseline and selection.
-const SIDES: u64 = 2;
-
-/// Counts by code, step and side; code 0 is for spans without a value.
-struct Counts {
-    tally: Tally<f64>,
-    steps: u64,
-    places: u64,
-}
-
-impl Counts {
-    fn new(run: &Run<'_>, codes: &Codes<'_>) -> Result<Self, Stopped> {
-        let steps = u64::from(run.plan.interval.clock().steps());
-        let tally = Tally::new();
-        let places = u64::from(codes.count()) * (steps + 1) * SIDES;
-        let bytes = codes.memory() + tally.memory_with(places);
-        run.search.guard.hold_for_now(bytes)?;
-        Ok(Self {
-            tally,
-            steps,
-            places,
-        })
-    }
-
-    fn add(&mut self, code: u32, step: u32, selected: bool, weight: f64) {
-        let step = u64::from(code) * (self.steps + 1) + u64::from(step);
-        let place = step * SIDES + u64::from(selected);
-        match self.tally.reserve(self.places) {
-            Some(array) => array[usize::try_from(place).expect("a few million")] += weight,
-            None => *self.tally.place(place) += weight,
-        }
-    }
-
-    /// Enters the counts of each value, and those of all of them.
-    fn finish(self, field: &Field, codes: &Codes<'_>, partial: &mut Partial) {
-        let stride = (self.steps + 1) * SIDES;
-        let name = Some(Value::String(field.to_string()));
-        let mut totals = std::collections::BTreeMap::<u32, f64>::new();
-        let mut values = Vec::new();
-        for numbers in self
-            .tally
-            .used()
-            .chunk_by(|a, b| a.0 / stride == b.0 / stride)
-        {
-            let code = u32::try_from(numbers[0].0 / stride).expect("codes are u32");
-            let Some(value) = codes.value(code) else {
-                continue;
-            };
-            let cells: Vec<(u32, f64)> = numbers
-                .iter()
-                .map(|(place, count)| (place % stride, *count))
-                .filter(|(at, _)| *at < self.steps * SIDES)
-                .map(|(at, count)| (u32::try_from(at).expect("at most 2^25"), count))
-                .collect();
-            for (at, count) in &cells {
-                *totals.entry(*at).or_default() += count;
-            }
-            if !cells.is_empty() {
-                values.push((value, cells));
-            }
-        }
-        if values.is_empty() {
-            return;
-        }
-        values.sort_by(|a, b| order_of_values(Some(&a.0), Some(&b.0)));
-        let most = partial.bounds.groups_per_head.unwrap_or(usize::MAX) - 1;
-        partial.groups_cut |= values.len() > most;
-        values.truncate(most);
-        partial.groups.push(Group {
-            key: vec![name.clone(), None],
-            cells: Cells::Counts(totals.into_iter().collect()),
-        });
-        partial
-            .groups
-            .extend(values.into_iter().map(|(value, cells)| Group {
-                key: vec![name.clone(), Some(value)],
-                cells: Cells::Counts(cells),
-            }));
-    }
-}
-
-/// Counts what each span has one of.
-fn by_row(
-    run: &Run<'_>,
-    selection: &Bitmap,
-    field: &Field,
-    codes: &Codes<'_>,
-    partial: &mut Partial,
-) -> Result<(), Stopped> {
-    let mut counts = Counts::new(run, codes)?;
-    each_batch(run, |batch| {
-        batch.groups.resize(batch.rows.len(), 0);
-        codes.read(&batch.rows, &mut batch.groups);
-        for (at, row) in batch.rows.iter().enumerate() {
-            let selected = selection.has(*row);
-            counts.add(
-                batch.groups[at],
-                batch.steps[at],
-                selected,
-                batch.weights[at],
-            );
-        }
-        let bytes = codes.memory() + counts.tally.memory_with(counts.places);
-        run.search.guard.hold_for_now(bytes)
-    })?;
-    let known = partial.groups.len();
-    counts.finish(field, codes, partial);
-    let new = partial.groups[known..].iter();
-    run.search.guard.hold(new.map(Group::memory).sum())
-}
+pub(super) const SIDES: u32 = 2;
 
 pub(super) const TYPE: &str = "__meta_type";
 pub(super) const ERROR: &str = "__meta_error";

@@ -4,55 +4,121 @@
 //! A rank is a hash of the trace's id, so which spans stay does not depend on how the spans are split.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use takt_model::{SpanId, TraceId};
 use takt_trace::Value;
 use takt_traceql::{Field, Function};
 
 use super::accumulate::Run;
+use super::batch::Batch;
 use super::codes::shown;
 use super::measure::number;
 use super::partial::{Candidate, Partial, order_of_keys, order_of_values};
 use super::told::TRACE_ID;
-use super::{measured, sampling};
+use super::{MetricsPlan, measured, sampling};
 use crate::Stopped;
 use crate::value::Val;
 
-/// Finds the examples among the matching spans.
-pub(super) fn choose(run: &Run<'_>, partial: &mut Partial) -> Result<(), Stopped> {
-    let plan = run.plan;
-    if plan.exemplars() == 0 {
-        return Ok(());
+/// The examples among the spans that were offered.
+pub(super) struct Examples {
+    /// None if no examples are wanted.
+    slots: Vec<Slot>,
+    steps: u32,
+}
+
+impl Examples {
+    pub(super) fn new(plan: &MetricsPlan) -> Self {
+        let (count, most) = plan.slots();
+        Self {
+            slots: vec![Slot::new(most); if most == 0 { 0 } else { count }],
+            steps: plan.interval.clock().steps(),
+        }
     }
-    let (count, most) = plan.slots();
-    let clock = plan.interval.clock();
-    let mut slots = vec![Slot::new(most); count];
-    let columns = run.search.columns;
-    let (mut trace, mut rank) = (u32::MAX, 0);
-    run.search.guard.each(run.rows.iter(), |row| {
-        let at = row as usize;
-        let step = clock.step(columns.start[at]);
-        if step >= clock.steps() {
+
+    /// Soon only few traces have a chance in any slot that a batch touches, and only their rows are looked at.
+    pub(super) fn offer(&mut self, batch: &Batch, run: &Run<'_>) {
+        let (Some(first), Some(last), 1..) =
+            (batch.rows.first(), batch.rows.last(), self.slots.len())
+        else {
             return;
+        };
+        let columns = run.search.columns;
+        let traces = columns.trace[*first as usize]..=columns.trace[*last as usize];
+        if !columns.clustered || traces.clone().count() > batch.rows.len() {
+            return self.offer_rows(batch, 0..batch.rows.len(), run);
         }
-        if columns.trace[at] != trace {
-            trace = columns.trace[at];
-            rank = sampling::hash(columns.traces.id[trace as usize]);
-        }
-        let slot = &mut slots[step as usize * count / clock.steps() as usize];
-        if rank <= slot.highest {
-            slot.offer(rank, trace, row, run);
-        }
-    })?;
-    for (slot, places) in (0..).zip(slots) {
-        for chosen in places.chosen {
-            let candidate = candidate(slot, &chosen, run);
-            run.search.guard.hold(candidate.memory())?;
-            partial.exemplars.push(candidate);
+        let highest = self.highest(&batch.steps);
+        for trace in traces {
+            let at = trace as usize;
+            if sampling::hash(columns.traces.id[at]) <= highest {
+                let end = columns.traces.last_row[at].wrapping_add(1);
+                let place = |row: u32| batch.rows.partition_point(|known| *known < row);
+                self.offer_rows(
+                    batch,
+                    place(end - columns.traces.spans[at])..place(end),
+                    run,
+                );
+            }
         }
     }
-    keep_lowest(&mut partial.exemplars, most);
-    Ok(())
+
+    /// No rank above this has a chance in any of some steps.
+    fn highest(&self, steps: &[u32]) -> u64 {
+        // Signed, of which every processor compares several at once.
+        let steps = steps.iter().map(|step| step.cast_signed());
+        let (first, last) = steps.fold((i32::MAX, 0), |(first, last), step| {
+            (first.min(step), last.max(step))
+        });
+        let slot = |step: i32| {
+            slot(
+                step.cast_unsigned().min(self.steps - 1),
+                self.steps,
+                self.slots.len(),
+            ) as usize
+        };
+        let slots = self.slots[slot(first)..=slot(last)].iter();
+        slots.map(|slot| slot.highest).max().unwrap_or(u64::MAX)
+    }
+
+    fn offer_rows(&mut self, batch: &Batch, places: Range<usize>, run: &Run<'_>) {
+        let columns = run.search.columns;
+        let (mut trace, mut rank, mut step, mut at) = (u32::MAX, 0, u32::MAX, 0);
+        for (row, its_step) in batch.rows[places.clone()].iter().zip(&batch.steps[places]) {
+            if *its_step >= self.steps {
+                continue;
+            }
+            if columns.trace[*row as usize] != trace {
+                trace = columns.trace[*row as usize];
+                rank = sampling::hash(columns.traces.id[trace as usize]);
+            }
+            if *its_step != step {
+                step = *its_step;
+                at = slot(step, self.steps, self.slots.len()) as usize;
+            }
+            if rank <= self.slots[at].highest {
+                self.slots[at].offer(rank, trace, *row, run);
+            }
+        }
+    }
+
+    pub(super) fn enter(self, run: &Run<'_>, partial: &mut Partial) -> Result<(), Stopped> {
+        for (slot, places) in (0..).zip(self.slots) {
+            for chosen in places.chosen {
+                let candidate = candidate(slot, &chosen, run);
+                run.search.guard.hold(candidate.memory())?;
+                partial.exemplars.push(candidate);
+            }
+        }
+        keep_lowest(&mut partial.exemplars, partial.bounds.exemplars_per_slot);
+        Ok(())
+    }
+}
+
+/// In which of `slots` equal parts of so many steps one is.
+pub(super) fn slot(step: u32, steps: u32, slots: usize) -> u32 {
+    u32::try_from(u64::from(step) * slots as u64 / u64::from(steps))
+        .expect("there are fewer slots than steps")
 }
 
 /// Of each slot the traces with the lowest ranks, and of each of these one span.

@@ -1,5 +1,7 @@
 //! What each function adds up.
 
+use std::marker::PhantomData;
+
 use super::batch::Batch;
 use super::cells::{Extreme, Number};
 use super::measure::Measure;
@@ -31,17 +33,43 @@ pub(super) trait Kernel {
     fn memory(&self) -> usize;
 }
 
-pub(super) struct Counts;
+/// Whole numbers where spans have no weights: the next row need not wait for such an addition.
+pub(super) trait Count: Number + Into<f64> {
+    fn add(&mut self, batch: &Batch, at: usize);
+}
+
+impl Count for u32 {
+    fn add(&mut self, _: &Batch, _: usize) {
+        *self += 1;
+    }
+}
+
+impl Count for f64 {
+    fn add(&mut self, batch: &Batch, at: usize) {
+        *self += batch.weights[at];
+    }
+}
+
+fn counts<C: Count>(numbers: Vec<(u32, C)>) -> Cells {
+    Cells::Counts(
+        numbers
+            .into_iter()
+            .map(|(at, count)| (at, count.into()))
+            .collect(),
+    )
+}
+
+pub(super) struct Counts<C>(pub(super) PhantomData<C>);
 pub(super) struct Least<'a>(pub(super) Measure<'a>);
 pub(super) struct Greatest<'a>(pub(super) Measure<'a>);
 pub(super) struct Means<'a>(pub(super) Measure<'a>);
-pub(super) struct Buckets<'a>(pub(super) Measure<'a>);
+pub(super) struct Buckets<'a, C>(pub(super) Measure<'a>, pub(super) PhantomData<C>);
 
 /// Log2 buckets of a step; the first one is for rows that have nothing to add.
 pub(super) const BUCKETS: u32 = 64;
 
-impl Kernel for Counts {
-    type Number = f64;
+impl<C: Count> Kernel for Counts<C> {
+    type Number = C;
 
     fn read(&self, _: &mut Batch) {}
 
@@ -49,12 +77,12 @@ impl Kernel for Counts {
         true
     }
 
-    fn add(count: &mut f64, batch: &Batch, at: usize) {
-        *count += batch.weights[at];
+    fn add(count: &mut C, batch: &Batch, at: usize) {
+        count.add(batch, at);
     }
 
-    fn cells(numbers: Vec<(u32, f64)>) -> Cells {
-        Cells::Counts(numbers)
+    fn cells(numbers: Vec<(u32, C)>) -> Cells {
+        counts(numbers)
     }
 
     fn memory(&self) -> usize {
@@ -138,8 +166,8 @@ impl Kernel for Means<'_> {
     }
 }
 
-impl Kernel for Buckets<'_> {
-    type Number = f64;
+impl<C: Count> Kernel for Buckets<'_, C> {
+    type Number = C;
     const WIDTH: u32 = BUCKETS;
 
     fn read(&self, batch: &mut Batch) {
@@ -154,15 +182,15 @@ impl Kernel for Buckets<'_> {
         u32::from(batch.buckets[at])
     }
 
-    fn add(count: &mut f64, batch: &Batch, at: usize) {
+    fn add(count: &mut C, batch: &Batch, at: usize) {
         // A bucket number of 0 would count rows that have nothing to add.
         if batch.buckets[at] != 0 {
-            *count += batch.weights[at];
+            count.add(batch, at);
         }
     }
 
-    fn cells(numbers: Vec<(u32, f64)>) -> Cells {
-        Cells::Counts(numbers)
+    fn cells(numbers: Vec<(u32, C)>) -> Cells {
+        counts(numbers)
     }
 
     fn memory(&self) -> usize {

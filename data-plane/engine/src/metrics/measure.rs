@@ -140,13 +140,17 @@ pub(super) fn number(value: Val<'_>) -> f64 {
 }
 
 /// The exponent of the next power of two, from 1 to 63; 0 for numbers below two.
-#[expect(clippy::cast_possible_truncation, reason = "an exponent is at most 63")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_precision_loss,
+    reason = "only the exponent is taken, which is at most 63"
+)]
 fn bucket(number: i64) -> u8 {
-    if number < 2 {
-        0
-    } else {
-        (64 - (number - 1).leading_zeros()) as u8
-    }
+    // By way of a float: counting zeros takes many cycles on processors that are not known to have the instruction for it. With
+    // the bit after the highest cleared, nothing rounds up to the next power.
+    let below = number.max(1) - 1;
+    let exponent = ((below & !(below >> 1)) as f64).to_bits() >> 52;
+    exponent.saturating_sub(1022) as u8
 }
 
 #[cfg(test)]
@@ -157,5 +161,9 @@ mod tests {
     fn a_bucket_ends_with_its_power_of_two() {
         let buckets = [i64::MIN, 0, 1, 2, 3, 4, 5, 1024, 1025, i64::MAX].map(bucket);
         assert_eq!(buckets, [0, 0, 0, 1, 2, 2, 3, 10, 11, 63]);
+        for exponent in 1..63 {
+            let power = 1 << exponent;
+            assert_eq!([power, power + 1].map(bucket), [exponent, exponent + 1]);
+        }
     }
 }

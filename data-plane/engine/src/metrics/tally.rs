@@ -3,7 +3,7 @@
 use takt_trace::Value;
 
 use super::accumulate::Run;
-use super::batch::each_batch;
+use super::batch::{Batch, each_batch};
 use super::cells::Tally;
 use super::codes::Codes;
 use super::groups::Grouper;
@@ -11,10 +11,11 @@ use super::kernel::Kernel;
 use super::partial::{Group, Partial, memory_of_key, order_of_keys};
 use crate::Stopped;
 
-/// Groups the matching rows by the plan's fields and adds them up.
+/// Groups the matching rows by the plan's fields and adds them up. `also` sees each batch once.
 pub(super) fn tally<K: Kernel>(
     run: &Run<'_>,
     kernel: &K,
+    also: &mut dyn FnMut(&Batch),
     partial: &mut Partial,
 ) -> Result<(), Stopped> {
     let fields = run.plan.query.by.iter();
@@ -26,7 +27,7 @@ pub(super) fn tally<K: Kernel>(
     } else {
         None
     };
-    let numbers = numbers(run, kernel, &mut grouper, kept.as_ref())?;
+    let numbers = numbers(run, kernel, &mut grouper, kept.as_ref(), also)?;
     partial.groups_cut = kept.is_some();
     partial.groups = groups::<K>(run, &grouper, kept.as_ref(), numbers)?;
     partial.cut();
@@ -95,6 +96,7 @@ fn numbers<K: Kernel>(
     kernel: &K,
     grouper: &mut Grouper<'_>,
     kept: Option<&Kept>,
+    also: &mut dyn FnMut(&Batch),
 ) -> Result<Vec<(u64, K::Number)>, Stopped> {
     let steps = run.plan.interval.clock().steps();
     // One step more, for rows outside of the interval: no row needs a branch.
@@ -103,6 +105,7 @@ fn numbers<K: Kernel>(
     let mut tally = Tally::<K::Number>::new();
     let mut asked = 0;
     each_batch(run, |batch| {
+        also(batch);
         grouper.read(&batch.rows, &mut batch.groups);
         kernel.read(batch);
         let mut groups = u64::from(grouper.count());
@@ -118,19 +121,24 @@ fn numbers<K: Kernel>(
             run.search.guard.hold_for_now(bytes)?;
             asked = bytes;
         }
-        let place = |at: usize| {
-            let step = u64::from(batch.steps[at]) * width + u64::from(K::place(batch, at));
-            u64::from(batch.groups[at]) * stride + step
+        let place = |at: usize, step: u32, group: u32| {
+            u64::from(group) * stride + u64::from(step) * width + u64::from(K::place(batch, at))
         };
+        let rows = batch
+            .steps
+            .iter()
+            .copied()
+            .zip(batch.groups.iter().copied())
+            .enumerate();
         if let Some(array) = tally.reserve(places) {
-            for at in 0..batch.rows.len() {
-                let place = usize::try_from(place(at)).expect("a few million places");
+            for (at, (step, group)) in rows {
+                let place = usize::try_from(place(at, step, group)).expect("a few million places");
                 K::add(&mut array[place], batch, at);
             }
         } else {
-            for at in 0..batch.rows.len() {
-                if batch.steps[at] < steps && K::has(batch, at) {
-                    K::add(tally.place(place(at)), batch, at);
+            for (at, (step, group)) in rows {
+                if step < steps && K::has(batch, at) {
+                    K::add(tally.place(place(at, step, group)), batch, at);
                 }
             }
         }

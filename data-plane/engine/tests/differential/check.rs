@@ -108,12 +108,17 @@ pub(crate) fn restrict(columns: &SpanColumns, asked: &Projection) -> SpanColumns
         };
     }
     drop_unless! {
-        SpanId => span_id, ParentId => parent_id, Parent => parent, Start => start,
+        SpanId => span_id, Parent => parent, Start => start,
         Duration => duration, Name => name, Kind => kind, Status => status,
         StatusMessage => status_message, Resource => resource, Scope => scope,
         Events => events.span, Events => events.time, Events => events.name,
         Links => links.span, Links => links.trace_id, Links => links.span_id,
         Rest => trace_state,
+    }
+    if !keep(Column::ParentId) {
+        let stand_in = |id: &takt_model::SpanId| takt_model::SpanId([u8::from(!id.is_zero()); 8]);
+        let ids = columns.parent_id.iter().filter(|_| keep(Column::IsRoot));
+        left.parent_id = ids.map(stand_in).collect();
     }
     left.attrs = table(&left.attrs, |key| keep(Column::Attr(key)));
     left.events.attrs = table(&left.events.attrs, |key| keep(Column::EventAttr(key)));

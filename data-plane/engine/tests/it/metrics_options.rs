@@ -395,12 +395,17 @@ fn restrict(columns: &SpanColumns, asked: &Projection) -> SpanColumns {
         };
     }
     drop_unless! {
-        SpanId => span_id, ParentId => parent_id, Parent => parent, Start => start,
+        SpanId => span_id, Parent => parent, Start => start,
         Duration => duration, Name => name, Kind => kind, Status => status,
         StatusMessage => status_message, Resource => resource, Scope => scope,
         Events => events.span, Events => events.time, Events => events.name,
         Links => links.span, Links => links.trace_id, Links => links.span_id,
         Rest => trace_state,
+    }
+    if !keep(Column::ParentId) {
+        let stand_in = |id: &takt_model::SpanId| takt_model::SpanId([u8::from(!id.is_zero()); 8]);
+        let ids = columns.parent_id.iter().filter(|_| keep(Column::IsRoot));
+        left.parent_id = ids.map(stand_in).collect();
     }
     left.attrs = table(&left.attrs, |key| keep(Column::Attr(key)));
     left.events.attrs = table(&left.events.attrs, |key| keep(Column::EventAttr(key)));
@@ -488,4 +493,76 @@ fn what_tempo_does_not_group_by_is_refused_in_its_words() {
         Refusal::GroupBy(6).to_string(),
         "metrics group by 6 values not yet supported"
     );
+}
+
+#[test]
+fn spans_that_were_asked_about_their_own_steps_contribute_the_same_to_any_interval_around_them() {
+    let starts = || SHOP.start.iter().copied().map(takt_model::UnixNano);
+    let (start, end) = (starts().min().unwrap(), starts().max().unwrap());
+    for text in [
+        "{ } | rate() by (kind)",
+        "{ status = error } | avg_over_time(duration) with (exemplars=1)",
+        "{ kind = server } | quantile_over_time(duration, .9) with (extrapolate=true, bound=`upper`)",
+        "{ status = error } | compare({ kind = server })",
+    ] {
+        let query = query(text);
+        let Body::Metrics(expr) = &query.body else {
+            unreachable!("a metrics query")
+        };
+        let (options, mut narrow) = (OPTIONS.with_hints(&query.hints), BTreeSet::new());
+        let plan = |interval, options| {
+            let mut plan = None;
+            expr.for_each_query(&mut |query| {
+                plan = MetricsPlan::new(query, interval, options).ok()
+            });
+            plan.unwrap()
+        };
+        for (before, after) in [(100, 7), (99, 8), (700, 0)] {
+            let (start_of, end_of) = (
+                RANGE.start - before * RANGE.step,
+                RANGE.end + after * RANGE.step,
+            );
+            let interval = Interval {
+                start: start_of,
+                end: end_of - 1,
+                ..RANGE
+            };
+            let (own, of_own) =
+                takt_engine::metrics::narrowed(interval, options, TimeRange { start, end })
+                    .unwrap();
+            narrow.insert((own.start, own.end, of_own.exemplars));
+            let (wide, mut found) = (plan(interval, options), partial(&SHOP, &plan(own, of_own)));
+            wide.widen(&mut found, own);
+            assert!(
+                format!("{found:?}") == format!("{:?}", partial(&SHOP, &wide)),
+                "{text}"
+            );
+        }
+        assert_eq!(narrow.len(), 1, "one answer serves all");
+        let cut = Interval {
+            start: start.0,
+            ..RANGE
+        };
+        assert_eq!(
+            takt_engine::metrics::narrowed(cut, options, TimeRange { start, end }),
+            None
+        );
+    }
+}
+
+#[test]
+fn a_block_has_the_examples_of_the_spans_as_they_came() {
+    let stored = takt_trace::reorder::cluster(&SHOP);
+    for text in [
+        "{ } | rate()",
+        "{ kind = client } | histogram_over_time(duration)",
+        "{ status = error } | rate()",
+    ] {
+        let plan = plan(&query(text), OPTIONS);
+        let [live, stored] = [&*SHOP, &stored].map(|columns| partial(columns, &plan).exemplars);
+        assert!(
+            live.len() > 20 && format!("{live:?}") == format!("{stored:?}"),
+            "{text}"
+        );
+    }
 }

@@ -12,7 +12,7 @@ use takt_model::BlockId;
 use takt_peers::Seat;
 use takt_store::shared::{self, Role};
 
-use super::job::{Done, Job};
+use super::job::{Done, Found, Job};
 use super::wire;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -74,6 +74,29 @@ impl Dispatch {
     /// # Errors
     /// When no attempt succeeded.
     pub(crate) async fn run(
+        &self,
+        frontend: &Frontend,
+        job: Job,
+        context: &QueryContext,
+    ) -> Result<Done, Failure> {
+        let asked = Arc::clone(&job.question);
+        // Asked about its own steps, a block gives an answer that outlasts the window.
+        if let Question::Metrics(metrics) = &*asked
+            && let Some(narrow) = job.meta.takt.starts.and_then(|it| metrics.narrowed(it))
+        {
+            let (interval, question) = (narrow.interval, Arc::new(Question::Metrics(narrow)));
+            let mut done =
+                Box::pin(self.cached(frontend, Job { question, ..job }, context)).await?;
+            if let Found::Metrics(partials) = &mut done.found {
+                let each = metrics.plans.iter().zip(partials);
+                each.for_each(|(plan, partial)| plan.widen(partial, interval));
+            }
+            return Ok(done);
+        }
+        self.cached(frontend, job, context).await
+    }
+
+    async fn cached(
         &self,
         frontend: &Frontend,
         job: Job,

@@ -296,7 +296,14 @@ impl Job {
         let mut held = context.lease();
         if let Question::Search(search) = &*self.question {
             let decides = search.plan.predicate_columns();
-            if decides != shows {
+            // Asking twice pays only where it may spare reading.
+            if decides != shows
+                && frontend
+                    .store()
+                    .at_hand(opened, group, &shows)
+                    .await
+                    .is_none()
+            {
                 let cost = &mut done.cost;
                 let columns =
                     load(frontend, opened, group, &decides, context, &mut held, cost).await?;

@@ -172,7 +172,11 @@ fn metrics_question(
         sample: None,
         bound: None,
     };
-    let options = options.with_hints(&query.hints);
+    // Who asks has applied the hint, and may want more for a job of a few steps.
+    let options = MetricsOptions {
+        exemplars: options.exemplars,
+        ..options.with_hints(&query.hints)
+    };
     let mut question = question::Metrics::new(&query, interval, options)?;
     if !metrics.seen.is_empty() {
         let seen = takt_traceql::parse_filter(&metrics.seen);

@@ -379,6 +379,40 @@ async fn the_same_question_is_not_asked_of_a_block_twice() {
 }
 
 #[tokio::test]
+async fn a_window_that_has_moved_on_does_not_ask_a_block_again() {
+    let (stored, live) = (
+        Fixture::open(Settings::default()),
+        Fixture::open(Settings::default()),
+    );
+    stored.fill(&shop(), Where::Blocks).await;
+    live.fill(&shop(), Where::Live).await;
+    let query = escaped("{ } | quantile_over_time(duration, .5) by (resource.service.name)");
+    for (start, step, read) in [
+        (20, 10, json!("6")),
+        (50, 10, Value::Null),
+        (50, 5, json!("6")),
+    ] {
+        let path = format!(
+            "/api/metrics/query_range?start={start}&end={}&step={step}&q={query}",
+            start + 1000
+        );
+        let answer = stored.get(&path).await.json();
+        assert_eq!(answer["metrics"]["inspectedSpans"], read, "{path}");
+        assert_eq!(
+            answer["series"],
+            live.get(&path).await.json()["series"],
+            "{path}"
+        );
+        assert!(
+            answer["series"].to_string().contains("trace:id"),
+            "{answer}"
+        );
+    }
+    stored.close().await;
+    live.close().await;
+}
+
+#[tokio::test]
 async fn a_query_longer_than_a_url_is_posted_as_a_form() {
     let fixture = Fixture::open(Settings::default());
     fixture.fill(&shop(), Where::Live).await;

@@ -58,6 +58,7 @@ impl<'a> Needs<'a> {
             Column::Resource,
             Column::Parent,
             Column::ParentId,
+            Column::IsRoot,
         ];
         let roots = of_roots.iter().any(|column| projection.has(column));
         let (mut of_spans, mut of_events, mut of_links) = (Keys::All, Keys::All, Keys::All);
@@ -74,6 +75,9 @@ impl<'a> Needs<'a> {
             links.extend(roots.then_some(REFERENCE_TYPE));
             (of_spans, of_events, of_links) =
                 (Keys::Only(spans), Keys::Only(events), Keys::Only(links));
+        }
+        if projection.has(&Column::Attrs) {
+            of_spans = Keys::All;
         }
         Self {
             projection,

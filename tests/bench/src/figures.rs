@@ -1,0 +1,189 @@
+//! What was measured, as a table beside its marks, a peer, and the figures that were last committed.
+//!
+//! Times of two days cannot be compared: machines differ, and so does one machine from hour to hour. So each time is kept as a multiple
+//! of a *reference*, work that Takt has no part in and that is timed in the same run.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use takt_testkit::{Corpus, Replay, spans_by_trace};
+use tokio::time::Instant;
+
+/// What takes so many times as much as it did is named. Runs of one binary differ by less.
+const SLOWER: f64 = 1.3;
+
+/// One row.
+#[derive(Debug)]
+pub(crate) struct Figure {
+    pub(crate) what: String,
+    pub(crate) mark: String,
+    pub(crate) shown: String,
+    /// None where it could not be seen.
+    pub(crate) cost: Option<Cost>,
+}
+
+/// Less is better.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Cost {
+    Time(Duration),
+    Bytes(f64),
+}
+
+/// Costs by the names of their figures, times as multiples of the reference.
+#[derive(Debug, Default)]
+pub(crate) struct Ratios(BTreeMap<String, f64>);
+
+impl Cost {
+    fn ratio(self, reference: Duration) -> f64 {
+        match self {
+            Self::Time(time) => time.div_duration_f64(reference),
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+/// The shortest of some times that it takes to decode the corpus with `prost` and count the spans of its traces.
+pub(crate) fn reference(corpus: &Corpus) -> anyhow::Result<Duration> {
+    let requests: Vec<_> = (0..corpus.len())
+        .map(|at| corpus.request(at, Replay::default()))
+        .collect();
+    let mut shortest = Duration::MAX;
+    for _ in 0..9 {
+        let began = Instant::now();
+        for request in &requests {
+            std::hint::black_box(spans_by_trace(request)?);
+        }
+        shortest = shortest.min(began.elapsed());
+    }
+    Ok(shortest)
+}
+
+impl Ratios {
+    pub(crate) fn of(figures: &[Figure], reference: Duration) -> Self {
+        let ratio = |it: &Figure| Some((it.what.clone(), it.cost?.ratio(reference)));
+        Self(figures.iter().filter_map(ratio).collect())
+    }
+
+    /// A line for each: the ratio, a tab, and the name.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let text = std::fs::read_to_string(path)
+            .with_context(|| format!("cannot read `{}`", path.display()))?;
+        let line = |line: &str| {
+            let (ratio, what) = line.split_once('\t')?;
+            Some((what.to_owned(), ratio.parse().ok()?))
+        };
+        let ratios = text.lines().map(line).collect::<Option<_>>();
+        ratios
+            .map(Self)
+            .with_context(|| format!("`{}` is no list of figures", path.display()))
+    }
+
+    pub(crate) fn write(&self, path: &Path) -> std::io::Result<()> {
+        let lines = self
+            .0
+            .iter()
+            .map(|(what, ratio)| format!("{ratio:.4e}\t{what}\n"));
+        std::fs::write(path, lines.collect::<String>())
+    }
+
+    fn over(&self, before: &Self, what: &str) -> Option<f64> {
+        Some(self.0.get(what)? / before.0.get(what)?)
+    }
+
+    /// Says what has become slower, or larger.
+    pub(crate) fn verdict(&self, before: &Self) -> String {
+        let worse = self.0.keys().filter_map(|what| {
+            let times = self.over(before, what).filter(|times| *times >= SLOWER)?;
+            Some(format!("- {what}: {times:.1} times as much\n"))
+        });
+        match worse.collect::<String>() {
+            none if none.is_empty() => format!(
+                "Nothing takes {SLOWER} times what it took when the figures were committed.\n"
+            ),
+            worse => format!("Slower or larger than when the figures were committed:\n{worse}"),
+        }
+    }
+}
+
+/// Markdown. `peer` has the same figures in the same order, or none.
+pub(crate) fn table(
+    own: &[Figure],
+    peer: &[Figure],
+    now_and_before: Option<(&Ratios, &Ratios)>,
+) -> String {
+    let mut headings = vec!["", "Takt", "mark"];
+    headings.extend(
+        ["peer", "it takes so many times as much"]
+            .iter()
+            .filter(|_| !peer.is_empty()),
+    );
+    headings.extend(now_and_before.map(|_| "over committed"));
+    let mut out = format!(
+        "| {} |\n|{}\n",
+        headings.join(" | "),
+        "---|".repeat(headings.len())
+    );
+    let ratio = |ratio: Option<f64>| ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}"));
+    for (at, figure) in own.iter().enumerate() {
+        let mut cells = vec![
+            figure.what.clone(),
+            figure.shown.clone(),
+            figure.mark.clone(),
+        ];
+        if let Some(theirs) = peer.get(at) {
+            let plain = |it: &Figure| Some(it.cost?.ratio(Duration::from_secs(1)));
+            let times = plain(theirs)
+                .zip(plain(figure))
+                .map(|(theirs, ours)| theirs / ours);
+            cells.extend([theirs.shown.clone(), ratio(times)]);
+        }
+        cells.extend(now_and_before.map(|(now, before)| ratio(now.over(before, &figure.what))));
+        let _ = writeln!(out, "| {} |", cells.join(" | "));
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(reference: u64, scan: u64, bytes: f64) -> Ratios {
+        let figure = |what: &str, cost| Figure {
+            what: what.to_owned(),
+            mark: String::new(),
+            shown: String::new(),
+            cost: Some(cost),
+        };
+        let figures = [
+            figure("scan", Cost::Time(Duration::from_millis(scan))),
+            figure("memory", Cost::Bytes(bytes)),
+        ];
+        Ratios::of(&figures, Duration::from_millis(reference))
+    }
+
+    #[test]
+    fn a_slower_machine_is_no_slower_takt() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("figures.tsv");
+        run(100, 30, 500.0).write(&path).unwrap();
+        let committed = Ratios::read(&path).unwrap();
+        assert!(
+            run(200, 60, 500.0)
+                .verdict(&committed)
+                .starts_with("Nothing")
+        );
+        let verdict = run(50, 30, 500.0).verdict(&committed);
+        assert!(
+            verdict.ends_with("committed:\n- scan: 2.0 times as much\n"),
+            "{verdict}"
+        );
+        assert!(
+            run(200, 60, 1000.0)
+                .verdict(&committed)
+                .contains("- memory: 2.0")
+        );
+    }
+}
