@@ -130,10 +130,6 @@ impl Selection {
                 "nothing is stored of a tenant `{unknown}`; `takt block list` shows whose blocks there are"
             );
         }
-        ensure!(
-            !tenants.is_empty(),
-            "there are no blocks here: name the place that has a directory for each tenant"
-        );
         tenants.retain(|tenant| self.tenants.is_empty() || self.tenants.contains(tenant));
         let time = TimeRange {
             start: self.start.unwrap_or(UnixNano::MIN),
@@ -164,6 +160,10 @@ impl Selection {
         if let Some(block) = self.blocks.iter().find(|block| !is_found(block)) {
             bail!("there is no block `{block}`; it may have been merged, converted or deleted");
         }
+        ensure!(
+            !found.metas.is_empty() || !found.unreadable.is_empty(),
+            "there are no blocks here: name the place that has a directory for each tenant"
+        );
         found.metas.retain(|meta| meta.overlaps(time));
         Ok(Selected { tenants, ..found })
     }

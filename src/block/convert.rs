@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use indicatif::{BinaryBytes, ProgressBar};
 use takt_block::Meta;
@@ -23,7 +23,7 @@ pub(super) struct Args {
     /// Blocks that Tempo wrote are replaced, too, as with `storage.adopt_tempo_blocks`. No Tempo may merge blocks meanwhile.
     #[arg(long)]
     pub(super) adopt: bool,
-    /// A block is cut into as many as it takes to convert it within about so much.
+    /// A block is cut into as many as it takes to convert it within about so much; none is cut finer than 16 MB or 130,000 spans.
     #[arg(long, value_name = "BYTES", default_value = "1GiB")]
     memory: ByteSize,
     /// Only say what would be converted.
@@ -42,16 +42,15 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let (store, to) = (catalogue.store(), args.to.name());
     let mut selected = args.selection.find(catalogue).await?;
     selected.metas.retain(|meta| meta.block_format() != args.to);
-    let foreign = selected
-        .metas
-        .iter()
-        .filter(|meta| !store.owns(meta.block))
-        .count();
-    ensure!(
-        foreign == 0,
-        "Tempo wrote {} of them, and nothing was converted: `--adopt` replaces those too, once no Tempo works on this bucket any more",
-        counted(foreign)
-    );
+    let all = selected.metas.len();
+    selected.metas.retain(|meta| store.owns(meta));
+    let foreign = all - selected.metas.len();
+    if foreign > 0 {
+        println!(
+            "Tempo wrote {}, left as they are; `--adopt` converts those too, once no Tempo works on this bucket any more",
+            counted(foreign)
+        );
+    }
     if args.dry_run {
         let bytes = BinaryBytes(
             selected
@@ -100,7 +99,11 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     };
     let outcome = selected.each(convert).await;
     for tenant in &selected.tenants {
-        catalogue.hand_over(tenant).await?;
+        if !catalogue.hand_over(tenant).await? && args.to != BlockFormat::Native {
+            println!(
+                "`{tenant}/index.json.gz` is Tempo's own, and lacks the new blocks until Tempo makes it anew"
+            );
+        }
     }
     match outcome.done {
         0 => println!("no block was converted to {to}"),

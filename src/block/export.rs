@@ -5,7 +5,7 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use indicatif::ProgressBar;
@@ -15,7 +15,7 @@ use prost::Message as _;
 use serde_json::Value;
 use takt_block::Meta;
 use takt_store::{Catalogue, Store};
-use takt_trace::encode::trace_proto;
+use takt_trace::encode::{otlp_json, trace_proto};
 use takt_trace::{Kind, SpanColumns, Status};
 
 use super::{Selection, counted};
@@ -88,7 +88,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
             there += 1;
             return Ok(());
         }
-        let partial = path.with_extension("partial");
+        let partial = path.with_extension(format!("{}.partial", std::process::id()));
         let mut out = create(&partial)?;
         format.begin(&mut out)?;
         write(store, meta, format, &mut out, bar).await?;
@@ -119,7 +119,7 @@ async fn write(
     out: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
-    let opened = store.opened(meta).await?;
+    let opened = store.opened_whole(meta).await?;
     for group in 0..opened.groups() {
         let columns = store.group(&opened, group).await?;
         let rows: Vec<u32> = (0..).take(columns.len()).collect();
@@ -149,12 +149,10 @@ impl Format {
 
     fn encode(self, meta: &Meta, columns: &SpanColumns, rows: &[u32]) -> Result<Vec<u8>> {
         let request = trace_proto(columns, rows);
-        let decoded =
-            || ExportTraceServiceRequest::decode(&request[..]).context("its spans are no OTLP");
         match self {
             Self::Otlp => Ok([&u32::try_from(request.len())?.to_le_bytes(), &request[..]].concat()),
-            Self::Json => Ok([&serde_json::to_vec(&decoded()?)?[..], b"\n"].concat()),
-            Self::Csv => rows_of(meta, &decoded()?),
+            Self::Json => Ok([otlp_json(&request)?.as_bytes(), b"\n"].concat()),
+            Self::Csv => rows_of(meta, &ExportTraceServiceRequest::decode(&request[..])?),
         }
     }
 }

@@ -155,9 +155,5 @@ fn described(meta: &Meta) -> Value {
 }
 
 fn writer(meta: &Meta) -> &'static str {
-    if meta.block.is_foreign() {
-        "Tempo"
-    } else {
-        "Takt"
-    }
+    if meta.is_foreign() { "Tempo" } else { "Takt" }
 }

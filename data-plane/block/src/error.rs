@@ -52,6 +52,10 @@ pub enum Error {
     },
     #[error("column `{0}` is not there as `{1}` has it")]
     Schema(String, String),
+    #[error(
+        "column `{0}` has values, and `dedicatedColumns` of the meta does not say of which key"
+    )]
+    Dedicated(String),
     #[error("column `{column}` of row group {group} is not readable: {source}")]
     Column {
         column: String,
@@ -62,7 +66,7 @@ pub enum Error {
     Traces(&'static str),
     #[error("the spans are damaged: {0}")]
     Spans(#[source] takt_trace::wire::Malformed),
-    #[error("a bloom filter is damaged")]
+    #[error("a bloom filter is damaged or missing")]
     Bloom,
     #[error("bytes {start}..{end} of the data were not fetched")]
     NotFetched { start: u64, end: u64 },
@@ -73,7 +77,7 @@ pub enum Error {
         expected: u64,
     },
     /// Somewhere that no page and no index covers.
-    #[error("`{0}` has other bytes than were written, between its pages")]
+    #[error("`{0}` has other bytes than were written")]
     Checksum(&'static str),
     #[error("`{0}` is missing")]
     Missing(&'static str),

@@ -184,6 +184,9 @@ pub struct Native {
     /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
     pub expires: Option<UnixNano>,
+    /// Of a foreign block, which may be written anew under its id: when the `meta.json` that was read was stored; Unix nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
+    pub stored: Option<UnixNano>,
     /// Absent in early blocks and in Tempo's: those may hold any trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<TraceFilter>,
@@ -246,6 +249,12 @@ impl Meta {
     #[must_use]
     pub fn block_format(&self) -> BlockFormat {
         format_of(&self.format).unwrap_or_default()
+    }
+
+    /// Whether another program wrote it, which is Tempo.
+    #[must_use]
+    pub fn is_foreign(&self) -> bool {
+        self.takt.version == 0 || self.block.is_foreign()
     }
 
     /// In how many groups it is read, at most.

@@ -269,7 +269,9 @@ impl Meta {
     ) -> Result<Self, Error> {
         let mut footer_size = [0; 4];
         footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
-        let (times, strays) = times(columns, spec.arrived);
+        // Tempo knows of no strays, and would not find them.
+        let arrived = spec.arrived.filter(|_| spec.format == BlockFormat::Native);
+        let (times, strays) = times(columns, arrived);
         let filter = TraceFilter::of(&columns.traces.id);
         let starts = || columns.start.iter().copied().map(UnixNano);
         Ok(Self {
@@ -303,6 +305,7 @@ impl Meta {
                 strays,
                 replaces: spec.replaces.clone(),
                 is_part: false,
+                stored: None,
                 expires: spec.expires,
                 decisions: Decisions::of(columns, &filter),
                 filter: Some(filter),

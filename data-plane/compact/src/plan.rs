@@ -53,9 +53,7 @@ pub fn cost(meta: &Meta) -> usize {
 pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
     // Tempo has merged its own, and they do not say how many spans they have.
     let small = |meta: &&Arc<Meta>| {
-        !meta.block.is_foreign()
-            && meta.takt.spans < LARGE / 2
-            && 2 * cost(meta) <= policy.memory_bytes
+        !meta.is_foreign() && meta.takt.spans < LARGE / 2 && 2 * cost(meta) <= policy.memory_bytes
     };
     let mut small: Vec<&Arc<Meta>> = blocks.iter().filter(small).collect();
     let mut merges = Vec::new();
@@ -67,11 +65,15 @@ pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
         // Blocks that are kept longer than others are not mixed with those.
         let mut groups = BTreeMap::<_, Vec<&Arc<Meta>>>::new();
         for meta in small {
-            let group = (meta.end.0 / window, meta.takt.expires);
+            let group = (
+                meta.end.0 / window,
+                meta.takt.expires,
+                meta.replication_factor,
+            );
             groups.entry(group).or_default().push(meta);
         }
         small = Vec::new();
-        for ((number, _), group) in groups.into_iter().rev() {
+        for ((number, ..), group) in groups.into_iter().rev() {
             // Traces end late, and their last spans come later.
             let is_over = (number + 1).saturating_mul(window) + window / 4 <= policy.now.0;
             let is_due = is_over || (is_first && group.len() >= MANY);

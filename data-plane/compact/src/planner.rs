@@ -270,7 +270,7 @@ impl<S: Source> Planner<S> {
         }
         let now = clock.now();
         let is_due =
-            |meta: &Meta| catalogue.store().owns(meta.block) && plan::expires(meta, limits) <= now;
+            |meta: &Meta| catalogue.store().owns(meta) && plan::expires(meta, limits) <= now;
         let is_any_due = blocks.metas.iter().any(|meta| is_due(meta))
             || !plan::unreadable_due(&blocks.unreadable, limits, now).is_empty();
         if is_any_due {
@@ -337,7 +337,7 @@ impl<S: Source> Planner<S> {
             let since = std::mem::replace(&mut tenant.read_until, now);
             let within = self.settings.verify_within;
             let mut turns = plan::turns(&listed.blocks.metas, since, now, within);
-            turns.retain(|meta| self.parts.catalogue.store().owns(meta.block));
+            turns.retain(|meta| self.parts.catalogue.store().owns(meta));
             self.to_read.extend(turns);
         }
     }

@@ -97,7 +97,13 @@ pub async fn replace(
         reorder::unite(&mut all);
         takt_block::write(&all, &spec)
     };
-    let encoded = takt_kit::blocking(encode).await?;
+    let mut encoded = takt_kit::blocking(encode).await?;
+    // Tempo leaves out of metrics what may have copies elsewhere.
+    encoded.meta.replication_factor = blocks
+        .iter()
+        .map(|meta| meta.replication_factor)
+        .min()
+        .unwrap_or(1);
     done.add(&encoded.meta);
     catalogue.replace(tenant, Some(&encoded), removes).await?;
     Ok(done)
@@ -116,8 +122,8 @@ pub async fn replace_in_parts(
     progress: impl Fn(u64),
 ) -> Result<Rewritten, RewriteError> {
     let store = catalogue.store();
-    store.ensure_owns([meta.block])?;
-    let opened = store.opened(meta).await?;
+    store.ensure_owns([meta])?;
+    let opened = store.opened_whole(meta).await?;
     let mut done = Rewritten {
         bytes_read: stored(meta),
         ..Rewritten::default()
@@ -139,6 +145,7 @@ pub async fn replace_in_parts(
             };
             let mut encoded = takt_kit::blocking(encode).await?;
             encoded.meta.takt.is_part = !is_last;
+            encoded.meta.replication_factor = meta.replication_factor;
             catalogue.stage(&encoded).await?;
             done.add(&encoded.meta);
             adds.push(encoded.meta);
@@ -183,4 +190,91 @@ fn arrived(blocks: &[Arc<Meta>]) -> Option<TimeRange> {
         start: all.start.min(range.start),
         end: all.end.max(range.end),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_kit::SystemClock;
+    use takt_store::{Metrics, Settings, Store, catalogue};
+    use takt_trace::decode::{DecodeLimits, Decoder};
+    use takt_trace::wire::{put_bytes, put_message};
+
+    use super::*;
+
+    /// With a group for each of five traces.
+    async fn stored(dir: &std::path::Path) -> (Catalogue, Arc<Meta>) {
+        let (mut request, mut columns) = (Vec::new(), SpanColumns::default());
+        for id in 1..=5 {
+            let span = |out: &mut Vec<u8>| put_bytes(out, 1, &[id; 16]);
+            put_message(&mut request, 1, |out| {
+                put_message(out, 2, |out| put_message(out, 2, span))
+            });
+        }
+        let whole = DecodeLimits {
+            max_attribute_bytes: 0,
+        };
+        Decoder::default()
+            .append(&mut columns, &request, &whole)
+            .unwrap();
+        let spec = Spec::new(takt_kit::ids::block(&SystemClock), TenantId::single());
+        let mut block = takt_block::write_groups(&columns, &spec, 1).unwrap();
+        block.meta.replication_factor = 0;
+        let store = Store::open(&Settings::local(dir.to_owned()), Metrics::default()).unwrap();
+        store.put_block(&block).await.unwrap();
+        let settings = catalogue::Settings::default();
+        (
+            Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
+            Arc::new(block.meta),
+        )
+    }
+
+    async fn convert(
+        catalogue: &Catalogue,
+        meta: &Arc<Meta>,
+        format: BlockFormat,
+    ) -> Result<Rewritten, RewriteError> {
+        let within = (
+            Wanted {
+                format,
+                expires: None,
+            },
+            1,
+        );
+        replace_in_parts((catalogue, &SystemClock), meta, within, |all| all, drop).await
+    }
+
+    #[tokio::test]
+    async fn a_block_beyond_memory_becomes_several_and_damage_is_not_copied() {
+        let dir = tempfile::tempdir().unwrap();
+        let (catalogue, source) = stored(dir.path()).await;
+        convert(&catalogue, &source, BlockFormat::Vparquet4)
+            .await
+            .unwrap();
+        let mut parts = catalogue
+            .refresh(&source.tenant)
+            .await
+            .unwrap()
+            .metas
+            .clone();
+        parts.sort_by_key(|meta| !meta.takt.is_part);
+        let seen = parts
+            .iter()
+            .map(|it| (it.traces, it.replication_factor, it.takt.is_part));
+        assert_eq!(
+            seen.collect::<Vec<_>>(),
+            [true, true, true, true, false].map(|is_part| (1, 0, is_part))
+        );
+
+        let data = dir
+            .path()
+            .join(format!("{}/{}/data.parquet", source.tenant, parts[0].block));
+        let mut bytes = std::fs::read(&data).unwrap();
+        // Nothing but the checksum of the whole covers the first magic number.
+        bytes[0] ^= 1;
+        std::fs::write(data, bytes).unwrap();
+        let refused = convert(&catalogue, &parts[0], BlockFormat::Native)
+            .await
+            .unwrap_err();
+        assert!(refused.to_string().contains("other bytes"), "{refused}");
+    }
 }

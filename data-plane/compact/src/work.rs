@@ -301,7 +301,7 @@ impl<S: Source> Worker<S> {
             expires,
         };
         let done = match metas {
-            [large] if large.block.is_foreign() => {
+            [large] if large.is_foreign() => {
                 let within = (wanted, self.settings.memory_bytes);
                 replace_in_parts((catalogue, &**clock), large, within, choose, drop).await
             }
@@ -341,7 +341,7 @@ impl<S: Source> Worker<S> {
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let due = listed.metas.iter();
         let store = self.parts.catalogue.store();
-        let due = due.filter(|meta| store.owns(meta.block) && expires(meta, &limits) <= now);
+        let due = due.filter(|meta| store.owns(meta) && expires(meta, &limits) <= now);
         let due: Vec<Arc<Meta>> = due.cloned().collect();
         progress.of(due.len());
         let mut result = log::JobResult::default();
@@ -405,7 +405,9 @@ impl<S: Source> Worker<S> {
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let all = listed.metas.iter().map(|meta| meta.block);
         let all = all.chain(listed.unreadable.iter().map(|known| known.block));
-        self.parts.catalogue.store().ensure_owns(all)?;
+        self.parts
+            .catalogue
+            .removable(tenant, &all.collect::<Vec<_>>())?;
         let mut result = log::JobResult::default();
         // At least once: a tenant that is not being deleted any more keeps everything.
         for blocks in listed.metas.chunks(PURGED_AT_ONCE).chain([&[][..]]) {

@@ -58,6 +58,11 @@ impl Caches {
         self.opened.get(&block).await
     }
 
+    pub(crate) fn clear(&self) {
+        self.opened.invalidate_all();
+        self.columns.invalidate_all();
+    }
+
     pub(crate) async fn columns_at_hand(&self, key: &ColumnsKey) -> Option<Arc<SpanColumns>> {
         self.columns.get(key).await
     }

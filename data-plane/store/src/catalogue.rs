@@ -10,7 +10,7 @@
 mod stored;
 mod tenant;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -299,7 +299,7 @@ impl Catalogue {
         block: Option<&Encoded>,
         removes: Vec<BlockId>,
     ) -> Result<(), CommitError> {
-        self.store.ensure_owns(removes.iter().copied())?;
+        self.removable(tenant, &removes)?;
         match block {
             Some(block) => self.stage(block).await?,
             None => self.ensure_index(tenant).await?,
@@ -313,10 +313,30 @@ impl Catalogue {
     /// # Errors
     /// When what it replaces is Tempo's, or the store cannot be asked.
     pub async fn stage(&self, block: &Encoded) -> Result<(), Error> {
-        self.store
-            .ensure_owns(block.meta.takt.replaces.iter().copied())?;
+        self.removable(&block.meta.tenant, &block.meta.takt.replaces)?;
         self.ensure_index(&block.meta.tenant).await?;
         self.store.put_block(block).await
+    }
+
+    /// The metas of some blocks, as far as they are known.
+    ///
+    /// # Errors
+    /// When one is Tempo's, and not adopted.
+    pub fn removable(
+        &self,
+        tenant: &TenantId,
+        blocks: &[BlockId],
+    ) -> Result<Vec<Arc<Meta>>, Error> {
+        if let Some(foreign) = blocks.iter().find(|block| !self.store.owns_id(**block)) {
+            return Err(Error::Foreign(*foreign));
+        }
+        let (known, blocks) = (self.entry(tenant).blocks(), BTreeSet::from_iter(blocks));
+        let metas = known
+            .metas
+            .iter()
+            .filter(|meta| blocks.contains(&meta.block));
+        self.store.ensure_owns(metas.clone())?;
+        Ok(metas.cloned().collect())
     }
 
     /// Without an index a block would count as soon as it is stored, whatever comes of the change.
@@ -337,9 +357,7 @@ impl Catalogue {
         adds: Vec<Meta>,
         removes: Vec<BlockId>,
     ) -> Result<(), CommitError> {
-        self.store.ensure_owns(removes.iter().copied())?;
-        let mut removed = self.entry(tenant).blocks().metas.clone();
-        removed.retain(|meta| removes.contains(&meta.block));
+        let removed = self.removable(tenant, &removes)?;
         let change = Change {
             at: self.clock.now(),
             adds: adds.clone(),
@@ -365,12 +383,12 @@ impl Catalogue {
     }
 
     /// Leaves a tenant so that who goes by metas alone, as Tempo does, sees each span once: blocks that were replaced, or can never
-    /// be committed, lose theirs.
+    /// be committed, lose theirs. False if the tenant's list for Tempo was left for Tempo to make anew.
     ///
     /// # Errors
     /// When the store cannot be asked.
-    pub async fn hand_over(&self, tenant: &TenantId) -> Result<(), Error> {
-        let (entry, (_, found)) = (self.entry(tenant), self.write_index(tenant).await?);
+    pub async fn hand_over(&self, tenant: &TenantId) -> Result<bool, Error> {
+        let (entry, (index, found)) = (self.entry(tenant), self.write_index(tenant).await?);
         for block in entry.uncounted(&found) {
             let StoredMeta::Block(meta) = self.store.meta(tenant, block).await? else {
                 continue;
@@ -383,7 +401,7 @@ impl Catalogue {
                 }
             }
         }
-        Ok(())
+        Ok(self.store.owns_tenant_index(&index, &found))
     }
 
     /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
@@ -511,7 +529,7 @@ impl Catalogue {
             entry.leftovers(&found, removed, now.minus(silent), now.minus(VOIDS_KEPT))
         {
             // Who replaced one of Tempo's was allowed to.
-            if !self.store.owns(block) && !entry.has_removed(block) {
+            if !self.store.owns_id(block) && !entry.has_removed(block) {
                 continue;
             }
             if is_over {
@@ -540,7 +558,7 @@ impl Catalogue {
         self.store.put_index(tenant, &index).await?;
         entry.wrote_index();
         self.store
-            .put_tenant_index(tenant, &index.blocks, &found, now)
+            .put_tenant_index(tenant, &index, &found, now)
             .await?;
         Ok((index, found))
     }

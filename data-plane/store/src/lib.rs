@@ -275,21 +275,26 @@ impl Store {
         block: BlockId,
     ) -> Result<StoredMeta, Error> {
         let path = self.path(tenant, block, META);
-        let bytes = match self.objects.get(&path).await {
-            Ok(found) => found
-                .bytes()
-                .await
-                .map_err(|source| failed(&path, source))?,
+        let found = match self.objects.get(&path).await {
+            Ok(found) => found,
             Err(object_store::Error::NotFound { .. }) => return Ok(StoredMeta::Absent),
             Err(source) => return Err(failed(&path, source)),
         };
+        let stored = objects::modified(&found.meta);
+        let bytes = found
+            .bytes()
+            .await
+            .map_err(|source| failed(&path, source))?;
         Ok(match Meta::from_json(&bytes) {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
             // Its objects would be looked for there.
             Ok(meta) if meta.tenant != *tenant || meta.block != block => StoredMeta::Unreadable(
                 format!("its meta says that it is `{}/{}`", meta.tenant, meta.block),
             ),
-            Ok(meta) => StoredMeta::Block(Arc::new(meta)),
+            Ok(mut meta) => {
+                meta.takt.stored = meta.is_foreign().then_some(stored);
+                StoredMeta::Block(Arc::new(meta))
+            }
             Err(error) => StoredMeta::Unreadable(error.to_string()),
         })
     }

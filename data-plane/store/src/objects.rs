@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use takt_block::Meta;
 use takt_block::vparquet::tenant_index;
 use takt_model::{BlockId, TenantId, UnixNano};
 
@@ -25,6 +26,8 @@ const ATTEMPTS: u32 = 3;
 pub(crate) struct Names {
     /// Those with a `meta.json`.
     pub(crate) blocks: BTreeSet<BlockId>,
+    /// When that was stored.
+    pub(crate) metas: BTreeMap<BlockId, UnixNano>,
     /// Those with anything, and when that was written last.
     pub(crate) objects: BTreeMap<BlockId, UnixNano>,
     /// The objects of each that a native block does not have.
@@ -208,6 +211,12 @@ fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
 }
 
 impl Names {
+    /// Whether a foreign block was written anew since its meta was read. Some stores tell no more than the second.
+    pub(crate) fn outdates(&self, meta: &Meta) -> bool {
+        let both = meta.takt.stored.zip(self.metas.get(&meta.block));
+        both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
+    }
+
     /// Whether a Tempo may be at work here, of whose merges no change tells.
     pub(crate) fn is_shared(&self) -> bool {
         self.has_tenant_index || self.objects.keys().any(|block| block.is_foreign())
@@ -219,9 +228,7 @@ impl Names {
         };
         let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let modified = object.last_modified.timestamp_nanos_opt();
-        let modified = modified.and_then(|nanos| u64::try_from(nanos).ok());
-        let modified = UnixNano(modified.unwrap_or(0));
+        let modified = modified(object);
         match parts[..] {
             [OURS, INDEX] => self.index = Some(version(object)),
             [OURS, CHANGES, number] => {
@@ -236,7 +243,10 @@ impl Names {
                 let newest = self.objects.entry(block).or_insert(modified);
                 *newest = modified.max(*newest);
                 match name {
-                    META => _ = self.blocks.insert(block),
+                    META => {
+                        self.blocks.insert(block);
+                        self.metas.insert(block, modified);
+                    }
                     DATA | crate::INDEX => {}
                     _ => self.others.entry(block).or_default().push(name.to_owned()),
                 }
@@ -248,6 +258,15 @@ impl Names {
             _ => {}
         }
     }
+}
+
+pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
+    let nanos = object.last_modified.timestamp_nanos_opt();
+    UnixNano(
+        nanos
+            .and_then(|nanos| u64::try_from(nanos).ok())
+            .unwrap_or(0),
+    )
 }
 
 /// What tells an object from the one that it replaced.

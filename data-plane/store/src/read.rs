@@ -59,7 +59,7 @@ impl Store {
     /// # Errors
     /// When they cannot be read.
     pub async fn spans(&self, meta: &Meta) -> Result<SpanColumns, Error> {
-        let opened = self.open_block(meta, &SharedCaches::default()).await?;
+        let opened = self.opened_whole(meta).await?;
         let first = self.group(&opened, 0).await?;
         let mut all = Arc::unwrap_or_clone(first);
         for group in 1..opened.groups() {
@@ -105,8 +105,28 @@ impl Store {
     /// When they cannot be read or are damaged.
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
         // Mostly it is not needed, and then not allocated.
-        let read = async { Box::pin(self.open_block(meta, &self.shared)).await };
-        self.caches.opened(meta.block, read).await
+        let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
+        let opened = self.caches.opened(meta.block, read()).await?;
+        if opened.meta().takt.stored >= meta.takt.stored {
+            return Ok(opened);
+        }
+        // Tempo has written it anew, which it does only after a crash.
+        self.caches.clear();
+        self.caches.opened(meta.block, read()).await
+    }
+
+    /// The same for who is about to copy all spans, past what is kept for questions. The pages that Takt writes in Tempo's formats have no
+    /// checksums, so the whole is checked first.
+    ///
+    /// # Errors
+    /// As [`opened`](Self::opened).
+    pub async fn opened_whole(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
+        let is_unchecked = meta.block_format() != BlockFormat::Native && meta.takt.crc.is_some();
+        if is_unchecked && self.crc(meta).await? != meta.takt.crc {
+            let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
+            return Err(Error::Block { block, source });
+        }
+        self.open_block(meta, &SharedCaches::default()).await
     }
 
     async fn open_block(&self, meta: &Meta, shared: &SharedCaches) -> Result<Arc<Reader>, Error> {

@@ -9,6 +9,7 @@ use takt_block::vparquet::{Footer, bloom, tenant_index};
 use takt_block::{Encoded, Fetched, Meta, Reader};
 use takt_model::{BlockFormat, BlockId, TenantId, TraceId, UnixNano};
 
+use crate::catalogue::Index;
 use crate::objects::Names;
 use crate::shared::{Key, Role};
 use crate::{Error, META, Store, failed};
@@ -27,15 +28,23 @@ impl Store {
 
     /// Whether a block may be replaced and deleted.
     #[must_use]
-    pub fn owns(&self, block: BlockId) -> bool {
+    pub fn owns(&self, meta: &Meta) -> bool {
+        self.adopts || !meta.is_foreign()
+    }
+
+    /// The same where there is no meta to tell.
+    pub(crate) fn owns_id(&self, block: BlockId) -> bool {
         self.adopts || !block.is_foreign()
     }
 
     /// # Errors
     /// When one of the blocks may not be replaced or deleted.
-    pub fn ensure_owns(&self, blocks: impl IntoIterator<Item = BlockId>) -> Result<(), Error> {
-        let foreign = blocks.into_iter().find(|block| !self.owns(*block));
-        foreign.map_or(Ok(()), |block| Err(Error::Foreign(block)))
+    pub fn ensure_owns<'a>(
+        &self,
+        metas: impl IntoIterator<Item = &'a Arc<Meta>>,
+    ) -> Result<(), Error> {
+        let foreign = metas.into_iter().find(|meta| !self.owns(meta));
+        foreign.map_or(Ok(()), |meta| Err(Error::Foreign(meta.block)))
     }
 
     /// Whether a block may hold a trace; false is certain. Where its meta does not tell, its bloom filter does.
@@ -46,19 +55,34 @@ impl Store {
         if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_hold(trace));
         }
-        if let Some(opened) = self.caches.opened_at_hand(meta.block).await {
+        let at_hand = self.caches.opened_at_hand(meta.block).await;
+        if let Some(opened) = at_hand.filter(|it| it.meta().takt.stored >= meta.takt.stored) {
             return Ok(opened.find(trace).is_some());
         }
         let name = bloom_name(bloom::shard(trace, bloom::shards(meta)));
         let key = Key::new(Role::Index, meta, &[name.as_bytes()]);
         let (object, missed) = self
-            .part(&self.shared, key, self.object(meta, &name))
+            .part(&self.shared, key, self.bloom(meta, &name))
             .await?;
-        let may = bloom::may_hold(&object, trace).map_err(damaged(meta))?;
+        // Without a filter the block itself tells; `verify` names the damage.
+        let Ok(may) = bloom::may_hold(&object, trace) else {
+            return Ok(true);
+        };
         if let Some(key) = missed {
             self.shared.put(key, || object);
         }
         Ok(may)
+    }
+
+    /// Empty if it is missing.
+    async fn bloom(&self, meta: &Meta, name: &str) -> Result<Bytes, Error> {
+        match self.object(meta, name).await {
+            Err(Error::Object {
+                source: object_store::Error::NotFound { .. },
+                ..
+            }) => Ok(Bytes::new()),
+            object => object,
+        }
     }
 
     /// Whether Tempo's block builder may still write a block anew.
@@ -67,7 +91,7 @@ impl Store {
     /// When the store does not say.
     pub async fn is_provisional(&self, meta: &Meta) -> Result<bool, Error> {
         let flag = self.path(&meta.tenant, meta.block, NO_COMPACT);
-        Ok(meta.block.is_foreign() && self.has(&flag).await?)
+        Ok(meta.is_foreign() && self.has(&flag).await?)
     }
 
     pub(crate) async fn open_vparquet(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
@@ -96,13 +120,7 @@ impl Store {
         let shard = |trace: &TraceId| bloom::shard(*trace, bloom::shards(meta));
         traces.sort_by_cached_key(shard);
         for traces in traces.chunk_by(|one, next| shard(one) == shard(next)) {
-            let object = match self.object(meta, &bloom_name(shard(&traces[0]))).await {
-                Err(Error::Object {
-                    source: object_store::Error::NotFound { .. },
-                    ..
-                }) => Bytes::new(),
-                object => object?,
-            };
+            let object = self.bloom(meta, &bloom_name(shard(&traces[0]))).await?;
             let is_there = |trace: &TraceId| matches!(bloom::may_hold(&object, *trace), Ok(true));
             if !traces.iter().all(is_there) {
                 return Err(damaged(meta)(takt_block::Error::Bloom));
@@ -156,20 +174,28 @@ impl Store {
         self.delete(&path(META)).await
     }
 
-    /// Lists the blocks that Tempo can read, unless the list is a Tempo's own.
+    /// Whether the list of blocks for Tempo is Takt's to write: it is not while a block is Tempo's own, or one that Takt cannot list.
+    pub(crate) fn owns_tenant_index(&self, index: &Index, found: &Names) -> bool {
+        let is_own = |block: &BlockId| self.owns_id(*block) || index.removed.contains_key(block);
+        found.objects.keys().all(is_own)
+            && index.blocks.iter().all(|meta| self.owns(meta))
+            && !index.unreadable.keys().any(|block| block.is_foreign())
+    }
+
+    /// Lists the blocks that Tempo can read.
     pub(crate) async fn put_tenant_index(
         &self,
         tenant: &TenantId,
-        blocks: &[Meta],
+        index: &Index,
         found: &Names,
         now: UnixNano,
     ) -> Result<(), Error> {
-        let blocks = blocks
+        let blocks = index
+            .blocks
             .iter()
             .filter(|meta| meta.block_format() != BlockFormat::Native);
         let blocks: Vec<&Meta> = blocks.collect();
-        let is_own = found.objects.keys().all(|block| self.owns(*block));
-        if !is_own || blocks.is_empty() && !found.has_tenant_index {
+        if blocks.is_empty() && !found.has_tenant_index || !self.owns_tenant_index(index, found) {
             return Ok(());
         }
         for (name, bytes) in tenant_index::NAMES
@@ -191,7 +217,7 @@ impl Store {
         let all = objects.len();
         objects.retain(|object| {
             let block = first(object).and_then(|name| name.parse().ok());
-            block.is_none_or(|block| self.owns(block))
+            block.is_none_or(|block| self.owns_id(block))
         });
         if objects.len() < all {
             objects.retain(|object| {

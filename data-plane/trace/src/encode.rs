@@ -10,7 +10,7 @@ use crate::columns::SpanColumns;
 use crate::wire::{put_bytes, put_fixed32, put_fixed64, put_message, put_number};
 
 pub use attributes::{Attributes, Cell};
-pub use json::{trace_json, value_json};
+pub use json::{otlp_json, trace_json, value_json};
 pub use otlp_json::{JsonError, from_otlp_json, value_from_json};
 
 /// Encodes rows as OTLP `TracesData` (the same bytes as an `ExportTraceServiceRequest`), grouped by

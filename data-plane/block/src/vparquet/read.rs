@@ -78,12 +78,37 @@ impl Footer {
             number.ok_or_else(|| Error::Schema(expected.path().string(), meta.format.clone()))
         });
         let numbers = numbers.collect::<Result<_, _>>()?;
-        Ok(Self {
+        let footer = Self {
             meta,
             schema,
             parquet,
             numbers,
-        })
+        };
+        footer
+            .unexplained()
+            .map_or(Ok(footer), |column| Err(Error::Dedicated(column)))
+    }
+
+    /// A dedicated column that has values, and no key in the meta.
+    fn unexplained(&self) -> Option<String> {
+        let known = Needs::of(&Projection::All).leaves(&self.schema);
+        let known: Vec<usize> = known.iter().map(|leaf| self.numbers[leaf.0]).collect();
+        let mut columns = self
+            .parquet
+            .row_groups()
+            .iter()
+            .flat_map(|group| group.columns().iter().enumerate());
+        let (_, column) = columns.find(|(number, column)| {
+            let nulls = column.statistics().and_then(|it| it.null_count_opt());
+            !known.contains(number)
+                && column
+                    .column_path()
+                    .parts()
+                    .iter()
+                    .any(|part| part == "DedicatedAttributes")
+                && nulls.is_some_and(|nulls| nulls < column.num_values().unsigned_abs())
+        })?;
+        Some(column.column_path().string())
     }
 
     /// The bytes that [`Footer::open`] needs: what is known of each trace, and where the pages are.

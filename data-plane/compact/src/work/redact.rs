@@ -121,7 +121,7 @@ impl<S: Source> Worker<S> {
                 return self.leave_nothing(tenant, began, result).await;
             }
             let store = self.parts.catalogue.store();
-            store.ensure_owns(holders.iter().map(|meta| meta.block))?;
+            store.ensure_owns(&holders)?;
             progress.of(holders.len());
             for meta in holders {
                 let gone = Arc::clone(traces);

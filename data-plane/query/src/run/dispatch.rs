@@ -36,7 +36,8 @@ pub(crate) struct Dispatch {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Key {
     question: String,
-    block: BlockId,
+    /// With its size: Tempo may write one anew.
+    block: (BlockId, u64),
     groups: (usize, usize),
     skip: Arc<Vec<crate::trace_index::Number>>,
 }
@@ -297,7 +298,7 @@ fn key(job: &Job) -> Option<Key> {
     }?;
     Some(Key {
         question,
-        block: job.meta.block,
+        block: (job.meta.block, job.meta.size),
         groups: (job.groups.start, job.groups.end),
         skip: Arc::clone(&job.skip),
     })

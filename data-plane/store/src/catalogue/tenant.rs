@@ -356,6 +356,7 @@ impl Entry {
         }
         let read = |block: BlockId| {
             let known = match (metas.get(&block), unreadable.get(&block)) {
+                (Some(meta), _) if names.outdates(meta) => None,
                 (Some(meta), _) => Some(StoredMeta::Block(Arc::clone(meta))),
                 (_, Some(reason)) => Some(StoredMeta::Unreadable(reason.clone())),
                 (None, None) => voids.contains(&block).then_some(StoredMeta::Void),
@@ -376,7 +377,8 @@ impl Entry {
         };
         let mut newer = names.blocks.clone();
         if let Some((_, index)) = &index {
-            let indexed = index.blocks.iter().map(|meta| &meta.block);
+            let indexed = index.blocks.iter().filter(|meta| !names.outdates(meta));
+            let indexed = indexed.map(|meta| &meta.block);
             indexed.chain(index.removed.keys()).for_each(|block| {
                 newer.remove(block);
             });
@@ -471,6 +473,10 @@ impl Entry {
             // Of the others nothing is left to be deleted.
             state.removed.retain(|block, _| !all.has_nothing(*block));
             let names = all.names;
+            if names.is_shared() {
+                // Also those that a change has added.
+                state.metas.retain(|block, _| !all.has_no_meta(*block));
+            }
             state.compacted = names.is_shared().then(|| names.compacted.clone());
         }
         state.keep_own(before.own, began, all.is_some());

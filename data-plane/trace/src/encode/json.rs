@@ -14,9 +14,27 @@ use crate::wire::{Field, Fields, MAX_DEPTH, Malformed};
 /// # Errors
 /// When the bytes are no such message, or values nest deeper than the decoder takes.
 pub fn trace_json(proto: &[u8]) -> Result<String, Malformed> {
+    traces(proto, Dialect::Tempo)
+}
+
+/// The same as OTLP/JSON, which has ids in hex and enums by number.
+///
+/// # Errors
+/// As [`trace_json`].
+pub fn otlp_json(proto: &[u8]) -> Result<String, Malformed> {
+    traces(proto, Dialect::Otlp)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Dialect {
+    Tempo,
+    Otlp,
+}
+
+fn traces(proto: &[u8], dialect: Dialect) -> Result<String, Malformed> {
     let mut out = String::with_capacity(proto.len() * 2);
     // A value that nests to the limit has one more value within.
-    message(&mut out, proto, &TRACES, MAX_DEPTH + 1)?;
+    message(&mut out, proto, &TRACES, MAX_DEPTH + 1, dialect)?;
     Ok(out)
 }
 
@@ -36,6 +54,7 @@ fn message(
     bytes: &[u8],
     schema: &Message,
     depth: usize,
+    dialect: Dialect,
 ) -> Result<(), Malformed> {
     if std::ptr::eq(schema, &ANY_VALUE) {
         return any_value(out, bytes, depth);
@@ -61,7 +80,7 @@ fn message(
                 out.push('[');
                 many = true;
             }
-            single(out, field, value, depth)?;
+            single(out, field, value, depth, dialect)?;
         }
         if many {
             out.push(']');
@@ -70,7 +89,7 @@ fn message(
             && says_something(field, value)
         {
             name(out, &mut first, field.name);
-            single(out, field, value, depth)?;
+            single(out, field, value, depth, dialect)?;
         }
     }
     out.push('}');
@@ -98,7 +117,8 @@ fn any_value(out: &mut String, bytes: &[u8], depth: usize) -> Result<(), Malform
     out.push('{');
     if let Some((field, value)) = last {
         name(out, &mut true, field.name);
-        single(out, field, value, depth)?;
+        // Values have neither ids nor enums.
+        single(out, field, value, depth, Dialect::Tempo)?;
     }
     out.push('}');
     Ok(())
@@ -109,10 +129,20 @@ fn single(
     field: &FieldSpec,
     value: Field<'_>,
     depth: usize,
+    dialect: Dialect,
 ) -> Result<(), Malformed> {
     let number = field.number;
     match field.form {
         Form::Text => text(out, &String::from_utf8_lossy(value.bytes(number)?)),
+        Form::Id if dialect == Dialect::Otlp => {
+            out.push('"');
+            value
+                .bytes(number)?
+                .iter()
+                .for_each(|byte| show(out, format_args!("{byte:02x}")));
+            out.push('"');
+        }
+        Form::Enum(_) if dialect == Dialect::Otlp => show(out, value.varint(number)?),
         Form::Id | Form::Bytes => base64(out, value.bytes(number)?),
         Form::Fixed32 => show(out, value.fixed32(number)?),
         Form::Uint32 => show(out, value.varint(number)?),
@@ -130,7 +160,7 @@ fn single(
                 None => show(out, value),
             }
         }
-        Form::Message(schema) => message(out, value.bytes(number)?, schema, depth)?,
+        Form::Message(schema) => message(out, value.bytes(number)?, schema, depth, dialect)?,
     }
     Ok(())
 }
