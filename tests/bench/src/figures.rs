@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use takt_testkit::{Corpus, Replay, spans_by_trace};
 use tokio::time::Instant;
 
-/// What takes so many times as much as it did is named. Runs of one binary differ by less.
+/// What takes so many times as much as it did is named. On shared cores, chance does that too.
 const SLOWER: f64 = 1.3;
 
 /// One row.
