@@ -173,9 +173,9 @@ fuzz: ## FUZZ_SECONDS of mutated input for each reader of foreign bytes
 	cargo build --locked --workspace --bin takt-fuzz $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-fuzz --seconds $(FUZZ_SECONDS) $(if $(SEED),--seed $(SEED))
 
-worst-request: ## what requests cost the server for their length: the known ones, then FUZZ_SECONDS of looking for worse ones
+worst-request: $(KAFKA) ## what requests cost the server for their length: the known ones, then FUZZ_SECONDS of looking for worse ones
 	cargo build --locked --profile quick --workspace --bin takt --bin takt-fuzz
-	$(CARGO_TARGET_DIR)/quick/takt-fuzz --seconds $(FUZZ_SECONDS) --worst-request $(CARGO_TARGET_DIR)/quick/takt
+	$(CARGO_TARGET_DIR)/quick/takt-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(CARGO_TARGET_DIR)/quick/takt
 
 differential: ## CASES of random queries, each answered by the engine and by the slow evaluator; SEED is the first
 	cargo build --locked --release --workspace --example differential

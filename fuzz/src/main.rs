@@ -36,8 +36,11 @@ struct Arguments {
     golden: PathBuf,
     /// Instead of all that: send this server binary requests that take more than they weigh, those that are
     /// known and then others for so many seconds, and print what each costs.
-    #[arg(long)]
+    #[arg(long, requires = "kafka")]
     worst_request: Option<PathBuf>,
+    /// For that, the jars of a broker.
+    #[arg(long)]
+    kafka: Option<PathBuf>,
     /// Where inputs go that broke something.
     #[arg(long, default_value = "fuzz/failures")]
     failures: PathBuf,
@@ -48,8 +51,8 @@ fn main() -> anyhow::Result<()> {
     let seed = arguments.seed;
     println!("seed {seed}");
     let time = Duration::from_secs(arguments.seconds);
-    if let Some(takt) = &arguments.worst_request {
-        return worst::run(takt, seed, time);
+    if let (Some(takt), Some(kafka)) = (&arguments.worst_request, &arguments.kafka) {
+        return worst::run(takt, kafka, seed, time);
     }
     let mut targets = targets::all(&arguments.golden)?;
     if let Some(wanted) = &arguments.target {

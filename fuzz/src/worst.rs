@@ -7,20 +7,19 @@
 
 mod others;
 mod shape;
+mod way;
 
 use std::fmt::Display;
-use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use takt_testkit::{Server, eventually, free_ports};
+use takt_testkit::{Broker, Server, eventually, free_ports};
 use tokio::time::Instant;
 
 use crate::mutate::Random;
 use shape::Shape;
+use way::{Load, Request, Way};
 
 /// Defaults of `receivers.otlp`, which these requests fill.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -36,10 +35,7 @@ ingest: { max_block_age: 1s, trace_idle: 1s }
 overrides: { defaults: { ingestion: { rate_limit_bytes: 100GB, burst_size_bytes: 100GB } } }
 ";
 
-const OTLP: &str = "/v1/traces";
-
-/// A path and a content type.
-type Page = (&'static str, &'static str);
+const PATIENCE: Duration = Duration::from_secs(120);
 
 const MARK: &str = "00000000000000000000000000c0ffee";
 
@@ -58,15 +54,22 @@ impl Cost {
     }
 }
 
-/// Prints a table of what requests cost this server binary.
+/// Prints a table of what requests cost this server binary. `kafka` has the jars of a broker.
 ///
 /// # Errors
 /// When the server cannot be run, or a request takes more than any may.
-pub(crate) fn run(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
-    tokio::runtime::Runtime::new()?.block_on(look(takt, seed, search))
+pub(crate) fn run(takt: &Path, kafka: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let dir = tempfile::tempdir()?;
+        let brokers = Broker::start(kafka, dir.path(), 1, "auto.create.topics.enable=true").await?;
+        look((takt, &brokers[0]), seed, search).await
+    })
 }
 
-async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
+/// The server's binary, and a broker beside it.
+type Setup<'a> = (&'a Path, &'a Broker);
+
+async fn look(setup: Setup<'_>, seed: u64, search: Duration) -> anyhow::Result<()> {
     println!("| request | packed | memory / `max_decompressed_bytes` | CPU seconds | answer |");
     println!("|---|---:|---:|---:|---|");
     let mut worst: Option<(f64, Shape)> = None;
@@ -74,7 +77,7 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
     let mut known = shape::known().into_iter();
     let (mut searching, mut all_are_within) = (None, true);
     for other in others::all() {
-        let cost = tell(takt, &other.name, other.page, &|length| {
+        let cost = tell(setup, &other.name, other.way, &|length| {
             other.request(length)
         })
         .await?;
@@ -87,8 +90,12 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
             (None, Some((_, worst))) if random.below(2) == 0 => worst.varied(&mut random),
             (None, _) => Shape::by_chance(&mut random),
         };
-        let page = (OTLP, shape.form().content_type());
-        let cost = tell(takt, &shape, page, &|length| shape.request(length)).await?;
+        let (kind, request) = (shape.form().content_type(), |length| shape.request(length));
+        let cost = tell(setup, &shape, Way::Otlp(kind), &request).await?;
+        if searching.is_none() && kind == "application/x-protobuf" {
+            let name = format!("{shape}, over gRPC");
+            all_are_within &= tell(setup, &name, Way::OtlpGrpc, &request).await?.score() < 1.0;
+        }
         if worst
             .as_ref()
             .is_none_or(|(score, _)| cost.score() > *score)
@@ -108,71 +115,43 @@ async fn look(takt: &Path, seed: u64, search: Duration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prints the line of one request, which is made of a length.
+/// Prints the line of one request.
 async fn tell(
-    takt: &Path,
+    setup: Setup<'_>,
     name: &dyn Display,
-    page: Page,
-    request: &dyn Fn(usize) -> Vec<u8>,
+    way: Way,
+    request: Request<'_>,
 ) -> anyhow::Result<Cost> {
-    let packed = pack(request)?;
-    let cost = cost(takt, page, &packed).await?;
+    let load = way.load(request)?;
+    let cost = cost(setup, way, &load).await?;
     let (
+        packed,
         Cost {
             memory,
             seconds,
             answer,
         },
-        packed,
-    ) = (&cost, packed.len() >> 10);
+    ) = (load.body.len() >> 10, &cost);
     println!("| {name} | {packed} KiB | {memory:.2} | {seconds:.2} | {answer} |");
     Ok(cost)
 }
 
-/// As long as it may be, packed and unpacked.
-fn pack(request: &dyn Fn(usize) -> Vec<u8>) -> anyhow::Result<Vec<u8>> {
-    let mut length = MAX_DECOMPRESSED_BYTES;
-    loop {
-        let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
-        packer.write_all(&request(length))?;
-        let packed = packer.finish()?;
-        if packed.len() <= MAX_REQUEST_BYTES {
-            return Ok(packed);
-        }
-        length = length / 100 * (MAX_REQUEST_BYTES * 95 / packed.len());
-    }
-}
-
-async fn cost(takt: &Path, (path, content_type): Page, packed: &[u8]) -> anyhow::Result<Cost> {
+async fn cost((takt, broker): Setup<'_>, way: Way, load: &Load) -> anyhow::Result<Cost> {
     let dir = tempfile::tempdir()?;
-    let (mut server, [jaeger, zipkin]) = (Server::prepare(takt, dir.path(), "")?, free_ports()?);
-    server.receivers = format!(
-        ", jaeger: {{ thrift_http: {{ endpoint: 127.0.0.1:{jaeger} }} }}, zipkin: {{ endpoint: 127.0.0.1:{zipkin} }}"
-    );
+    let (mut server, [port]) = (Server::prepare(takt, dir.path(), "")?, free_ports()?);
+    server.receivers = way.receivers(port, broker);
     server.configure(CONFIG)?;
     server.run().await?;
-    let base = match path {
-        OTLP => server.otlp_http(),
-        others::JAEGER => format!("http://127.0.0.1:{jaeger}"),
-        _ => format!("http://127.0.0.1:{zipkin}"),
-    };
     let url = format!("{}/v1/traces", server.otlp_http());
     let http = reqwest::Client::new();
     let before = server.usage()?;
-    let answer = http
-        .post(base + path)
-        .header("content-type", content_type)
-        .header("content-encoding", "gzip")
-        .body(packed.to_vec())
-        .send()
-        .await?;
-    let answer = answer.status().as_u16().to_string();
+    let answer = way.send(load, (&server, port), broker).await?;
     // The journal is read in order: once this can be found, so can everything before it.
     let mark = format!(
         r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"traceId":"{MARK}","spanId":"{}"}}]}}]}}]}}"#,
         &MARK[16..]
     );
-    eventually(Duration::from_secs(120), || async {
+    eventually(PATIENCE, || async {
         let marked = http
             .post(&url)
             .header("content-type", "application/json")
@@ -183,7 +162,7 @@ async fn cost(takt: &Path, (path, content_type): Page, packed: &[u8]) -> anyhow:
         Ok(())
     })
     .await?;
-    eventually(Duration::from_secs(120), || async {
+    eventually(PATIENCE, || async {
         ensure!(
             !server.client().span_ids(MARK).await?.is_empty(),
             "the mark is not found"
@@ -192,7 +171,7 @@ async fn cost(takt: &Path, (path, content_type): Page, packed: &[u8]) -> anyhow:
     })
     .await?;
     let seconds = server.usage()?.cpu_seconds - before.cpu_seconds;
-    eventually(Duration::from_secs(120), || async {
+    eventually(PATIENCE, || async {
         let metrics = server.client().get("/metrics").await?;
         let is_stored = metrics.text().contains("takt_live_spans 0");
         ensure!(is_stored, "its spans are not stored");

@@ -41,7 +41,6 @@ const REASONS: &[Reason] = &[
     // Spans on their way in.
     (NotBuilt, "distributor.receivers.opencensus", "send OTLP, or put a Collector between"),
     (NotNeeded, "distributor.receivers.*.include_metadata", "headers are always read"),
-    (NotBuilt, "distributor.receivers.*.traces_url_path", "OTLP is served at `/v1/traces`"),
     (NotBuilt, "distributor.receivers.jaeger.remote_sampling", "head policies take its place, see docs/sampling.md"),
     (Differs, "distributor.receivers.kafka.group_id ingest.kafka.consumer_group*", "Takt reads in groups of its own, so that it takes no messages from Tempo"),
     (NotNeeded, "distributor.receivers.kafka.protocol_version", "it is agreed with the brokers"),
@@ -59,7 +58,8 @@ const REASONS: &[Reason] = &[
 
     // Blocks.
     (NotNeeded, "storage.trace.wal", "the journal is in `data_dir`"),
-    (NotNeeded, "storage.trace.block *parquet_dedicated_columns", "blocks are not tuned; their format is chosen for each tenant, by `block_format`"),
+    (NotBuilt, "*parquet_dedicated_columns", "in Takt's own format every frequent attribute has a column; Tempo's formats are read with any dedicated columns, and written with the default ones"),
+    (NotNeeded, "storage.trace.block", "blocks are not tuned; their format is chosen for each tenant, by `block_format`"),
     (NotNeeded, "storage.trace.pool storage.trace.search", "reads are bounded by `query.concurrent_blocks` and `query.max_memory`"),
     (NotNeeded, "storage.trace.blocklist_poll_* storage.trace.empty_tenant_deletion_*", "it tunes Tempo's list of blocks"),
     (ToDo, "storage.trace.s3.sse", "Takt does not ask for encryption: make it the default of the bucket before the first span is written; keys of your own (SSE-C) are not built"),

@@ -46,6 +46,26 @@ fn five_kinds_of_configuration_become_these() {
 }
 
 #[test]
+fn blocks_that_takt_cannot_read_are_something_to_do() {
+    for (version, is_read) in [("vParquet3", false), ("vParquet4", true)] {
+        let tempo = format!("storage: {{ trace: {{ block: {{ version: {version} }} }} }}");
+        let remarks = translated(&tempo, true).remarks.text("tempo.yaml");
+        assert_eq!(
+            remarks.contains("to do: Takt reads vParquet4"),
+            !is_read,
+            "{remarks}"
+        );
+    }
+}
+
+#[test]
+fn the_path_for_spans_stays() {
+    let tempo =
+        "distributor: { receivers: { otlp: { protocols: { http: { traces_url_path: /in } } } } }";
+    assert_eq!(field(tempo, "receivers.otlp.http.traces_url_path"), "/in");
+}
+
+#[test]
 fn they_pass_the_check_with_their_variables_set() {
     let variable = |name: &str| match name {
         "POD_IP" => Some("10.0.0.9".to_owned()),

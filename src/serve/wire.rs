@@ -277,6 +277,8 @@ pub(super) fn receive(settings: &Settings) -> takt_receive::Settings {
         max_decompressed_bytes: receivers.max_decompressed_bytes.as_usize(),
         read_timeout: receivers.read_timeout,
         cors: receivers.cors.as_ref().map(cors::for_senders),
+        traces_path: receivers.traces_path.clone(),
+        sender_keys: receivers.sender_keys.clone(),
         parse_string_tags: receivers.inlets.parse_string_tags,
         ..takt_receive::Settings::default()
     }

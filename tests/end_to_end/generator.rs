@@ -1,5 +1,7 @@
 //! Metrics from spans in a real Prometheus: each span counts once, in one process, in a cluster, and over Kafka.
 
+mod beside_tempo;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -26,6 +28,9 @@ const SOON: Duration = Duration::from_secs(60);
 const KILLS: usize = 25;
 const CALLS: &str = "sum(last_over_time(traces_spanmetrics_calls_total[1h]))";
 const RESETS: &str = "sum(resets(traces_spanmetrics_calls_total[1h]))";
+/// What the alerts and dashboards of Tempo's mixin ask about a generator.
+const OF_THE_MIXIN: &str = "active_processors_update_failed_total bytes_received_total processor_service_graphs_dropped_spans
+    registry_active_series registry_collections_failed_total spans_discarded_total spans_received_total";
 
 /// The corpus as if it had just happened.
 struct Traffic {
@@ -266,6 +271,17 @@ async fn leads_to_traces_and_is_well_formed(prometheus: &Prometheus, server: &Se
     prometheus
         .check(page.as_bytes())
         .expect("promtool has nothing against it");
+    let own = server
+        .client()
+        .get("/metrics")
+        .await
+        .expect("an answer")
+        .text();
+    for name in OF_THE_MIXIN.split_whitespace() {
+        let name = format!("tempo_metrics_generator_{name}");
+        let mut names = own.lines().filter_map(|line| line.split(['{', ' ']).next());
+        assert!(names.any(|it| it == name), "{name} is not in\n{own}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,3 +9,15 @@ pub struct Stamp {
     /// Whether another value is replaced. If not, its spans are refused.
     pub overwrites: bool,
 }
+
+impl Stamp {
+    /// One value, whatever was sent.
+    #[must_use]
+    pub fn fixed(key: &str, value: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            values: vec![value.to_owned()],
+            overwrites: true,
+        }
+    }
+}

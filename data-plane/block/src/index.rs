@@ -2,6 +2,7 @@
 //!
 //! The layout is described byte by byte in `docs/block-format.md`; this file and its children are that page in code.
 
+pub(crate) mod aggregates;
 pub(crate) mod catalogue;
 pub(crate) mod groups;
 pub(crate) mod tables;
@@ -40,6 +41,8 @@ named! {
         Values = 6 => "values",
         /// Not in blocks of early days.
         Ends = 7 => "ends",
+        /// Likewise.
+        Aggregates = 8 => "aggregates",
     }
 }
 
@@ -54,7 +57,7 @@ pub(crate) struct Header {
 }
 
 /// Joins sections, given in the order of [`Section::ALL`], to an index.
-pub(crate) fn seal(header: &Header, sections: [Vec<u8>; 7]) -> Result<Bytes, Error> {
+pub(crate) fn seal(header: &Header, sections: [Vec<u8>; 8]) -> Result<Bytes, Error> {
     let too_large = |_| Error::TooLarge("an index section does not compress");
     let stored = sections
         .iter()
@@ -67,7 +70,7 @@ pub(crate) fn seal(header: &Header, sections: [Vec<u8>; 7]) -> Result<Bytes, Err
     out.raw(&header.data_size.to_le_bytes());
     out.raw(&header.tail_size.to_le_bytes());
     out.raw(&header.tail_crc.to_le_bytes());
-    out.raw(&7_u32.to_le_bytes());
+    out.raw(&8_u32.to_le_bytes());
     for ((section, raw), stored) in Section::ALL.iter().zip(&sections).zip(&stored) {
         out.raw(&(*section as u32).to_le_bytes());
         out.raw(&(stored.len() as u64).to_le_bytes());
@@ -228,7 +231,7 @@ mod tests {
             tail_size: 0,
             tail_crc: 0,
         };
-        let mut sections: [Vec<u8>; 7] = Default::default();
+        let mut sections: [Vec<u8>; 8] = Default::default();
         sections[Section::Values as usize - 1] = section;
         seal(&header, sections).unwrap()
     }

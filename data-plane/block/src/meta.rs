@@ -181,6 +181,9 @@ pub struct Native {
     /// Whether it has only some of the spans of what it replaces, and a later block the last.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
+    /// Whether its index has aggregates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_aggregated: bool,
     /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
     pub expires: Option<UnixNano>,

@@ -14,10 +14,11 @@ use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
 use takt_trace::SpanColumns;
+use takt_trace::aggregates::Aggregates;
 
 use crate::index::catalogue::{Catalogue, Coding, Scope, keys_of};
 use crate::index::groups::{self, Group, Seal};
-use crate::index::{self, Header, tables, traces, values};
+use crate::index::{self, Header, aggregates, tables, traces, values};
 use crate::layout::Layout;
 use crate::meta::{Meta, Native, Spec, format_name, version};
 use crate::{Decisions, Error, TraceFilter, pages};
@@ -79,6 +80,7 @@ pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Resu
         tail_crc: crc32fast::hash(&data[place(tail)..]),
     };
     let groups = describe(&columns, &cuts, &footer, tail, &data, &present)?;
+    let counted = Aggregates::of(&columns, columns.len() / aggregates::SPANS_OF_A_CELL);
     let index = index::seal(
         &header,
         [
@@ -89,10 +91,12 @@ pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Resu
             catalogue.put(),
             values::put(&columns, &catalogue, &rows),
             tables::put_ends(&columns.ends_before),
+            counted.as_ref().map(aggregates::put).unwrap_or_default(),
         ],
     )?;
     let mut meta = Meta::of(&columns, spec, &data, &index, groups.len())?;
     meta.takt.tail_size = header.tail_size;
+    meta.takt.is_aggregated = counted.is_some();
     let blooms = Vec::new();
     Ok(Encoded {
         meta,
@@ -305,6 +309,7 @@ impl Meta {
                 strays,
                 replaces: spec.replaces.clone(),
                 is_part: false,
+                is_aggregated: false,
                 stored: None,
                 expires: spec.expires,
                 decisions: Decisions::of(columns, &filter),

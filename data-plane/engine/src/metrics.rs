@@ -11,6 +11,7 @@
 //! short arrays; one loop adds them up by place. Labels are made once per group, at the end.
 
 mod accumulate;
+mod aggregated;
 mod batch;
 mod cells;
 mod codes;
@@ -37,6 +38,7 @@ mod touched;
 pub(crate) mod weight;
 
 pub use accumulate::accumulate;
+pub use aggregated::accumulate_aggregates;
 pub use confidence::Bound;
 pub use evaluate::evaluate;
 pub use interval::Interval;

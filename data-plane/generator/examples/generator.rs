@@ -39,12 +39,14 @@ fn main() -> Result<ExitCode> {
         "{bytes:.0} bytes a series (mark {SERIES_BYTES}): resident memory, of {series} series"
     );
     for (processors, mark) in [("span-metrics", 1.0), ("span-metrics,service-graphs", 1.5)] {
-        let (spans, each) = time(&corpus, &view(processors)?);
+        let (spans, each) = time(&corpus, &view(processors, "")?);
         println!(
             "{each:.2} µs a span (mark {mark}): {processors} with four dimensions, of {spans} spans"
         );
         is_within &= each <= mark;
     }
+    let (_, each) = time(&corpus, &view("span-metrics", "enabled")?);
+    println!("{each:.2} µs a span (no mark): span-metrics likewise, with names clustered");
     Ok(if is_within {
         ExitCode::SUCCESS
     } else {
@@ -52,9 +54,10 @@ fn main() -> Result<ExitCode> {
     })
 }
 
-fn view(processors: &str) -> Result<View> {
+fn view(processors: &str, sanitization: &str) -> Result<View> {
     let mut patch = OverridesPatch::default();
     patch.set("metrics_generator.processors", processors)?;
+    patch.set("metrics_generator.span_name_sanitization", sanitization)?;
     patch.set(
         "metrics_generator.processor.span_metrics.dimensions",
         DIMENSIONS,
@@ -108,7 +111,8 @@ fn time(corpus: &Corpus, view: &View) -> (usize, f64) {
 
 fn memory(corpus: &Corpus) -> Result<(usize, f64)> {
     let resident = || Ok::<_, anyhow::Error>(Usage::of(std::process::id())?.resident_bytes);
-    let (view, mut state, before, mut number) = (view("span-metrics")?, state(), resident()?, 0);
+    let (view, mut state, before, mut number) =
+        (view("span-metrics", "")?, state(), resident()?, 0);
     for mut record in (0..ROUNDS_OF_NAMES).flat_map(|round| records(corpus, round)) {
         let mut request = ExportTraceServiceRequest::decode(record.body)?;
         let scopes = request

@@ -1,5 +1,7 @@
 //! What can be seen of generators from outside, by Tempo's names where it has one.
 
+use std::sync::atomic::AtomicU64;
+
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -9,7 +11,7 @@ use takt_kit::TenantNames;
 use takt_model::TenantId;
 
 /// Those with no label but the tenant, in the order in which [`Metrics::of`] takes them.
-const OF_TENANTS: [(&str, &str); 12] = [
+const OF_TENANTS: [(&str, &str); 11] = [
     (
         "tempo_metrics_generator_bytes_received",
         "Bytes that were read of tenants who want metrics",
@@ -47,6 +49,18 @@ const OF_TENANTS: [(&str, &str); 12] = [
         "Spans whose name has parts that vary",
     ),
     (
+        "tempo_metrics_generator_metrics_generation_skipped_processor_pushes",
+        "Requests with spans that their sender did not want counted",
+    ),
+    (
+        "tempo_metrics_generator_active_processors_update_failed",
+        "Times that the overrides of a tenant could not be read, so that no metrics are made",
+    ),
+];
+
+/// Likewise, those that Tempo has without `_total`.
+const BARE: [(&str, &str); 3] = [
+    (
         "tempo_metrics_generator_processor_service_graphs_edges",
         "Calls that were counted",
     ),
@@ -60,9 +74,13 @@ const OF_TENANTS: [(&str, &str); 12] = [
     ),
 ];
 
+/// Only a gauge can have such a name.
+type BareCounter = Gauge<u64, AtomicU64>;
+
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     of_tenants: [Family<Tenant, Counter>; OF_TENANTS.len()],
+    bare: [Family<Tenant, BareCounter>; BARE.len()],
     discarded: Family<Discarded, Counter>,
     series: Family<Tenant, Gauge>,
     names: TenantNames<String>,
@@ -87,9 +105,11 @@ pub(crate) struct Counters {
     pub(crate) series_limited: Counter,
     pub(crate) values_limited: Counter,
     pub(crate) sanitized: Counter,
-    pub(crate) edges: Counter,
-    pub(crate) expired_halves: Counter,
-    pub(crate) dropped_halves: Counter,
+    pub(crate) skipped_requests: Counter,
+    pub(crate) failed_updates: Counter,
+    pub(crate) edges: BareCounter,
+    pub(crate) expired_halves: BareCounter,
+    pub(crate) dropped_halves: BareCounter,
     pub(crate) untimely_spans: Counter,
     pub(crate) unjudged_spans: Counter,
     pub(crate) filtered_spans: Counter,
@@ -124,6 +144,9 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         for ((name, help), family) in OF_TENANTS.into_iter().zip(&metrics.of_tenants) {
+            registry.register(name, help, family.clone());
+        }
+        for ((name, help), family) in BARE.into_iter().zip(&metrics.bare) {
             registry.register(name, help, family.clone());
         }
         registry.register(
@@ -179,11 +202,14 @@ impl Metrics {
             series_limited,
             values_limited,
             sanitized,
-            edges,
-            expired_halves,
-            dropped_halves,
+            skipped_requests,
+            failed_updates,
         ] = self
             .of_tenants
+            .each_ref()
+            .map(|it| it.get_or_create_owned(&label));
+        let [edges, expired_halves, dropped_halves] = self
+            .bare
             .each_ref()
             .map(|it| it.get_or_create_owned(&label));
         let discarded = |reason| {
@@ -202,6 +228,8 @@ impl Metrics {
             series_limited,
             values_limited,
             sanitized,
+            skipped_requests,
+            failed_updates,
             edges,
             expired_halves,
             dropped_halves,

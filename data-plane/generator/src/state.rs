@@ -125,7 +125,7 @@ impl State {
                 entry.gauge();
                 self.tenants.insert(id.clone(), entry);
             }
-            Err(why) => unreadable(id, &why),
+            Err(why) => unreadable(id, &why, &self.metrics),
         }
     }
 
@@ -137,7 +137,10 @@ impl State {
             let is_wanted = limits.is_on() && view.admit(id).is_ok();
             self.has_changed |= configured != Ok(false) || !is_wanted;
             entry.gauge();
-            configured.map_err(|why| unreadable(id, &why)).is_ok() && is_wanted
+            configured
+                .map_err(|why| unreadable(id, &why, &self.metrics))
+                .is_ok()
+                && is_wanted
         });
     }
 
@@ -242,6 +245,7 @@ impl Drop for Entry {
     }
 }
 
-fn unreadable(tenant: &TenantId, why: &str) {
+fn unreadable(tenant: &TenantId, why: &str, metrics: &Metrics) {
+    metrics.of(tenant).failed_updates.inc();
     tracing::error!(%tenant, why, "no metrics are made from spans: an override under `metrics_generator` cannot be read");
 }

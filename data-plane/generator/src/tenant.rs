@@ -14,11 +14,13 @@ use std::time::Duration;
 use foldhash::quality::FixedState;
 use hashbrown::HashSet;
 use takt_model::{GeneratorLimits, UnixNano};
+use takt_trace::stamp::is_uncounted;
 use takt_trace::walk::{self, Head};
 
 use self::attributes::{Span, Values};
 use self::filter::Filter;
 use self::graph::{Half, Waiting};
+use self::names::{Learned, Names};
 use self::plan::Plan;
 use crate::collection::Collection;
 use crate::metrics::Counters;
@@ -41,6 +43,7 @@ pub(crate) struct Tenant {
     common: String,
     table: Table,
     waiting: Waiting,
+    names: Names,
     remembered: Remembered,
     /// How far its log has come, when halves were looked at, and the last collection: milliseconds since the Unix epoch.
     now: u64,
@@ -68,6 +71,8 @@ pub(crate) struct Saved {
     now: u64,
     #[prost(uint64, tag = "8")]
     collected: u64,
+    #[prost(message, required, tag = "9")]
+    names: Learned,
 }
 
 /// A client that has heard no answer sends the same bytes again, and the journal may have both.
@@ -94,6 +99,7 @@ impl Tenant {
             common,
             table: Table::new(saved.layout, saved.entities, counters),
             waiting: Waiting::default(),
+            names: Names::new(saved.names),
             remembered: Remembered {
                 most: MAX_REMEMBERED,
                 ..Remembered::default()
@@ -123,6 +129,7 @@ impl Tenant {
             records_came,
             now: self.now,
             collected: self.collected,
+            names: self.names.save(),
         }
     }
 
@@ -160,10 +167,7 @@ impl Tenant {
     pub(crate) fn count(&mut self, request: &[u8], received: UnixNano, left: usize) {
         let at = milliseconds(received);
         self.pass(at);
-        // What it takes and what is left move as it grows, and meet half way. No part of it takes the room of another.
-        let eighth = self.bytes().midpoint(left) / 8;
-        (self.table.room, self.waiting.room) = (5 * eighth, 2 * eighth);
-        self.remembered.most = MAX_REMEMBERED.min(eighth / REMEMBERED_BYTES);
+        self.share_out(left);
         if !self
             .remembered
             .insert(FixedState::default().hash_one(request), at)
@@ -179,15 +183,23 @@ impl Tenant {
             plan,
             table,
             waiting,
+            names,
             ..
         } = self;
         let timely = received.minus(plan.slack).0..=received.plus(plan.slack).0;
         let (mut resource, mut own, mut scratch) =
             (Values::default(), Values::default(), String::new());
-        let (mut spans, mut untimely) = (0, 0);
+        let (mut spans, mut untimely, mut has_skipped) = (0, 0, false);
         for batch in walk::batches(request) {
             resource.clear(&plan.keys);
-            walk::resource_attributes(batch).for_each(|it| resource.offer(&plan.keys, it));
+            let attributes = walk::resource_attributes(batch);
+            if attributes
+                .inspect(|it| resource.offer(&plan.keys, *it))
+                .any(is_uncounted)
+            {
+                has_skipped = true;
+                continue;
+            }
             plan.filters().for_each(|it| it.begin(batch.len()));
             let (mut has_spans, mut is_described) = (false, false);
             for encoded in walk::spans(batch) {
@@ -210,7 +222,7 @@ impl Tenant {
                     at,
                 };
                 if let Some(metrics) = &plan.spans
-                    && metrics.count(&span, table, &mut scratch)
+                    && metrics.count(&span, names, table, &mut scratch)
                     && !std::mem::replace(&mut is_described, true)
                 {
                     metrics.describe(batch, &span, table, &mut scratch);
@@ -223,27 +235,35 @@ impl Tenant {
                 hosts.describe(&resource, at, table, &mut scratch);
             }
         }
-        table.counters.spans.inc_by(spans);
-        table.counters.bytes.inc_by(request.len() as u64);
-        table
-            .counters
-            .unjudged_spans
-            .inc_by(plan.filters().map(Filter::take_unjudged).sum());
-        table.counters.untimely_spans.inc_by(untimely);
+        let (counters, unjudged) = (&table.counters, plan.filters().map(Filter::take_unjudged));
+        counters.spans.inc_by(spans);
+        counters.bytes.inc_by(request.len() as u64);
+        counters.unjudged_spans.inc_by(unjudged.sum());
+        counters.untimely_spans.inc_by(untimely);
+        counters.skipped_requests.inc_by(has_skipped.into());
+    }
+
+    /// What it takes and what is `left` move as it grows, and meet half way. No part of it takes the room of another.
+    fn share_out(&mut self, left: usize) {
+        let part = self.bytes().midpoint(left) / 16;
+        (self.table.room, self.waiting.room) = (10 * part, 4 * part);
+        self.names.room = part;
+        self.remembered.most = MAX_REMEMBERED.min(part / REMEMBERED_BYTES);
     }
 
     /// All that came before `now` has been counted. Whether that has changed anything.
     pub(crate) fn pass(&mut self, now: u64) -> bool {
         // Not the later of the two: a clock that was wrong for a moment would stop all waits from ending.
         self.now = now;
+        let has_forgotten = self.names.pass(now);
         if now.abs_diff(self.expired) < EXPIRE_EVERY {
-            return false;
+            return has_forgotten;
         }
         self.expired = now;
         // Later than that, its spans are not counted anyway.
         self.remembered
             .forget(now.saturating_sub(2 * whole_milliseconds(self.plan.slack)));
-        self.expire(now)
+        self.expire(now) || has_forgotten
     }
 
     /// No more spans will come.
@@ -320,7 +340,7 @@ impl Tenant {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.table.bytes() + self.waiting.bytes() + self.remembered.bytes()
+        self.table.bytes() + self.waiting.bytes() + self.names.bytes() + self.remembered.bytes()
     }
 
     /// As Prometheus counts them, and the gauge that they are told by.

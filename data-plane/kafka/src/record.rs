@@ -10,6 +10,7 @@ use takt_journal::{Append, AppendError, LogId, Offset, Origin, Record};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::pick::{note_size, noted_size};
 use takt_trace::split::by_trace;
+use takt_trace::{stamp, walk};
 use uuid::Uuid;
 
 /// What the spans are billed as: 8 bytes, big-endian. Without it, their length.
@@ -31,6 +32,9 @@ struct PushBytesRequest {
     /// One for each of `traces`, where each is one trace.
     #[prost(bytes = "vec", repeated, tag = "3")]
     ids: Vec<Vec<u8>>,
+    /// In Takt each resource says that itself.
+    #[prost(bool, tag = "5")]
+    skip_metrics_generation: bool,
 }
 
 /// A record that is to be written.
@@ -86,9 +90,13 @@ pub(crate) fn encode(
     let body = &append.body;
     let whole = |ids| {
         let traces = vec![body.clone()];
-        vec![PushBytesRequest { traces, ids }]
+        vec![PushBytesRequest {
+            traces,
+            ids,
+            ..PushBytesRequest::default()
+        }]
     };
-    let requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
+    let mut requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
         // What a sampler has kept was acknowledged long ago, and cannot be refused.
         true if append.origin.is_some() && body.len() + ENTRY_MARGIN <= limit => {
             pack(body, limit).unwrap_or_else(|error| {
@@ -99,6 +107,12 @@ pub(crate) fn encode(
         true => pack(body, limit)?,
         false => whole(Vec::new()),
     };
+    let says_so = |batch| walk::resource_attributes(batch).any(stamp::is_uncounted);
+    if for_tempo && walk::batches(body).all(says_so) {
+        requests
+            .iter_mut()
+            .for_each(|it| it.skip_metrics_generation = true);
+    }
     let values: Vec<Vec<u8>> = requests
         .iter()
         .map(PushBytesRequest::encode_to_vec)
@@ -161,6 +175,10 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let size = header(SIZE).and_then(|size| size.try_into().ok());
     // A client of Tempo's may end its spans like a noted size.
     let size = size.map_or(body.len() as u64, u64::from_be_bytes);
+    // Takt's own have the stamp already.
+    if request.skip_metrics_generation && header(SIZE).is_none() {
+        body = uncounted(&body)?.into();
+    }
     if noted_size(&body) != size {
         let mut noted = Vec::from(body);
         note_size(&mut noted, size);
@@ -183,6 +201,16 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
         origin,
         body,
     })
+}
+
+fn uncounted(body: &[u8]) -> Result<Vec<u8>, String> {
+    let stamps = [stamp::uncounted()];
+    // Tempo's entries have a span with both its ids for each resource, so none of them grows that much.
+    if stamp::longest(body, &stamps) > 4 * body.len() {
+        return Err("it has resources without spans".to_owned());
+    }
+    let stamped = stamp::stamp(body, &stamps).map_err(|error| error.to_string())?;
+    Ok(stamped.request)
 }
 
 #[cfg(test)]
@@ -253,6 +281,19 @@ mod tests {
     }
 
     #[test]
+    fn spans_that_are_not_to_be_counted_stay_so_on_both_ways() {
+        const FLAG: [u8; 2] = [5 << 3, 1];
+        let spans = request(&[1], 20);
+        let plain = of_tempo(&[(1, spans.clone())]);
+        let record = read("t", &[&plain[..], &FLAG].concat(), None).unwrap();
+        let mut attributes = walk::batches(&record.body).flat_map(walk::resource_attributes);
+        assert!(attributes.any(stamp::is_uncounted));
+        assert_eq!(noted_size(&record.body), spans.len() as u64);
+        let written = encode(&append(record.body.to_vec()), true, 1000).unwrap();
+        assert!(written[0].value.ends_with(&FLAG));
+    }
+
+    #[test]
     fn records_for_tempo_have_an_entry_and_an_id_for_each_trace_and_nothing_else() {
         let encoded = encode(&append(request(&[1, 2, 1], 3)), true, 1000).unwrap();
         let traces = [(1, request(&[1, 1], 3)), (2, request(&[2], 3))];
@@ -265,8 +306,8 @@ mod tests {
         let mut forged = request(&[2], 3);
         note_size(&mut forged, 1);
         let traces = [(1, request(&[1, 1], 3)), (2, forged)];
-        // With `skipMetricsGeneration`.
-        let value = [of_tempo(&traces), vec![0x28, 1]].concat();
+        // With a field that is not known.
+        let value = [of_tempo(&traces), vec![6 << 3, 1]].concat();
         let record = read("shop", &value, None).unwrap();
         let spans = [&traces[0].1[..], &traces[1].1].concat();
         assert!(record.body.starts_with(&spans));

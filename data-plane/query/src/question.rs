@@ -1,6 +1,6 @@
 //! What a query asks of every place that holds spans, compiled once.
 
-use takt_block::Opened;
+use takt_block::{Meta, Opened};
 use takt_engine::{Interval, MetricsOptions, MetricsPlan, SearchOptions, SearchPlan, TagSearch};
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::Projection;
@@ -137,6 +137,10 @@ impl Metrics {
 
     /// See [`Question::is_span_local`].
     pub(crate) fn is_span_local(&self) -> bool {
+        // Those know that a root is told by itself alone.
+        if self.seen.is_none() && self.plans.iter().all(MetricsPlan::reads_aggregated_fields) {
+            return true;
+        }
         self.queries().iter().all(|query| {
             let function = match &query.function {
                 Function::Compare(compare) => filter_is_span_local(&compare.selection),
@@ -205,6 +209,21 @@ impl Question {
             Self::Tags(_) | Self::List(_) => false,
             Self::Metrics(metrics) => metrics.plans.iter().all(MetricsPlan::never_matches),
         }
+    }
+
+    /// The plans, if the aggregates of a block can answer them all.
+    pub(crate) fn on_aggregates(&self, block: &Meta) -> Option<&[MetricsPlan]> {
+        let Self::Metrics(Metrics {
+            plans, seen: None, ..
+        }) = self
+        else {
+            return None;
+        };
+        let starts = block.takt.starts.filter(|_| block.takt.is_aggregated)?;
+        plans
+            .iter()
+            .all(|plan| plan.fits_aggregates(starts))
+            .then_some(plans)
     }
 
     /// Whether it matters that spans belong together. A list is of spans, one by one, however often they came.

@@ -164,7 +164,7 @@ impl Run {
                 }
             }
         }
-        let mut progress = planned(frontend, &places);
+        let mut progress = planned(frontend, &question, &places);
         progress.is_secret = !frontend.sees_all(tenants);
         let asked_places = places.len();
         places.append(&mut others);
@@ -370,7 +370,7 @@ impl Run {
             }
             Source::Block(meta) => {
                 let after = self.newest_after(at);
-                let jobs = parts(&meta, self.frontend.settings().target_bytes_per_job);
+                let jobs = parts(&meta, &self.question, &self.frontend);
                 let last = jobs.len() - 1;
                 for (i, groups) in jobs.into_iter().enumerate() {
                     let job = Job {
@@ -530,13 +530,13 @@ fn blocks(places: &[Source]) -> Vec<Arc<Meta>> {
     stored.collect()
 }
 
-fn planned(frontend: &Frontend, places: &[Source]) -> Progress {
+fn planned(frontend: &Frontend, question: &Question, places: &[Source]) -> Progress {
     let mut progress = Progress::default();
     for source in places {
         match source {
             Source::Live(_) => progress.total_jobs += 1,
             Source::Block(meta) => {
-                let jobs = parts(meta, frontend.settings().target_bytes_per_job).len();
+                let jobs = parts(meta, question, frontend).len();
                 progress.total_jobs += u32::try_from(jobs).unwrap_or(u32::MAX);
                 progress.total_blocks += 1;
                 progress.total_block_bytes += meta.size;
@@ -546,8 +546,12 @@ fn planned(frontend: &Frontend, places: &[Source]) -> Progress {
     progress
 }
 
-/// A block's row groups in runs of about `target` bytes.
-fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
+/// A block's row groups in runs of about `target_bytes_per_job`; all at once where its aggregates can answer, which are of all.
+fn parts(meta: &Meta, question: &Question, frontend: &Frontend) -> Vec<Range<usize>> {
+    let target = match question.on_aggregates(meta) {
+        Some(_) => u64::MAX,
+        None => frontend.settings().target_bytes_per_job,
+    };
     let groups = (meta.read_groups() as usize).max(1);
     let per_group = (meta.size / groups as u64).max(1);
     let at_once = usize::try_from(target / per_group)

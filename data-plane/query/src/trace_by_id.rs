@@ -23,7 +23,7 @@ use crate::frontend::{Frontend, in_segment};
 use crate::request::trace::TraceById;
 use crate::run::job::EXPANSION;
 use crate::sources::Sources;
-use crate::trace_index::around;
+use crate::trace_index::{around, is_early};
 use crate::work::{Lease, QueryContext, in_order};
 
 pub use views::DiffRefusal;
@@ -215,7 +215,7 @@ impl Frontend {
             fragments.extend(fragment);
         }
         let may_go_on = |part: &Fragment| left.iter().any(|meta| meta.overlaps(part.times));
-        let is_complete = !fragments.iter().any(may_go_on);
+        let is_complete = !fragments.iter().any(may_go_on) && !left.iter().any(|it| is_early(it));
         Ok((fragments, is_complete))
     }
 

@@ -15,7 +15,7 @@ use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use parking_lot::{RwLock, RwLockReadGuard};
 use takt_block::{Meta, TraceFilter};
-use takt_model::{BlockId, TenantId, TimeRange};
+use takt_model::{BlockFormat, BlockId, TenantId, TimeRange};
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -108,7 +108,13 @@ fn to_open(
         traces = meta.traces.saturating_add(traces);
         open.push(Arc::clone(meta));
     }
-    (open, true)
+    let is_left = |meta: &Arc<Meta>| is_early(meta) && !meta.overlaps(around(near));
+    (open, !others.iter().filter(is_untold).any(is_left))
+}
+
+/// A native block that does not tell its traces. Answers say when one was not asked; of Tempo's there would always be some.
+pub(crate) fn is_early(meta: &Meta) -> bool {
+    meta.takt.filter.is_none() && meta.block_format() == BlockFormat::Native
 }
 
 /// Where blocks that do not tell their traces are asked for parts of those of a time: an hour to both sides.

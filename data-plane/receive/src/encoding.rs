@@ -14,12 +14,14 @@ pub(crate) enum Encoding {
     Gzip,
     Zstd,
     Snappy,
+    /// Its frame format.
+    Lz4,
     /// Called `deflate` or `zlib`; senders disagree whether a zlib header belongs there, so both are read.
     Deflate,
 }
 
 /// What `Accept-Encoding` says when an encoding is refused.
-pub(crate) const SUPPORTED: &str = "gzip, zstd, snappy, deflate, zlib, identity";
+pub(crate) const SUPPORTED: &str = "gzip, zstd, snappy, lz4, deflate, zlib, identity";
 
 /// The window a zstd frame may ask for: 8 MiB, what RFC 9659 allows as a content encoding.
 const ZSTD_WINDOW_LOG: u32 = 23;
@@ -34,6 +36,7 @@ impl Encoding {
             b"gzip" | b"x-gzip" => Ok(Self::Gzip),
             b"zstd" => Ok(Self::Zstd),
             b"snappy" | b"x-snappy-framed" => Ok(Self::Snappy),
+            b"lz4" => Ok(Self::Lz4),
             b"deflate" | b"zlib" => Ok(Self::Deflate),
             other => Err(Refusal::Encoding(
                 String::from_utf8_lossy(other).into_owned(),
@@ -65,6 +68,12 @@ impl Encoding {
                 self.read(snap::read::FrameDecoder::new(&packed[..]), limit, held)
             }
             Self::Snappy => self.unpack_snappy_block(&packed, limit, held),
+            Self::Lz4 => {
+                // Its reader has two of the blocks that the frame declares, of up to 4 MiB each.
+                held.grow(2 * lz4_block_bytes(&packed))
+                    .map_err(Refusal::Busy)?;
+                self.read(lz4_flex::frame::FrameDecoder::new(&packed[..]), limit, held)
+            }
             Self::Deflate if has_zlib_header(&packed) => {
                 self.read(flate2::read::ZlibDecoder::new(&packed[..]), limit, held)
             }
@@ -118,9 +127,18 @@ impl Encoding {
             Self::Gzip => "gzip",
             Self::Zstd => "zstd",
             Self::Snappy => "snappy",
+            Self::Lz4 => "lz4",
             Self::Deflate => "deflate",
         };
         Refusal::Corrupt { encoding, error }
+    }
+}
+
+/// By the byte BD of the frame's descriptor; the legacy format has none, and blocks of 8 MiB.
+fn lz4_block_bytes(packed: &[u8]) -> usize {
+    match packed {
+        [0x04, 0x22, 0x4d, 0x18, _, sizes, ..] => 1 << (8 + 2 * (sizes >> 4 & 7)),
+        _ => 8 << 20,
     }
 }
 

@@ -98,7 +98,7 @@ fn check(head: &http::request::Parts, method: &'static str) -> Result<(), Refusa
         });
     }
     if head.uri.path() != method {
-        return Err(Refusal::Path(head.uri.path().to_owned(), method));
+        return Err(Refusal::Path(head.uri.path().to_owned(), method.to_owned()));
     }
     Ok(())
 }

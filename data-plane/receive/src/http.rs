@@ -78,10 +78,13 @@ async fn export(
             (ZIPKIN_V1, "`application/json` or `application/x-thrift`")
         }
         (Transport::Zipkin, _) => (ZIPKIN, "`application/json` or `application/x-protobuf`"),
-        _ => (TRACES, "`application/x-protobuf` or `application/json`"),
+        _ => (
+            receiver.settings().traces_path.as_str(),
+            "`application/x-protobuf` or `application/json`",
+        ),
     };
     if head.uri.path() != page {
-        return Err(Refusal::Path(head.uri.path().to_owned(), page));
+        return Err(Refusal::Path(head.uri.path().to_owned(), page.to_owned()));
     }
     if head.method != Method::POST {
         return Err(Refusal::Method(head.method));

@@ -19,6 +19,7 @@ mod receiver;
 mod refusal;
 mod serve;
 mod settings;
+mod stamps;
 mod tenant;
 mod transport;
 
@@ -27,4 +28,5 @@ pub use inlet::Inlet;
 pub use receiver::{Parts, Receiver};
 pub use serve::serve;
 pub use settings::Settings;
+pub use stamps::SenderKeys;
 pub use transport::{Form, Transport};

@@ -186,15 +186,22 @@ impl Receiver {
         let gateway = &self.0.parts.gateway;
         let admitted = gateway.admit(headers, Some(peer), Scope::TracesWrite);
         let admitted = admitted.await.map_err(takt_gateway::told);
-        let admitted = admitted.map_err(Refusal::Rejected)?;
+        let mut admitted = admitted.map_err(Refusal::Rejected)?;
         let tenant = tenant(headers, self.settings().multitenancy)?;
         sent.tenant = Some(tenant.clone());
+        let is_cell = headers.contains_key(FROM_CELL);
+        // The cell before has said who sent it, and what a token forces stands.
+        for stamp in self.settings().sender_keys.stamps(headers, peer) {
+            if !is_cell && admitted.stamps.iter().all(|it| it.key != stamp.key) {
+                admitted.stamps.push(stamp);
+            }
+        }
         let seat = self.0.in_flight.enter(tenant, admitted.credential);
         Ok(Sender {
             seat,
             admitted,
             form,
-            is_cell: headers.contains_key(FROM_CELL),
+            is_cell,
             is_copy: headers.contains_key(FORWARDED),
             entered: Instant::now(),
         })
@@ -295,7 +302,8 @@ impl Receiver {
             unpack(arrived, limit, options).await?
         };
         sent.bytes = unpacked.request.len() as u64;
-        let (request, left_out, _held) = stamped(unpacked, stamps).await?;
+        let (request, left_out, _held) =
+            stamped(unpacked, stamps, self.settings().max_decompressed_bytes).await?;
         let bytes = request.len() as u64;
         let charged = self.0.parts.gateway.charge(&admitted, &tenant, bytes);
         charged.map_err(Refusal::Rejected)?;
@@ -415,17 +423,22 @@ struct LeftOut {
     why: String,
 }
 
-/// The request as the sender may send it, and what is no longer in it.
+/// The request as the sender may send it, of at most `limit` bytes, and what is no longer in it.
 async fn stamped(
     unpacked: Unpacked,
     stamps: Vec<Stamp>,
+    limit: usize,
 ) -> Result<(Bytes, Option<LeftOut>, Share), Refusal> {
     let Unpacked { request, mut held } = unpacked;
     if stamps.is_empty() {
         return Ok((request, None, held));
     }
     aside(move || {
-        held.grow(request.len()).map_err(Refusal::Busy)?;
+        let longest = takt_trace::stamp::longest(&request, &stamps);
+        if longest > limit {
+            return Err(Refusal::UnpackedTooLarge { limit });
+        }
+        held.grow(longest).map_err(Refusal::Busy)?;
         let stamped = takt_trace::stamp::stamp(&request, &stamps).map_err(Refusal::Malformed)?;
         let left_out = (stamped.refused > 0).then(|| LeftOut {
             amount: (stamped.refused, stamped.refused_bytes),

@@ -16,7 +16,7 @@ pub(crate) enum Refusal {
     #[error("{0}")]
     Tenant(IdError),
     #[error("`{0}` is not served here, spans go to `{1}`")]
-    Path(String, &'static str),
+    Path(String, String),
     #[error("method `{0}` is not supported, use `POST`")]
     Method(http::Method),
     #[error("content type `{given}` is not supported, use {supported}")]
@@ -25,7 +25,7 @@ pub(crate) enum Refusal {
         supported: &'static str,
     },
     #[error(
-        "content encoding `{0}` is not supported, use gzip, zstd, snappy, deflate, zlib or none"
+        "content encoding `{0}` is not supported, use gzip, zstd, snappy, lz4, deflate, zlib or none"
     )]
     Encoding(String),
     #[error("request is larger than {limit} bytes")]

@@ -5,6 +5,8 @@ use std::time::Duration;
 use takt_http::Tls;
 use tower_http::cors::CorsLayer;
 
+use crate::SenderKeys;
+
 /// Settings of all receivers.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -31,6 +33,9 @@ pub struct Settings {
     pub parse_string_tags: bool,
     /// Which pages of other origins may send over HTTP; without it, browsers let none.
     pub cors: Option<CorsLayer>,
+    /// Where OTLP is served over HTTP.
+    pub traces_path: String,
+    pub sender_keys: SenderKeys,
 }
 
 impl Default for Settings {
@@ -48,6 +53,8 @@ impl Default for Settings {
             zipkin_tls: None,
             parse_string_tags: false,
             cors: None,
+            traces_path: crate::http::TRACES.to_owned(),
+            sender_keys: SenderKeys::default(),
         }
     }
 }

@@ -9,6 +9,7 @@
 //!
 //! Start reading at [`columns`], then `decode` (bytes in) and `encode` (bytes out).
 
+pub mod aggregates;
 pub mod attribution;
 pub mod attrs;
 mod check;

@@ -6,6 +6,7 @@
 use takt_policy::stamp::Stamp;
 
 use crate::scan::{RESOURCE_SPANS, scan};
+use crate::walk::{self, AnyValue};
 use crate::wire::{Field, Fields, Malformed, header, put_bytes, put_message};
 
 /// The attributes of a resource.
@@ -14,6 +15,40 @@ const ATTRIBUTES: u32 = 1;
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
 const TEXT: u32 = 1;
+
+/// The attribute of a resource whose spans count in no generated metric while it is `false`.
+pub const GENERATE_METRICS: &str = "takt.generate_metrics";
+
+/// What Tempo's header `no-generate-metrics` asks for.
+#[must_use]
+pub fn uncounted() -> Stamp {
+    Stamp::fixed(GENERATE_METRICS, "false")
+}
+
+/// Whether a key and an encoded value are that stamp, as a text or a truth.
+#[must_use]
+#[inline]
+pub fn is_uncounted((key, value): (&[u8], &[u8])) -> bool {
+    key == GENERATE_METRICS.as_bytes()
+        && matches!(
+            AnyValue::of(value),
+            Some(AnyValue::String(b"false") | AnyValue::Bool(false))
+        )
+}
+
+/// No request is longer than this once it is stamped. A resource can have two bytes, and gets all stamps.
+#[must_use]
+pub fn longest(request: &[u8], stamps: &[Stamp]) -> usize {
+    /// Tags and lengths: of an attribute, its key, its value and its text; or of a resource and what it stands in.
+    const FRAMING: usize = 24;
+    let of_stamp = |stamp: &Stamp| {
+        let longest = stamp.values.iter().map(String::len).max();
+        stamp.key.len() + longest.unwrap_or(0) + FRAMING
+    };
+    let each = FRAMING + stamps.iter().map(of_stamp).sum::<usize>();
+    let resources = walk::batches(request).count();
+    request.len().saturating_add(resources.saturating_mul(each))
+}
 
 /// A request in which every resource is as it must be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,13 +60,13 @@ pub struct Stamped {
     pub refused_bytes: u64,
 }
 
-/// Stamps an encoded `ExportTraceServiceRequest`.
+/// Stamps an encoded `ExportTraceServiceRequest`, in so much memory as [`longest`] says.
 ///
 /// # Errors
 /// When the bytes are no such message, down to its resources.
 pub fn stamp(request: &[u8], stamps: &[Stamp]) -> Result<Stamped, Malformed> {
     let mut stamped = Stamped {
-        request: Vec::with_capacity(request.len() + request.len() / 8),
+        request: Vec::with_capacity(longest(request, stamps)),
         ..Stamped::default()
     };
     let mut fields = Fields::new(request);
@@ -202,6 +237,17 @@ mod tests {
                 assert_eq!(stamped.refused, if first.is_some() { 0 } else { 2 });
             }
         }
+    }
+
+    #[test]
+    fn empty_resources_grow_no_further_than_was_said() {
+        let stamps = [uncounted(), Stamp::fixed("agent", &"x".repeat(200))];
+        let sent = request(vec![ResourceSpans::default(); 1000]).encode_to_vec();
+        let stamped = stamp(&sent, &stamps).unwrap().request;
+        assert!(stamped.len() > 100 * sent.len());
+        assert!(stamped.len() <= longest(&sent, &stamps));
+        let mut attributes = walk::batches(&stamped).flat_map(walk::resource_attributes);
+        assert!(attributes.any(is_uncounted));
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::{Effect, Target, effect};
 const FIXED: usize = 8 + 4 + 16 + 8 + 8 + 4 + 4;
 /// Where size and checksum of the tail stand.
 const TAIL: usize = 8 + 4 + 16 + 8;
-const SECTIONS: usize = 7;
+const SECTIONS: usize = 8;
 
 pub(super) fn stored(golden: &Path) -> anyhow::Result<Target> {
     Ok(Target {
@@ -109,6 +109,10 @@ fn everything(opened: &Opened, data: &Fetched) -> Result<usize, Error> {
             opened.values(scope, &key.name)?;
         }
     }
+    if opened.aggregates_size() > 0 {
+        let aggregates = opened.aggregates()?;
+        std::hint::black_box((aggregates.counts(), aggregates.examples(opened.trace_ids())));
+    }
     for group in 0..opened.groups().min(4) {
         std::hint::black_box(opened.group_times(group));
         opened.ranges(group, &Projection::All, None)?;
@@ -132,8 +136,9 @@ struct Stored {
 fn blocks(golden: &Path) -> anyhow::Result<Vec<Stored>> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
     let mut blocks = Vec::new();
-    for request in 0..corpus.len().min(3) {
-        let request = first_spans(&corpus.request(request, Replay::default()));
+    // The last has so many that are alike that it has aggregates.
+    for (request, times, group_rows) in [(0, 1, 3), (1, 1, 3), (2, 64, 1000)] {
+        let request = first_spans(&corpus.request(request, Replay::default())).repeat(times);
         let mut columns = SpanColumns::default();
         Decoder::default().append(
             &mut columns,
@@ -146,7 +151,8 @@ fn blocks(golden: &Path) -> anyhow::Result<Vec<Stored>> {
             "5d1e8a44-06b8-4a3a-8e1e-2f1f0a1c0b11".parse()?,
             TenantId::single(),
         );
-        let block = takt_block::write_groups(&columns, &spec, 3)?;
+        let block = takt_block::write_groups(&columns, &spec, group_rows)?;
+        anyhow::ensure!(block.meta.takt.is_aggregated == (times > 1));
         blocks.push(Stored {
             meta: block.meta.to_json(),
             index: block.index,

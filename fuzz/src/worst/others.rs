@@ -1,34 +1,90 @@
 //! Requests of Jaeger and Zipkin that are one small thing over and over.
 
-use super::Page;
+use takt_trace::wire::put_bytes;
 
-pub(super) const JAEGER: &str = "/api/traces";
+use super::way::Way;
+
 const THRIFT: &str = "application/x-thrift";
-const JSON: Page = ("/api/v2/spans", "application/json");
-const PROTOBUF: Page = ("/api/v2/spans", "application/x-protobuf");
-/// The shortest struct of Thrift that is taken: one field, a truth, which nobody knows.
+const JSON: &str = "application/json";
+const V1: &str = "/api/v1/spans";
+const V2: &str = "/api/v2/spans";
+const PROTOBUF: Way = Way::Zipkin(V2, "application/x-protobuf");
+const COMPACT: Way = Way::Agent("thrift_compact");
+const BINARY: Way = Way::Agent("thrift_binary");
+/// The shortest struct of Thrift that is taken: one field, a truth, which nobody knows. In the binary protocol, and in the compact one.
 const BARE: [u8; 5] = [2, 0, 99, 0, 0];
-/// Nearly as many as one span may have.
+const BARE_COMPACT: [u8; 2] = [0xf1, 0];
+/// Nearly as many as one span may have; and as many as a datagram has room for.
 const PARTS: usize = 60_000;
+const FEWER_PARTS: usize = 12_000;
+/// No more than this stands around the repeated thing.
+const FRAMING: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Other {
     pub(super) name: &'static str,
-    pub(super) page: Page,
-    span: Vec<u8>,
+    pub(super) way: Way,
+    repeated: Vec<u8>,
 }
 
 pub(super) fn all() -> Vec<Other> {
+    let all = of_jaeger().into_iter().chain(of_zipkin());
+    all.map(|(name, way, repeated)| Other {
+        name,
+        way,
+        repeated,
+    })
+    .collect()
+}
+
+fn of_jaeger() -> Vec<(&'static str, Way, Vec<u8>)> {
+    let ids = [field(1, &[1; 16]), field(2, &[1; 8])].concat();
+    let with = |part: u32| field(1, &[ids.clone(), field(part, &[]).repeat(PARTS)].concat());
+    let compact_tags = [
+        &[0xa9][..],
+        &compact_structs(FEWER_PARTS),
+        &BARE_COMPACT.repeat(FEWER_PARTS),
+        &[0],
+    ]
+    .concat();
+    vec![
+        ("Jaeger: empty spans", Way::JaegerHttp, BARE.to_vec()),
+        ("Jaeger: empty tags", Way::JaegerHttp, list(10, PARTS)),
+        ("Jaeger: empty references", Way::JaegerHttp, list(6, PARTS)),
+        (
+            "Jaeger over gRPC: bare spans",
+            Way::JaegerGrpc,
+            field(1, &ids),
+        ),
+        ("Jaeger over gRPC: empty tags", Way::JaegerGrpc, with(8)),
+        ("Jaeger over gRPC: empty logs", Way::JaegerGrpc, with(9)),
+        ("Jaeger over UDP: empty spans", BINARY, BARE.to_vec()),
+        ("Jaeger over UDP: empty tags", BINARY, list(10, FEWER_PARTS)),
+        (
+            "Jaeger over UDP, compact: empty spans",
+            COMPACT,
+            BARE_COMPACT.to_vec(),
+        ),
+        (
+            "Jaeger over UDP, compact: empty tags",
+            COMPACT,
+            compact_tags,
+        ),
+        (
+            "Jaeger from Kafka: empty tags",
+            Way::Topic("jaeger_proto"),
+            field(8, &[]),
+        ),
+        (
+            "Jaeger from Kafka, JSON: empty tags",
+            Way::Topic("jaeger_json"),
+            b"{}".to_vec(),
+        ),
+    ]
+}
+
+fn of_zipkin() -> Vec<(&'static str, Way, Vec<u8>)> {
     let json = |more: &str| format!(r#"{{"traceId":"1","id":"1"{more}}}"#).into_bytes();
-    let list = |field: u8| {
-        [
-            &[15, 0, field][..],
-            &structs(PARTS),
-            &BARE.repeat(PARTS),
-            &[0],
-        ]
-        .concat()
-    };
     let embedded = format!(
         r#","annotations":[{{"timestamp":1,"value":"|{{\"a\":[{}0]}}|0"}}]"#,
         "0,".repeat(30_000)
@@ -37,49 +93,95 @@ pub(super) fn all() -> Vec<Other> {
         r#","binaryAnnotations":[{}{{"key":"","value":1}}]"#,
         r#"{"key":"","value":1},"#.repeat(PARTS)
     );
-    // 120,000 as a varint.
-    let annotations = [&[0x0a, 0xc0, 0xa9, 0x07][..], &[0x52, 0].repeat(PARTS)].concat();
-    let all = [
-        ("Jaeger: empty spans", (JAEGER, THRIFT), BARE.to_vec()),
-        ("Jaeger: empty tags", (JAEGER, THRIFT), list(10)),
-        ("Jaeger: empty references", (JAEGER, THRIFT), list(6)),
-        ("Zipkin: empty spans", PROTOBUF, vec![0x0a, 0]),
-        ("Zipkin: empty annotations", PROTOBUF, annotations),
-        ("Zipkin: bare spans", JSON, json("")),
-        ("Zipkin: arrays in annotations", JSON, json(&embedded)),
-        ("Zipkin v1: one tag", ("/api/v1/spans", JSON.1), json(&tags)),
-        ("Zipkin v1: empty tags", ("/api/v1/spans", THRIFT), list(8)),
-    ];
-    all.map(|(name, page, span)| Other { name, page, span })
-        .into()
+    let annotations = field(1, &field(10, &[]).repeat(PARTS));
+    vec![
+        ("Zipkin: empty spans", PROTOBUF, field(1, &[])),
+        ("Zipkin: empty annotations", PROTOBUF, annotations.clone()),
+        (
+            "Zipkin from Kafka: empty annotations",
+            Way::Topic("zipkin_proto"),
+            annotations,
+        ),
+        ("Zipkin: bare spans", Way::Zipkin(V2, JSON), json("")),
+        (
+            "Zipkin: arrays in annotations",
+            Way::Zipkin(V2, JSON),
+            json(&embedded),
+        ),
+        ("Zipkin v1: one tag", Way::Zipkin(V1, JSON), json(&tags)),
+        (
+            "Zipkin v1: empty tags",
+            Way::Zipkin(V1, THRIFT),
+            list(8, PARTS),
+        ),
+    ]
 }
 
 impl Other {
-    /// Of at most a quarter of `length` bytes, as much as these may have.
+    /// Of at most `length` bytes.
     pub(super) fn request(&self, length: usize) -> Vec<u8> {
-        let count = (length / 4 - 16) / (self.span.len() + usize::from(self.page.1 == JSON.1));
-        match self.page {
-            (JAEGER, _) => [
-                &[15, 0, 2][..],
-                &structs(count),
-                &self.span.repeat(count),
+        let (one, room) = (&self.repeated[..], length - FRAMING);
+        let count = room / one.len();
+        let all = one.repeat(count);
+        let batch = || [&[15, 0, 2][..], &structs(count), &all, &[0]].concat();
+        let array = || {
+            [
+                &b"["[..],
+                &[one, b","].concat().repeat(room / (one.len() + 1) - 1),
+                one,
+                b"]",
+            ]
+            .concat()
+        };
+        match self.way {
+            Way::JaegerHttp => batch(),
+            Way::JaegerGrpc => field(1, &all),
+            BINARY => [
+                &b"\x80\x01\0\x04\0\0\0\x09emitBatch\0\0\0\0\x0c\0\x01"[..],
+                &batch(),
                 &[0],
             ]
             .concat(),
-            (_, THRIFT) => [structs(count), self.span.repeat(count)].concat(),
-            PROTOBUF => self.span.repeat(count),
-            _ => [
-                &b"["[..],
-                &[&self.span[..], b","].concat().repeat(count - 1),
-                &self.span,
-                b"]",
+            COMPACT => [
+                &b"\x82\x81\0\x09emitBatch\x1c\x29"[..],
+                &compact_structs(count),
+                &all,
+                &[0, 0],
             ]
             .concat(),
+            Way::Zipkin(_, THRIFT) => [structs(count), all].concat(),
+            Way::Zipkin(_, JSON) => array(),
+            Way::Topic("jaeger_json") => [&br#"{"tags":"#[..], &array(), b"}"].concat(),
+            _ => all,
         }
     }
+}
+
+/// Of protobuf.
+fn field(number: u32, bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_bytes(&mut out, number, bytes);
+    out
+}
+
+/// A struct with one field, a list of so many bare ones.
+fn list(field: u8, count: usize) -> Vec<u8> {
+    [
+        &[15, 0, field][..],
+        &structs(count),
+        &BARE.repeat(count),
+        &[0],
+    ]
+    .concat()
 }
 
 /// The head of a list of them, in Thrift's binary protocol.
 fn structs(count: usize) -> Vec<u8> {
     [&[12][..], &count.to_be_bytes()[size_of::<usize>() - 4..]].concat()
+}
+
+/// The same in the compact one, with a varint of three bytes.
+fn compact_structs(count: usize) -> [u8; 4] {
+    let seven = |at: usize| (count >> (7 * at)).to_le_bytes()[0] & 0x7f;
+    [0xfc, seven(0) | 0x80, seven(1) | 0x80, seven(2)]
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use takt_model::ByteSize;
-use takt_receive::Transport;
+use takt_receive::{SenderKeys, Transport};
 
 use super::inlets::{Asked, Inlets};
 use super::{Cors, Tls};
@@ -14,6 +14,8 @@ use crate::config::fields::Fields;
 pub(crate) struct Receivers {
     pub(crate) grpc: SocketAddr,
     pub(crate) http: SocketAddr,
+    pub(crate) traces_path: String,
+    pub(crate) sender_keys: SenderKeys,
     pub(crate) max_request_bytes: ByteSize,
     pub(crate) max_decompressed_bytes: ByteSize,
     pub(crate) read_timeout: Duration,
@@ -61,17 +63,17 @@ impl Receivers {
                     "How long a client may take to send one request; what a slow or silent client can hold.",
                 );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| endpoint(fields, "127.0.0.1:4317"));
-                let (http, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON, at `/v1/traces`.", |fields| {
-                    (endpoint(fields, "127.0.0.1:4318"), Cors::read(fields, "Which pages may send the spans of browsers. By default none, as their origin is another."))
+                let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
+                    (endpoint(fields, "127.0.0.1:4318"), traces_path(fields), Cors::read(fields, "Which pages may send the spans of browsers. By default none, as their origin is another."))
                 });
                 let tls = Tls::read(
                     fields,
                     "Encryption of what is sent to both ports.",
                     "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for.",
                 );
-                Self { grpc, http, max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls, inlets: Inlets::default() }
+                Self { grpc, http, traces_path, sender_keys: SenderKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls, inlets: Inlets::default() }
             });
-            Self { inlets: Inlets::read(fields, asked), ..otlp }
+            Self { inlets: Inlets::read(fields, asked), sender_keys: sender_keys(fields), ..otlp }
         })
     }
 }
@@ -82,4 +84,23 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, default: &'static str) -> SocketAdd
         default,
         "Where to listen; the standard port, on loopback until you open it.",
     )
+}
+
+fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
+    let doc = "Where spans are posted; exporters add the default to their endpoint by themselves.";
+    let path: String = fields.value("traces_url_path", "/v1/traces", doc);
+    // As the Collector takes it.
+    let path = format!("/{}", path.trim_start_matches('/'));
+    if !path.parse().is_ok_and(|uri: http::Uri| uri.path() == path) {
+        fields.refuse("traces_url_path", "expected a path such as `/v1/traces`");
+    }
+    path
+}
+
+fn sender_keys(fields: &mut Fields<'_, '_, '_>) -> SenderKeys {
+    let doc = "Attributes that each resource gets, to tell who has sent it. They replace those of the same name, and are billed.";
+    fields.section("stamp", doc, |fields| SenderKeys {
+        user_agent: fields.optional("user_agent", "none", "The name of the one with the header `User-Agent`, such as `sender.user_agent`."),
+        client_address: fields.optional("client_address", "none", "The name of the one with the IP address that the connection comes from, which may be a proxy's."),
+    })
 }

@@ -69,6 +69,8 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     request_size(all, draft);
     let cors = ("otlp.protocols.http.cors.", "receivers.otlp.http.cors.");
     draft.carry(all, cors, TEXT, "allowed_origins allowed_headers max_age");
+    let http = ("otlp.protocols.http.", "receivers.otlp.http.");
+    draft.carry(all, http, TEXT, "traces_url_path");
     draft.carry(all, ("", "receivers."), FLAG, "zipkin.parse_string_tags");
     if let Some(section) = all.get("kafka") {
         kafka(section, draft);

@@ -38,6 +38,11 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             every => draft.set("storage.blocklist_poll", every, poll),
         }
     }
+    let is_unread = |it: &&Node| ["v2", "vParquet", "vParquet2", "vParquet3"].contains(&&*it.text);
+    if let Some(version) = tempo.get("storage.trace.block.version").filter(is_unread) {
+        let text = "Takt reads vParquet4 and later: have Tempo write those, and keep it until its older blocks are past their retention";
+        draft.remarks.on_all_of(version, Why::ToDo, text);
+    }
     let backend = draft.text("storage.backend").to_owned();
     let is_chosen = |name: &str| backend == name || backend.contains("${");
     for (name, bucket, fields) in STORES {

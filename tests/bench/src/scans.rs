@@ -19,6 +19,8 @@ enum Mark {
     Scan(u32),
     /// At most so many milliseconds.
     Within(u32),
+    /// Likewise, of a day in steps of a minute, with exemplars: what aggregates answer.
+    Dashboard(u32),
 }
 
 /// What it is called, the path, the query, and the mark.
@@ -47,6 +49,9 @@ const WARM: &[Question] = &[
     ("service and duration, newest 20", SEARCH, r#"{ resource.service.name = "orders" && duration > 50ms }"#, Mark::Within(5)),
     ("equality on a key of many values", SEARCH, r#"{ span.app.user_id = "nobody" }"#, Mark::Within(20)),
     ("values of a tag", "/api/v2/search/tag/resource.service.name/values", "", Mark::Within(5)),
+    ("dashboard: `rate()` by service", RANGE, BY_SERVICE, Mark::Dashboard(10)),
+    ("dashboard: errors of roots", RANGE, "{ nestedSetParent < 0 && status = error } | rate()", Mark::Dashboard(10)),
+    ("dashboard: p99 of duration by service", RANGE, QUANTILES, Mark::Dashboard(10)),
 ];
 
 /// Each is asked once, after a start.
@@ -55,6 +60,7 @@ const FIRST: &[Question] = &[
     ("first answer: `rate()`", RANGE, RATE, Mark::Scan(40)),
     ("first answer: p99 of duration by service", RANGE, QUANTILES, Mark::Scan(40)),
     ("first answer: no match", SEARCH, NO_MATCH, Mark::Scan(40)),
+    ("first answer: dashboard, `rate()` by service", RANGE, BY_SERVICE, Mark::Dashboard(10)),
 ];
 
 /// Asks everything, one question at a time, about so many spans in a window of Unix seconds.
@@ -91,20 +97,26 @@ pub(crate) async fn ask(
 /// How long an answer takes, or why there is none.
 async fn time(
     client: &Client,
-    (_, path, query, _): &Question,
+    (_, path, query, mark): &Question,
     window: &Range<u64>,
 ) -> anyhow::Result<Result<Duration, String>> {
-    let (start, end) = (window.start.to_string(), window.end.to_string());
+    let is_dashboard = matches!(mark, Mark::Dashboard(_));
+    // Aggregates have no such steps, so spans are scanned.
+    let (start, step) = match is_dashboard {
+        true => (window.end - 24 * 3600, "60"),
+        false => (window.start, "59"),
+    };
+    let (start, end) = (start.to_string(), window.end.to_string());
     let mut parameters = vec![("start", start.as_str()), ("end", end.as_str())];
     // Exemplars are on unless a hint says otherwise: a parameter of 0 means the default.
-    let hint = if *path == RANGE && !query.contains("exemplars") {
+    let hint = if *path == RANGE && !is_dashboard && !query.contains("exemplars") {
         " with (exemplars=false)"
     } else {
         ""
     };
     let query = format!("{query}{hint}");
     parameters.extend((!query.is_empty()).then_some(("q", query.as_str())));
-    parameters.extend((*path == RANGE).then_some(("step", "60")));
+    parameters.extend((*path == RANGE).then_some(("step", step)));
     let began = Instant::now();
     let answer = client.get_with(path, &parameters).await?;
     Ok(match answer.status {
@@ -120,11 +132,11 @@ fn figure((what, _, _, mark): &Question, time: Result<Duration, String>, spans: 
         what: (*what).to_owned(),
         mark: match mark {
             Mark::Scan(millions) => format!("≥ {millions} M spans/s"),
-            Mark::Within(millis) => format!("≤ {millis} ms"),
+            Mark::Within(millis) | Mark::Dashboard(millis) => format!("≤ {millis} ms"),
         },
         shown: match (&time, mark) {
             (Err(refused), _) => refused.clone(),
-            (Ok(time), Mark::Within(_)) => format!("{:.1} ms", millis(time)),
+            (Ok(time), Mark::Within(_) | Mark::Dashboard(_)) => format!("{:.1} ms", millis(time)),
             (Ok(time), Mark::Scan(_)) => format!(
                 "{:.1} M spans/s ({:.0} ms)",
                 spans as f64 / millis(time) / 1e3,

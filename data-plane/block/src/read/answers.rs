@@ -1,12 +1,13 @@
 //! What the index answers alone: keys, their values, and which row groups cannot have one.
 
+use takt_trace::aggregates::Aggregates;
 use zstd::bulk::Decompressor;
 
 use super::Opened;
 use crate::Error;
-use crate::index::Section;
 use crate::index::catalogue::{Key, Scope};
 use crate::index::values::{Counted, Intrinsic, Values};
+use crate::index::{Section, aggregates};
 
 impl Opened {
     /// The attribute keys of a scope with their types and counts.
@@ -40,6 +41,21 @@ impl Opened {
     /// When the index is damaged.
     pub fn intrinsic(&self, intrinsic: Intrinsic) -> Result<Option<&[Counted]>, Error> {
         self.all_values()?.intrinsic(intrinsic)
+    }
+
+    /// Bytes of its aggregates once they are unpacked; 0 if it has none.
+    #[must_use]
+    pub fn aggregates_size(&self) -> usize {
+        self.sealed.size(Section::Aggregates)
+    }
+
+    /// # Errors
+    /// When it has none, or the index is damaged.
+    pub fn aggregates(&self) -> Result<Aggregates, Error> {
+        let bytes = self
+            .sealed
+            .unpack(Section::Aggregates, &mut Decompressor::default())?;
+        aggregates::take(&bytes, self.traces(), self.traces.rows().into())
     }
 
     fn all_values(&self) -> Result<&Values, Error> {

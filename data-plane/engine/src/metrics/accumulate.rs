@@ -89,7 +89,11 @@ pub(super) struct Run<'a> {
 
 impl Run<'_> {
     /// Reads the spans with what their function needs. `also` sees each batch once, unless they are compared.
-    fn fill(&self, also: &mut dyn FnMut(&Batch), partial: &mut Partial) -> Result<(), Stopped> {
+    pub(super) fn fill(
+        &self,
+        also: &mut dyn FnMut(&Batch),
+        partial: &mut Partial,
+    ) -> Result<(), Stopped> {
         match self.weights {
             Some(_) => self.fill_with::<f64>(also, partial),
             None => self.fill_with::<u32>(also, partial),

@@ -6,8 +6,9 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use takt_model::{SpanId, TraceId};
+use takt_model::TraceId;
 use takt_trace::Value;
+use takt_trace::aggregates::{self, rank_of_span};
 use takt_traceql::{Field, Function};
 
 use super::accumulate::Run;
@@ -16,7 +17,7 @@ use super::codes::shown;
 use super::measure::number;
 use super::partial::{Candidate, Partial, order_of_keys, order_of_values};
 use super::told::TRACE_ID;
-use super::{MetricsPlan, measured, sampling};
+use super::{MetricsPlan, measured};
 use crate::Stopped;
 use crate::value::Val;
 
@@ -51,7 +52,7 @@ impl Examples {
         let highest = self.highest(&batch.steps);
         for trace in traces {
             let at = trace as usize;
-            if sampling::hash(columns.traces.id[at]) <= highest {
+            if aggregates::rank(columns.traces.id[at]) <= highest {
                 let end = columns.traces.last_row[at].wrapping_add(1);
                 let place = |row: u32| batch.rows.partition_point(|known| *known < row);
                 self.offer_rows(
@@ -90,7 +91,7 @@ impl Examples {
             }
             if columns.trace[*row as usize] != trace {
                 trace = columns.trace[*row as usize];
-                rank = sampling::hash(columns.traces.id[trace as usize]);
+                rank = aggregates::rank(columns.traces.id[trace as usize]);
             }
             if *its_step != step {
                 step = *its_step;
@@ -277,8 +278,4 @@ fn grouping_value(run: &Run<'_>, field: &Field, row: u32) -> Option<Value> {
         found = Some(shown(value))
     });
     found
-}
-
-fn rank_of_span(span: SpanId) -> u64 {
-    sampling::mix(u64::from_be_bytes(span.0))
 }

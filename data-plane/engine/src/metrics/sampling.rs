@@ -1,6 +1,6 @@
 //! Looking at a part of the traces only, and how wrong the answer may then be.
 
-use takt_model::TraceId;
+use takt_trace::aggregates::rank;
 
 use super::accumulate::Run;
 use super::confidence::Z;
@@ -83,7 +83,7 @@ pub(super) fn candidates(
     let ids = &search.columns.traces.id;
     let mut taken = Bitmap::none(ids.len());
     for (trace, id) in (0..).zip(ids) {
-        if hash(*id) < below {
+        if rank(*id) < below {
             taken.insert(trace);
         }
     }
@@ -125,30 +125,6 @@ pub(super) fn count_matched(run: &Run<'_>, sampling: &mut Sampling) -> Result<Ve
     Ok(counts)
 }
 
-/// A number for a trace that is as good as random, and the same everywhere.
-///
-/// The finish of splitmix64 over both halves of the id: ids are not always random in all their bits.
-pub(super) fn hash(trace: TraceId) -> u64 {
-    let (high, low) = halves(trace);
-    mix(mix(high ^ 0x9e37_79b9_7f4a_7c15) ^ low)
-}
-
-/// The same for anything of 64 bits.
-pub(super) fn mix(mut bits: u64) -> u64 {
-    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ (bits >> 31)
-}
-
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "both halves are wanted, one after the other"
-)]
-fn halves(trace: TraceId) -> (u64, u64) {
-    let bits = u128::from_be_bytes(trace.0);
-    ((bits >> 64) as u64, bits as u64)
-}
-
 /// Hashes below this are sampled.
 #[expect(
     clippy::cast_possible_truncation,
@@ -161,6 +137,9 @@ pub(super) fn threshold(ratio: f64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use takt_model::TraceId;
+    use takt_trace::aggregates::mix;
+
     use super::*;
 
     #[test]
@@ -168,7 +147,7 @@ mod tests {
         let below = threshold(0.1);
         for shift in [0, 40, 64, 100] {
             let taken = (0u128..100_000)
-                .filter(|n| hash(TraceId((n << shift).to_be_bytes())) < below)
+                .filter(|n| rank(TraceId((n << shift).to_be_bytes())) < below)
                 .count();
             assert!((9_600..10_400).contains(&taken), "{taken} of 100000");
         }

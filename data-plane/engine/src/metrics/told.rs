@@ -5,8 +5,10 @@
 
 use takt_model::TraceId;
 use takt_trace::Value;
+use takt_trace::aggregates::rank;
 use takt_traceql::{Expr, Field, Filter, Function, MetricsQuery, Spansets, Stage, What};
 
+use super::MetricsPlan;
 use super::compare::{SIDES_AS_TYPES, TYPE};
 use super::evaluate::{BUCKET, unit};
 use super::exemplar::keep_lowest;
@@ -15,7 +17,6 @@ use super::measure::is_duration;
 use super::partial::{Candidate, Cells, Group, Mean, Partial, order_of_keys};
 use super::series::{Exemplar, Series};
 use super::sum::Sum;
-use super::{MetricsPlan, sampling};
 
 /// The label of examples that says which trace they are of.
 pub(super) const TRACE_ID: &str = "trace:id";
@@ -215,7 +216,7 @@ impl MetricsPlan {
         let slot = step as usize * slots / clock.steps() as usize;
         Some(Candidate {
             slot: u32::try_from(slot).ok().filter(|_| step < clock.steps())?,
-            rank: sampling::hash(trace),
+            rank: rank(trace),
             trace,
             span: takt_model::SpanId::default(),
             time: example.time,

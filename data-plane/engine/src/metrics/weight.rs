@@ -11,6 +11,8 @@ pub(super) struct Weights<'a> {
     by_state: Vec<f64>,
     /// The matching spans of each trace, where [variances](super::confidence) are counted instead of spans.
     pub(super) clusters: Option<Vec<u32>>,
+    /// Of rows that are [aggregates](super::aggregated), how many spans each stands for.
+    pub(super) counts: &'a [u32],
 }
 
 impl<'a> Weights<'a> {
@@ -23,10 +25,14 @@ impl<'a> Weights<'a> {
             columns,
             by_state,
             clusters: None,
+            counts: &[],
         }
     }
 
     pub(super) fn of(&self, row: u32) -> f64 {
+        if let Some(count) = self.counts.get(row as usize) {
+            return f64::from(*count);
+        }
         let state = self.columns.trace_state.get(row);
         let weight = state.map_or(1.0, |code| self.by_state[code as usize]);
         match &self.clusters {
@@ -44,8 +50,8 @@ pub(super) fn variance(weight: f64, of_its_trace: u32) -> f64 {
 #[cfg(test)]
 mod tests {
     use takt_policy::sampling::Threshold;
+    use takt_trace::aggregates::mix;
 
-    use super::super::sampling::mix;
     use super::*;
 
     #[test]

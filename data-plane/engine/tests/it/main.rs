@@ -5,6 +5,7 @@ mod common;
 mod corpus;
 mod golden;
 mod metrics;
+mod metrics_aggregates;
 mod metrics_bounds;
 mod metrics_golden;
 mod metrics_options;

@@ -8,7 +8,7 @@ use takt_trace::walk::{self, padded};
 
 use super::attributes::{Key, Keys, Span, Type, Value, Values, seconds};
 use super::filter::Filter;
-use super::names::clustered;
+use super::names::Names;
 use super::plan::{Multiplier, Section};
 use crate::histogram::Observed;
 use crate::labels;
@@ -33,16 +33,21 @@ pub(super) struct SpanMetrics {
     pub(super) filter: Filter,
     multiplier: Multiplier,
     target: Option<TargetInfo>,
+    clustering: Option<Clustering>,
+}
+
+/// Of span names.
+#[derive(Debug, Clone, Copy)]
+struct Clustering {
+    service: Key,
+    /// Then it is only counted how many would change.
+    is_dry_run: bool,
 }
 
 /// Where the value of a label comes from.
 #[derive(Debug, Clone)]
 enum Source {
     Name,
-    /// It is only counted how many would change, in a dry run.
-    ClusteredName {
-        is_dry_run: bool,
-    },
     Kind,
     Status,
     Message,
@@ -72,16 +77,17 @@ impl SpanMetrics {
         keys: &mut Keys,
     ) -> Result<Self, String> {
         let [namespace, service, instance] = IDENTITY.map(|name| keys.key(name));
-        let name = match all.text("span_name_sanitization") {
-            "" => Source::Name,
-            mode => Source::ClusteredName {
+        let clustering = match all.text("span_name_sanitization") {
+            "" => None,
+            mode => Some(Clustering {
+                service,
                 is_dry_run: mode == "dry_run",
-            },
+            }),
         };
         let toggles: BTreeMap<String, bool> = own.json("intrinsic_dimensions")?;
         let sources = [
             Source::Resource(service),
-            name,
+            Source::Name,
             Source::Kind,
             Source::Status,
             Source::Message,
@@ -130,6 +136,7 @@ impl SpanMetrics {
             filter: own.filter(keys)?,
             multiplier: own.multiplier(keys),
             target,
+            clustering,
         })
     }
 
@@ -137,6 +144,7 @@ impl SpanMetrics {
     pub(super) fn count(
         &self,
         span: &Span<'_, '_>,
+        names: &mut Names,
         table: &mut Table,
         scratch: &mut String,
     ) -> bool {
@@ -144,10 +152,15 @@ impl SpanMetrics {
             table.counters.filtered_spans.inc();
             return false;
         }
+        let name = self.name(span, names, table);
+        let span = &Span {
+            name: &name,
+            ..*span
+        };
         scratch.clear();
         for (name, source) in &self.labels {
             if scratch.len() <= labels::MAX_BYTES {
-                labels::push(scratch, name, &source.value(span, table));
+                labels::push(scratch, name, &source.value(span));
             }
         }
         let weight = self.multiplier.of(span);
@@ -168,6 +181,24 @@ impl SpanMetrics {
         true
     }
 
+    #[inline]
+    fn name<'s>(&self, span: &Span<'s, '_>, names: &mut Names, table: &Table) -> Cow<'s, str> {
+        let Some(Clustering {
+            service,
+            is_dry_run,
+        }) = self.clustering
+        else {
+            return span.name.into();
+        };
+        let name = names.clustered(span.resource.text(service), span.name);
+        table.counters.sanitized.inc_by((name != span.name).into());
+        if is_dry_run {
+            span.name.into()
+        } else {
+            cut(name)
+        }
+    }
+
     /// Tells of the resource of a `batch`, of which `span` has been counted.
     pub(super) fn describe(
         &self,
@@ -186,7 +217,7 @@ impl SpanMetrics {
         };
         let identity = identity
             .iter()
-            .map(|(name, source)| ((*name).to_owned(), source.value(span, table)));
+            .map(|(name, source)| ((*name).to_owned(), source.value(span)));
         let mut all: BTreeMap<String, Cow<'_, str>> =
             identity.filter(|(_, value)| !value.is_empty()).collect();
         let (identities, mut bytes) = (all.len(), 0);
@@ -213,7 +244,7 @@ impl SpanMetrics {
 
 impl Source {
     #[inline]
-    fn value<'s>(&self, span: &Span<'s, '_>, table: &Table) -> Cow<'s, str> {
+    fn value<'s>(&self, span: &Span<'s, '_>) -> Cow<'s, str> {
         match self {
             Self::Name => span.name.into(),
             Self::Kind => span.kind().into(),
@@ -221,18 +252,6 @@ impl Source {
             Self::Message => labels::value(span.head.message),
             Self::Resource(key) => span.resource.text(*key).into(),
             Self::Attribute(key) => span.text(*key).into(),
-            Self::ClusteredName { is_dry_run } => {
-                let name = clustered(span.name);
-                table
-                    .counters
-                    .sanitized
-                    .inc_by(matches!(name, Cow::Owned(_)).into());
-                if *is_dry_run {
-                    span.name.into()
-                } else {
-                    cut(name)
-                }
-            }
             Self::Job(namespace, service) => {
                 match [namespace, service].map(|it| span.resource.text(*it)) {
                     ["", service] | [_, service @ ""] => service.into(),

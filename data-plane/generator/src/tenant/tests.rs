@@ -438,3 +438,33 @@ fn a_tenant_that_may_not_read_has_no_series() {
     world.send(json!("a"), [span("two", Json::Null)]);
     assert_eq!(world.lines("").len(), 0);
 }
+
+#[test]
+fn names_are_learned_across_a_restart_and_filters_see_them_as_they_came() {
+    let admin = r#"[{"exclude":{"match_type":"strict","attributes":[{"key":"name","value":"GET /users/admin"}]}}]"#;
+    let mut world = World::new(&[
+        "processors=span-metrics-count",
+        "span_name_sanitization=enabled",
+        &format!("spans.filter_policies={admin}"),
+    ]);
+    let user = |number: usize| span(&format!("GET /users/{}", "x".repeat(number)), json!({}));
+    world.send(json!("shop"), (1..=60).map(user));
+    world.restart();
+    world.send(json!("shop"), (61..=150).map(user));
+    world.send(json!("shop"), [span("GET /users/admin", json!({}))]);
+    assert_eq!(world.lines("calls_total").len(), 101);
+    assert_eq!(world.sum("GET /users/<_>"), 50.0);
+}
+
+#[test]
+fn a_resource_can_say_that_its_spans_do_not_count() {
+    let mut world = World::new(&["processors=span-metrics-count,service-graphs"]);
+    for says in [json!("false"), json!(false), json!(true)] {
+        let resource = json!({ "service.name": "shop", "takt.generate_metrics": says });
+        world.send(resource, [half(Server, 0, json!({}))]);
+    }
+    assert_eq!(
+        ["calls_total", "request_total"].map(|it| world.sum(it)),
+        [1.0, 1.0]
+    );
+}

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use takt_block::{Meta, Reader, TraceFilter};
+use takt_engine::metrics::accumulate_aggregates;
 use takt_engine::{
     self as engine, Bitmap, MetricsPlan, NEWEST_FIRST, Partial, Scope, SearchOptions, TraceHit,
 };
@@ -230,6 +231,9 @@ impl Job {
             done.found = Found::List(listed);
             return Ok(done);
         }
+        if let Some(done) = job.aggregated(frontend, &opened, context).await? {
+            return Ok(done);
+        }
         let may = {
             let job = Arc::clone(&job);
             move |opened: &Reader, group| job.may_hold_some(opened, group)
@@ -259,6 +263,44 @@ impl Job {
             _ => Ok(None),
         };
         frontend.workers().run(context, look).await
+    }
+
+    /// What a block has counted beforehand, if that is all that is asked.
+    async fn aggregated(
+        self: &Arc<Self>,
+        frontend: &Frontend,
+        opened: &Arc<Reader>,
+        context: &QueryContext,
+    ) -> Result<Option<Done>, Failure> {
+        /// As cells and as rows, they take up to so many times their bytes.
+        const GROWTH: usize = 64;
+        let is_all = self.skip.is_empty() && self.groups == (0..opened.groups());
+        if !is_all || self.question.on_aggregates(&self.meta).is_none() {
+            return Ok(None);
+        }
+        let (job, opened) = (Arc::clone(self), Arc::clone(opened));
+        let count = move |context: &QueryContext| {
+            let Some((plans, index)) = job.question.on_aggregates(&job.meta).zip(opened.index())
+            else {
+                return Ok(None);
+            };
+            let (bytes, mut held) = (index.aggregates_size(), context.lease());
+            held.hold(bytes.saturating_mul(GROWTH))?;
+            let (aggregates, ids) = (index.aggregates()?, index.trace_ids());
+            let partials = with_scope(TimeRange::ALL, None, context, |scope| {
+                let each = |plan| accumulate_aggregates(&aggregates, ids, plan, scope);
+                plans.iter().map(each).collect()
+            })?;
+            let mut cost = Cost {
+                jobs: 1,
+                bytes: bytes as u64,
+                ..Cost::default()
+            };
+            (0..opened.groups()).for_each(|group| cost.count(&opened, group));
+            let found = Found::Metrics(partials);
+            Ok(Some(Done { found, cost }))
+        };
+        frontend.workers().run(context, count).await
     }
 
     fn may_hold_some(&self, opened: &Reader, group: usize) -> Result<bool, Failure> {

@@ -168,9 +168,8 @@ fn escaped(query: &str) -> String {
     query.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
 
-async fn placed(steps: &[Step]) -> Fixture {
+async fn placed(requests: &[Vec<Span>], steps: &[Step]) -> Fixture {
     let fixture = Fixture::open(Settings::default());
-    let requests = requests();
     for step in steps {
         match step {
             Send(request) => fixture.send("single-tenant", &requests[*request]).await,
@@ -186,7 +185,7 @@ async fn no_answer_depends_on_where_spans_are_or_how_often_they_were_sent() {
     let mut expected: Vec<(String, Value)> = Vec::new();
     let mut wrong = Vec::new();
     for (placement, steps) in placements() {
-        let fixture = placed(&steps).await;
+        let fixture = placed(&requests(), &steps).await;
         let mut answers = Vec::new();
         for (query, more, traces) in SEARCHES {
             let path = format!("/api/search?spss=0&q={}{more}", escaped(query));
@@ -230,6 +229,52 @@ async fn no_answer_depends_on_where_spans_are_or_how_often_they_were_sent() {
         fixture.close().await;
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn aggregates_answer_like_spans_and_count_no_copy_twice() {
+    // Roots in one request, their children in the other; enough of each kind in a minute for a block to count them.
+    let requests = [1, 2].map(|id| {
+        let each = (1..=900).map(|n: u64| {
+            let it = span(&format!("{n:x}"), id)
+                .of(["a", "b"][usize::from(id) - 1])
+                .at(6_001 + n % 180, n);
+            if id == 1 { it } else { it.under(1) }
+        });
+        each.collect::<Vec<_>>()
+    });
+    for query in [
+        "{ nestedSetParent < 0 } | rate()",
+        "{ } | quantile_over_time(duration, .9) by (resource.service.name)",
+    ] {
+        let path = format!(
+            "/api/metrics/query_range?start=3000&end=9000&step=60&q={}",
+            escaped(query)
+        );
+        let mut expected = None;
+        for (steps, is_counted) in [
+            (&[Send(0), Send(1)][..], false),
+            (&[Send(0), Send(1), Store], true),
+            (&[Send(0), Store, Send(1), Store], true),
+            (&[Send(0), Store, Send(1)], false),
+            (&[Send(0), Send(1), Store, Send(0), Store], false),
+        ] {
+            let fixture = placed(&requests, steps).await;
+            let answer = fixture.get(&path).await.json();
+            let bytes = answer["metrics"]["inspectedBytes"]
+                .as_str()
+                .expect("it is told");
+            let reads_no_spans = bytes.parse::<u64>().expect("a number") < 1000;
+            assert_eq!(reads_no_spans, is_counted, "{steps:?}: {bytes}");
+            assert!(answer["series"][0]["exemplars"][0].is_object(), "{answer}");
+            assert_eq!(
+                *expected.get_or_insert_with(|| answer["series"].clone()),
+                answer["series"],
+                "{steps:?}"
+            );
+            fixture.close().await;
+        }
+    }
 }
 
 #[tokio::test]

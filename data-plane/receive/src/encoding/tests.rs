@@ -17,7 +17,11 @@ fn packings(plain: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     deflate.write_all(plain).unwrap();
     let mut framed = snap::write::FrameEncoder::new(Vec::new());
     framed.write_all(plain).unwrap();
+    let small = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
+    let mut lz4 = lz4_flex::frame::FrameEncoder::with_frame_info(small, Vec::new());
+    lz4.write_all(plain).unwrap();
     vec![
+        ("lz4", lz4.finish().unwrap()),
         ("gzip", gzip.finish().unwrap()),
         ("zlib", zlib.finish().unwrap()),
         ("deflate", deflate.finish().unwrap()),
@@ -65,7 +69,12 @@ fn a_bomb_is_refused_at_the_bound_and_holds_no_more_than_it() {
             matches!(refused, Refusal::UnpackedTooLarge { limit: LIMIT }),
             "{name}: {refused}"
         );
-        assert!(held.bytes() <= LIMIT + 1, "{name} held {}", held.bytes());
+        let blocks = if name == "lz4" { 2 * (64 << 10) } else { 0 };
+        assert!(
+            held.bytes() <= LIMIT + 1 + blocks,
+            "{name} held {}",
+            held.bytes()
+        );
     }
 }
 

@@ -30,6 +30,62 @@ async fn a_protobuf_request_is_stored_as_it_came() {
 }
 
 #[tokio::test]
+async fn resources_tell_who_sent_them_and_whether_they_count() {
+    let world = World::with(|settings| {
+        settings.sender_keys.user_agent = Some("agent".to_owned());
+        settings.sender_keys.client_address = Some("from".to_owned());
+    })
+    .await;
+    let long = "x".repeat(300);
+    let first = world
+        .post(encoded(vec![span(1)]))
+        .header("user-agent", &long);
+    assert_eq!(first.send().await.unwrap().status(), 200);
+    // What was stamped once is sent again, as if it were the sender's own word.
+    let claimed = world.stored()[0].1.encode_to_vec();
+    let second = world.post(claimed).header("no-generate-metrics", "");
+    assert_eq!(second.send().await.unwrap().status(), 200);
+    let told: Vec<String> = world
+        .stored()
+        .into_iter()
+        .map(|(_, request)| {
+            let resource = request.resource_spans[0].resource.clone().unwrap();
+            let each = resource.attributes.into_iter().map(|it| {
+                let value = serde_json::to_value(it.value).unwrap();
+                format!("{}={}", it.key, value["stringValue"].as_str().unwrap())
+            });
+            each.collect::<Vec<_>>().join(" ")
+        })
+        .collect();
+    let first = format!("agent={} from=127.0.0.1", &long[..256]);
+    assert_eq!(
+        told,
+        [&first, "agent= from=127.0.0.1 takt.generate_metrics=false"]
+    );
+}
+
+#[tokio::test]
+async fn stamps_cannot_make_a_short_request_a_huge_one() {
+    let world = World::with(|settings| settings.max_decompressed_bytes = 1 << 20).await;
+    let empty_resources = [0x0a, 0].repeat(100_000);
+    let request = world
+        .post(empty_resources)
+        .header("no-generate-metrics", "1");
+    assert_eq!(request.send().await.unwrap().status(), 413);
+}
+
+#[tokio::test]
+async fn the_path_can_be_another() {
+    let world = World::with(|settings| settings.traces_path = "/spans".to_owned()).await;
+    let usual = world.post(encoded(vec![span(1)])).send().await.unwrap();
+    assert_eq!(usual.status(), 404);
+    let request = reqwest::Client::new().post(format!("http://{}/spans", world.http));
+    let request = request.header("content-type", "application/x-protobuf");
+    let answer = request.body(encoded(vec![span(1)])).send().await.unwrap();
+    assert_eq!((answer.status().as_u16(), world.stored().len()), (200, 1));
+}
+
+#[tokio::test]
 async fn a_json_request_is_stored_as_protobuf_and_answered_in_json() {
     let world = World::start().await;
     let request = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [{

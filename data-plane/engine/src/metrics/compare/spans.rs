@@ -89,7 +89,7 @@ impl<'a> Spans<'a> {
                     rows[entry as usize] = *row;
                     (entry, *place, *weight)
                 });
-        let sums = self.sums(entries, coded)?;
+        let sums = self.sums(entries, coded, size_of::<u32>() * entries)?;
         self.guard.hold_many::<Coded>(sums.len())?;
         let mut shares = Shares::default();
         for (entry, place, weight) in sums {
@@ -115,8 +115,8 @@ impl<'a> Spans<'a> {
         coded: Vec<Coded>,
         partial: &mut Partial,
     ) -> Result<(), Stopped> {
-        self.guard
-            .hold_for_now(codes.memory() + 2 * size_of::<u32>() * codes.count() as usize)?;
+        let beside = codes.memory() + 2 * size_of::<u32>() * codes.count() as usize;
+        self.guard.hold_for_now(beside)?;
         // Code 0 is for spans without a value.
         let coded = || {
             coded
@@ -142,6 +142,7 @@ impl<'a> Spans<'a> {
         let sums = self.sums(
             kept.len() + 1,
             coded().map(|(code, place, weight)| (numbers[code as usize], place, weight)),
+            beside,
         )?;
         if sums.is_empty() {
             return Ok(());
@@ -150,6 +151,7 @@ impl<'a> Spans<'a> {
         let totals = self.sums(
             1,
             sums.iter().map(|(_, place, weight)| (0, *place, *weight)),
+            beside + size_of_val(&sums[..]),
         )?;
         let values = sums.chunk_by(|one, next| one.0 == next.0);
         let values =
@@ -169,16 +171,17 @@ impl<'a> Spans<'a> {
         Ok(())
     }
 
-    /// The weights of each code below `codes` and place, in their order.
+    /// The weights of each code below `codes` and place, in their order. The caller holds so many bytes `beside` for now.
     fn sums(
         &self,
         codes: usize,
         coded: impl Iterator<Item = Coded>,
+        beside: usize,
     ) -> Result<Vec<Coded>, Stopped> {
         let width = self.places.len() as u64;
         let (mut tally, all) = (Tally::<f64>::new(), codes as u64 * width);
         self.guard.check()?;
-        self.guard.hold_for_now(tally.memory_with(all))?;
+        self.guard.hold_for_now(beside + tally.memory_with(all))?;
         let cells =
             coded.map(|(code, place, weight)| (u64::from(code) * width + u64::from(place), weight));
         match tally.reserve(all) {
@@ -187,6 +190,9 @@ impl<'a> Spans<'a> {
             }),
             None => cells.for_each(|(at, weight)| *tally.place(at) += weight),
         }
+        let listed = tally.len() * size_of::<Coded>();
+        self.guard
+            .hold_for_now(beside + tally.memory_with(all) + listed)?;
         let part = |part: u64| u32::try_from(part).expect("it was made of such");
         Ok(tally
             .used()

@@ -1,0 +1,102 @@
+//! Section 8: spans counted beforehand. It is empty in a block that has none.
+
+use takt_model::SpanId;
+use takt_trace::aggregates::{Aggregates, Cell, EXAMPLES, Example, Key, MINUTE};
+
+use super::Section;
+use super::tables::{put_dict, take_dict};
+use crate::Error;
+use crate::codec::{In, Out};
+
+/// A block has aggregates if it has so many spans for each cell: then they take less than a byte a span.
+pub(crate) const SPANS_OF_A_CELL: usize = 64;
+
+pub(crate) fn put(aggregates: &Aggregates) -> Vec<u8> {
+    let mut out = Out::default();
+    put_dict(&mut out, &aggregates.services);
+    put_dict(&mut out, &aggregates.names);
+    out.size(aggregates.cells.len());
+    for (key, cell) in &aggregates.cells {
+        for number in [key.service, key.name, key.minute] {
+            out.number(number.into());
+        }
+        out.raw(&[key.kind, key.status, key.is_root.into()]);
+        out.size(cell.durations.len());
+        for (power, count) in &cell.durations {
+            out.byte(*power);
+            out.number((*count).into());
+        }
+        out.size(cell.examples.len());
+        for example in &cell.examples {
+            out.number(example.trace.into());
+            out.raw(&example.span.0);
+            out.number(u64::from(key.minute) * MINUTE - example.start);
+            out.number(example.duration);
+        }
+    }
+    out.0
+}
+
+/// Those of a block with so many traces and spans.
+pub(crate) fn take(bytes: &[u8], traces: usize, spans: u64) -> Result<Aggregates, Error> {
+    let mut input = In::new(Section::Aggregates.name(), bytes);
+    let (services, names) = (take_dict(&mut input)?, take_dict(&mut input)?);
+    let count = input.count(8)?;
+    let cells = input.many(count, |input| {
+        let key = take_key(input)?;
+        if key.service as usize > services.len() || key.name as usize >= names.len() {
+            return Err(input.damaged("a code is out of range"));
+        }
+        Ok((key, take_cell(input, key.minute, traces)?))
+    })?;
+    let counts = cells.iter().flat_map(|(_, cell)| &cell.durations);
+    if counts.map(|(_, count)| u64::from(*count)).sum::<u64>() != spans {
+        return Err(input.damaged("it does not count the spans of the block"));
+    }
+    input.end()?;
+    Ok(Aggregates {
+        services,
+        names,
+        cells,
+    })
+}
+
+fn take_key(input: &mut In<'_>) -> Result<Key, Error> {
+    let (service, name, minute) = (input.number32()?, input.number32()?, input.number32()?);
+    let [kind, status, is_root] = input.array()?;
+    Ok(Key {
+        service,
+        name,
+        kind,
+        status,
+        is_root: is_root != 0,
+        minute,
+    })
+}
+
+fn take_cell(input: &mut In<'_>, minute: u32, traces: usize) -> Result<Cell, Error> {
+    let count = input.count(2)?;
+    let durations = input.many(count, |input| Ok((input.byte()?, input.number32()?)))?;
+    let count = input.count(11)?;
+    if count > EXAMPLES || durations.iter().any(|(power, _)| *power >= 64) {
+        return Err(input.damaged("a cell has what none can have"));
+    }
+    let examples = input.many(count, |input| {
+        let (trace, span) = (input.number32()?, SpanId(input.array()?));
+        let (before, duration) = (input.number()?, input.number()?);
+        let end = u64::from(minute).checked_mul(MINUTE);
+        match end.and_then(|end| end.checked_sub(before)) {
+            Some(start) if (trace as usize) < traces => Ok(Example {
+                trace,
+                span,
+                start,
+                duration,
+            }),
+            _ => Err(input.damaged("an example is none of the block")),
+        }
+    })?;
+    Ok(Cell {
+        durations,
+        examples,
+    })
+}

@@ -1,0 +1,92 @@
+//! Metrics from what a block has counted beforehand, wherever that gives the partial that its spans give (ADR 74).
+
+use takt_model::{TimeRange, TraceId};
+use takt_trace::Column;
+use takt_trace::aggregates::{Aggregates, EXAMPLES, MINUTE, SERVICE};
+use takt_traceql::{Field, Function, Intrinsic, Spansets, Stage};
+
+use super::accumulate::{Run, accumulate};
+use super::first::First;
+use super::partial::Partial;
+use super::weight::Weights;
+use super::{Interval, MetricsPlan, matching, touched};
+use crate::{Bitmap, Scope, Stopped};
+
+impl MetricsPlan {
+    /// Whether it judges spans one by one, and by nothing that aggregates lack.
+    #[must_use]
+    pub fn reads_aggregated_fields(&self) -> bool {
+        let (query, duration) = (&self.query, Field::intrinsic(Intrinsic::Duration));
+        let counts = match &query.function {
+            Function::Rate | Function::CountOverTime => true,
+            Function::QuantileOverTime(field, _) | Function::HistogramOverTime(field) => {
+                *field == duration
+            }
+            Function::MinOverTime(_)
+            | Function::MaxOverTime(_)
+            | Function::AvgOverTime(_)
+            | Function::SumOverTime(_)
+            | Function::Compare(_) => false,
+        };
+        let is_filter = |stage: &Stage| matches!(stage, Stage::Spansets(Spansets::Filter(_)));
+        let mut has_all = query.by.iter().all(is_key);
+        touched::for_each_field(&query.pipeline, &mut |field| {
+            has_all &= is_key(field) || *field == Field::intrinsic(Intrinsic::NestedSetParent);
+        });
+        // Of `nestedSetParent`, only the question for roots does without the tree.
+        let reads_tree = || matching::columns(&query.pipeline).has(&Column::Parent);
+        counts && has_all && query.pipeline.stages.iter().all(is_filter) && !reads_tree()
+    }
+
+    /// Whether [`accumulate_aggregates`] will do for spans that start within `starts`.
+    #[must_use]
+    pub fn fits_aggregates(&self, starts: TimeRange) -> bool {
+        let Interval { start, end, step } = self.interval;
+        let is_whole = |time: u64| time.is_multiple_of(MINUTE);
+        let begins = match self.interval.is_instant() {
+            // It has its start, which a minute does not.
+            true => start < starts.start.0,
+            false => is_whole(start) && is_whole(step),
+        };
+        let ends = is_whole(end) || end / MINUTE >= starts.end.0.div_ceil(MINUTE);
+        // Bounds of weighed counts go by how many spans of each trace match.
+        let is_plain = !self.weighs() && self.sample().is_none();
+        begins && ends && is_plain && self.slots().1 <= EXAMPLES && self.reads_aggregated_fields()
+    }
+}
+
+fn is_key(field: &Field) -> bool {
+    let intrinsics = [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status];
+    intrinsics.map(Field::intrinsic).contains(field)
+        || *field == Field::attribute(takt_traceql::Scope::Resource, SERVICE)
+}
+
+/// What [`accumulate`] makes of the spans that were aggregated, whose traces have `ids`, for a plan that
+/// [fits](MetricsPlan::fits_aggregates). No trace can be left out.
+///
+/// # Errors
+/// As that.
+pub fn accumulate_aggregates(
+    aggregates: &Aggregates,
+    ids: &[TraceId],
+    plan: &MetricsPlan,
+    scope: &Scope<'_>,
+) -> Result<Partial, Stopped> {
+    debug_assert!(scope.skip.is_none());
+    let mut partial = plan.empty();
+    if plan.exemplars() > 0 {
+        partial.exemplars = accumulate(&aggregates.examples(ids), plan, scope)?.exemplars;
+    }
+    let (columns, counts) = aggregates.counts();
+    let (search, mut weights) = (matching::search(&columns, scope), Weights::new(&columns));
+    weights.counts = &counts;
+    let run = Run {
+        search: &search,
+        plan,
+        first: First::new(&plan.query.pipeline),
+        rows: matching::rows(&search, &plan.query.pipeline, &Bitmap::all(columns.len()))?,
+        weights: Some(weights),
+    };
+    run.fill(&mut |_| {}, &mut partial)?;
+    Ok(partial)
+}

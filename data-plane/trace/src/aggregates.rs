@@ -1,0 +1,232 @@
+//! Spans counted by minute, service, name, kind, status and duration (ADR 74).
+//!
+//! They are handed out as span columns again, so that the engine filters and groups them by the code that it has for spans.
+
+use hashbrown::HashMap;
+use takt_model::{SpanId, TraceId};
+
+use crate::attrs::ValueRef;
+use crate::{Dict, NO_ROW, SpanColumns};
+
+/// In nanoseconds.
+pub const MINUTE: u64 = 60_000_000_000;
+/// Traces that each cell has a span of. A dashboard asks for no more in one step.
+pub const EXAMPLES: usize = 2;
+/// The attribute of resources that is kept.
+pub const SERVICE: &str = "service.name";
+
+#[derive(Debug, Clone, Default)]
+pub struct Aggregates {
+    pub services: Dict,
+    pub names: Dict,
+    /// By key.
+    pub cells: Vec<(Key, Cell)>,
+}
+
+/// What the spans of a cell have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key {
+    /// A code of `services` plus one; 0 where the resource names none.
+    pub service: u32,
+    pub name: u32,
+    pub kind: u8,
+    pub status: u8,
+    pub is_root: bool,
+    /// They start in `((minute - 1) * MINUTE, minute * MINUTE]`: a step has its end, and not its start.
+    pub minute: u32,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cell {
+    /// How many spans take up to 2^n nanoseconds and more than half of that, by n below 64, ascending; 0 also has those of no time.
+    pub durations: Vec<(u8, u32)>,
+    /// Of the traces with the lowest [ranks](rank), the span with the lowest of [its own](rank_of_span).
+    pub examples: Vec<Example>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Example {
+    /// Its ordinal in the columns that were counted.
+    pub trace: u32,
+    pub span: SpanId,
+    pub start: u64,
+    pub duration: u64,
+}
+
+impl Aggregates {
+    /// None if that takes more than `most` cells, a service's name is no text, or a span starts within a minute of the end of time.
+    #[must_use]
+    pub fn of(columns: &SpanColumns, most: usize) -> Option<Self> {
+        let (services, of_resources) = services(columns)?;
+        let ranks: Vec<u64> = columns.traces.id.iter().copied().map(rank).collect();
+        let (mut cells, mut names) = (HashMap::<Key, Cell>::new(), Dict::default());
+        for row in 0..columns.len() {
+            let start = columns.start[row];
+            let key = Key {
+                service: of_resources[columns.resource[row] as usize],
+                name: columns.name[row],
+                kind: columns.kind[row],
+                status: columns.status[row],
+                is_root: columns.parent_id[row].is_zero(),
+                minute: u32::try_from(start.checked_next_multiple_of(MINUTE)? / MINUTE).ok()?,
+            };
+            let span = Example {
+                trace: columns.trace[row],
+                span: columns.span_id[row],
+                start,
+                duration: columns.duration[row],
+            };
+            let order = |trace: u32| (ranks[trace as usize], columns.traces.id[trace as usize]);
+            cells.entry(key).or_default().add(span, order);
+            if cells.len() > most {
+                return None;
+            }
+        }
+        let mut cells: Vec<_> = cells.into_iter().collect();
+        cells.sort_unstable_by_key(|(key, _)| *key);
+        // The columns may know names that none of their spans has.
+        for (key, _) in &mut cells {
+            key.name = names.intern(columns.names.get(key.name));
+        }
+        Some(Self {
+            services,
+            names,
+            cells,
+        })
+    }
+
+    /// A row for each cell and power of two, and how many spans it stands for.
+    #[must_use]
+    pub fn counts(&self) -> (SpanColumns, Vec<u32>) {
+        let (mut columns, mut counts) = (self.tables(), Vec::new());
+        let trace = columns.traces.find_or_insert(TraceId::default());
+        for (key, cell) in &self.cells {
+            for (power, count) in cell.durations.iter().copied() {
+                let like_them = Example {
+                    trace,
+                    span: SpanId::default(),
+                    start: u64::from(key.minute).saturating_mul(MINUTE),
+                    duration: power.checked_sub(1).map_or(0, |half| (1 << half) + 1),
+                };
+                push(&mut columns, key, like_them);
+                counts.push(count);
+            }
+        }
+        (columns, counts)
+    }
+
+    /// A row for each example. `ids` are those of the traces that were counted.
+    #[must_use]
+    pub fn examples(&self, ids: &[TraceId]) -> SpanColumns {
+        let mut columns = self.tables();
+        for (key, cell) in &self.cells {
+            for example in &cell.examples {
+                let trace = columns.traces.find_or_insert(ids[example.trace as usize]);
+                push(&mut columns, key, Example { trace, ..*example });
+            }
+        }
+        columns
+    }
+
+    /// Without rows, and with a resource for each number that a key may have.
+    fn tables(&self) -> SpanColumns {
+        let mut columns = SpanColumns {
+            names: self.names.clone(),
+            ..SpanColumns::default()
+        };
+        let resources = &mut columns.resources;
+        resources.service.push(resources.services.intern(b""));
+        for code in (0..).take(self.services.len()) {
+            let name = self.services.text(code);
+            resources
+                .service
+                .push(resources.services.intern(name.as_bytes()));
+            let column = resources.attrs.column_mut(SERVICE);
+            column.push(code + 1, ValueRef::String(name));
+        }
+        columns
+    }
+}
+
+impl Cell {
+    fn add<O: Ord>(&mut self, span: Example, order: impl Fn(u32) -> O) {
+        let power = u64::BITS - span.duration.saturating_sub(1).leading_zeros();
+        let power = u8::try_from(power).expect("at most 64");
+        match self.durations.binary_search_by_key(&power, |it| it.0) {
+            Ok(at) => self.durations[at].1 += 1,
+            Err(at) => self.durations.insert(at, (power, 1)),
+        }
+        let within = |it: &Example| (rank_of_span(it.span), it.start, it.duration);
+        match self
+            .examples
+            .binary_search_by_key(&order(span.trace), |it| order(it.trace))
+        {
+            Ok(at) if within(&span) < within(&self.examples[at]) => self.examples[at] = span,
+            Ok(_) | Err(EXAMPLES..) => {}
+            Err(at) => {
+                self.examples.truncate(EXAMPLES - 1);
+                self.examples.insert(at, span);
+            }
+        }
+    }
+}
+
+/// Their names, and [`Key::service`] of each resource.
+fn services(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
+    let (resources, mut names) = (&columns.resources, Dict::default());
+    let rows = (0..).take(resources.service.len());
+    let numbers = rows.map(|row| match resources.attrs.get(row, SERVICE) {
+        None => Some(0),
+        Some(ValueRef::String(name)) => Some(names.intern(name.as_bytes()) + 1),
+        Some(_) => None,
+    });
+    let numbers = numbers.collect::<Option<_>>()?;
+    Some((names, numbers))
+}
+
+fn push(columns: &mut SpanColumns, key: &Key, span: Example) {
+    let (traces, at) = (&mut columns.traces, span.trace as usize);
+    let row = u32::try_from(columns.trace.len()).unwrap_or(NO_ROW);
+    columns
+        .previous
+        .push(std::mem::replace(&mut traces.last_row[at], row));
+    traces.spans[at] += 1;
+    traces.start[at] = traces.start[at].min(span.start);
+    traces.end[at] = traces.end[at].max(span.start.saturating_add(span.duration));
+    columns.trace.push(span.trace);
+    columns.span_id.push(span.span);
+    columns.parent_id.push(SpanId([u8::from(!key.is_root); 8]));
+    columns.start.push(span.start);
+    columns.duration.push(span.duration);
+    columns.name.push(key.name);
+    columns.kind.push(key.kind);
+    columns.status.push(key.status);
+    columns.resource.push(key.service);
+}
+
+/// A number for a trace that is as good as random, and the same everywhere: stored examples were chosen by it.
+///
+/// The finish of splitmix64 over both halves of the id: ids are not always random in all their bits.
+#[must_use]
+#[inline]
+#[expect(clippy::cast_possible_truncation, reason = "both halves are wanted")]
+pub fn rank(trace: TraceId) -> u64 {
+    let bits = u128::from_be_bytes(trace.0);
+    mix(mix((bits >> 64) as u64 ^ 0x9e37_79b9_7f4a_7c15) ^ bits as u64)
+}
+
+/// The same for a span.
+#[must_use]
+#[inline]
+pub fn rank_of_span(span: SpanId) -> u64 {
+    mix(u64::from_be_bytes(span.0))
+}
+
+/// The same for anything of 64 bits.
+#[must_use]
+#[inline]
+pub fn mix(mut bits: u64) -> u64 {
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
+}
