@@ -18,5 +18,5 @@ test:
 	$(GO) test .
 	$(SCRATCH) $(GO) build -o $$scratch/driver ./internal/driver && \
 	mkdir $$scratch/first && cp examples/tenants/main.go $$scratch/first && \
-	sed -n '/^```sh/,/^```$$/{/^```$$/q;/^```/d;s/go run/go build/;p}' README.md | (cd $$scratch/first && CHECKOUT=$(abspath ../..) sh -e) && \
+	sed -n '2s/.*`\(go mod init .*\)go run .`$$/\1go build/p' README.md | (cd $$scratch/first && CHECKOUT=$(abspath ../..) sh -e) && \
 	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example $$scratch/first/first -- $$scratch/driver

@@ -215,7 +215,7 @@ def main():
     args = parser.parse_args()
     with ExitStack() as stack:
         world = World(args.takt, absolute(args.driver), stack)
-        world.example = lambda variables: sorted(world.output(absolute(args.example), variables).split())
+        world.example = lambda variables: world.output(absolute(args.example), variables)
         for chapter, steps in yaml.safe_load((HERE / "scenario.yaml").read_text()).items():
             try:
                 for step in steps:

@@ -53,7 +53,7 @@ a list goes over all pages, empty ones and lost ones too:
 
 the first program of the README lists the tenants:
   - example: { TAKT_ENDPOINT: $proxy }
-    expect: [bank, cafe, dock, shop]
+    expect: ~(?s).*bank.*cafe.*dock.*shop.*
 
 a watch hands out whole revisions:
   - faults: [in_parts]

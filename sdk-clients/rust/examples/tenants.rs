@@ -1,11 +1,7 @@
-use futures::TryStreamExt;
-use takt_admin::{Client, Error, v1::ListTenantsRequest};
-
 #[tokio::main]
-async fn main() -> Result<(), Error> {
-    let mut tenants = Client::from_env()?.list(ListTenantsRequest::default());
-    while let Some(tenant) = tenants.try_next().await? {
-        println!("{}", tenant.tenant);
-    }
+async fn main() -> Result<(), takt_admin::Error> {
+    let request = takt_admin::v1::ListTenantsRequest::default();
+    let page = takt_admin::Client::from_env()?.call(request).await?;
+    println!("{:#?}", page.tenants);
     Ok(())
 }

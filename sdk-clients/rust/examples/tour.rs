@@ -13,6 +13,7 @@ async fn main() -> Result<(), Error> {
     };
     create(&client).await?;
     try_out(&client).await?;
+    list(&client).await?;
     watch(&client).await
 }
 
@@ -53,13 +54,23 @@ async fn try_out(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
+async fn list(client: &Client) -> Result<(), Error> {
+    let mut tenants = client.list(v1::ListTenantsRequest::default());
+    while let Some(tenant) = tenants.try_next().await? {
+        println!("{}", tenant.tenant);
+    }
+    Ok(())
+}
+
 async fn watch(client: &Client) -> Result<(), Error> {
     let mut revisions = client.watch(v1::WatchRequest {
         resources: vec![v1::Resource::Tenant.into()],
         ..Default::default()
     });
     while let Some(news) = revisions.try_next().await? {
-        println!("{}: {} changes", news.revision, news.changes.len());
+        for change in &news.changes {
+            println!("{}: {:?}", news.revision, change.subject);
+        }
     }
     Ok(())
 }

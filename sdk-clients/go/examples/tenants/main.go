@@ -1,25 +1,13 @@
 package main
 
-import (
-	"context"
-	"fmt"
-	"log"
-
-	takt "takt.example/sdk-clients/go"
-	adminv1 "takt.example/sdk-clients/go/gen/takt/admin/v1"
-)
+import "context"
+import "fmt"
+import takt "takt.example/sdk-clients/go"
 
 func main() {
 	client, err := takt.New(takt.Config{})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	defer client.Close()
-	tenants := takt.Items(context.Background(), client.Tenant.ListTenants, nil, (*adminv1.ListTenantsResponse).GetTenants)
-	for tenant, err := range tenants {
-		if err != nil {
-			log.Fatal(err)
-		}
-		fmt.Println(tenant.Tenant)
-	}
+	fmt.Println(client.Tenant.ListTenants(context.Background(), nil))
 }
