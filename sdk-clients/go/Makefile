@@ -15,8 +15,8 @@ verify: lint
 
 # The first program is installed as a stranger would: by the README's commands, in an empty directory.
 test:
-	$(GO) test .
-	$(SCRATCH) $(GO) build -o $$scratch/driver ./internal/driver && \
+	$(SCRATCH) $(GO) test -c -o $$scratch/tests . && $$scratch/tests -test.timeout=10m && \
+	$(GO) build -o $$scratch/driver ./internal/driver && \
 	mkdir $$scratch/first && cp examples/tenants/main.go $$scratch/first && \
 	sed -n '2s/.*`\(go mod init .*\)go run .`$$/\1go build/p' README.md | (cd $$scratch/first && CHECKOUT=$(abspath ../..) sh -e) && \
-	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example $$scratch/first/first -- $$scratch/driver
+	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example $$scratch/first/first --tour "$$scratch/tests -tour" -- $$scratch/driver

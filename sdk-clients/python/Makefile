@@ -29,7 +29,7 @@ test: $(READY) ## all of it against the wheel, installed in an empty directory
 	rm -rf build/installed
 	$(PYTHON) -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-index --no-deps --no-build-isolation --target build/installed .
 	$(BIN)/python -m unittest discover --start-directory tests
-	$(BIN)/python ../scenario/run.py --takt $(TAKT) --example '$(BIN)/python examples/tenants.py' -- $(BIN)/python tests/driver.py
+	$(BIN)/python ../scenario/run.py --takt $(TAKT) --example '$(BIN)/python examples/tenants.py' --tour '$(BIN)/python -u tests/tour.py' -- $(BIN)/python tests/driver.py
 
 $(READY):
 	$(BIN)/python -m venv --clear --system-site-packages $(HERE)

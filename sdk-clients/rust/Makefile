@@ -7,5 +7,5 @@ BUILT := $(CARGO_TARGET_DIR)/debug
 .PHONY: test
 
 test:
-	cargo build --quiet --locked --workspace --example tenants --example scenario-driver
-	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example $(BUILT)/examples/tenants -- $(BUILT)/examples/scenario-driver
+	cargo build --quiet --locked --workspace --example tenants --example tour --example scenario-driver
+	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example $(BUILT)/examples/tenants --tour $(BUILT)/examples/tour -- $(BUILT)/examples/scenario-driver

@@ -1,7 +1,7 @@
 """Holds an SDK against `scenario.yaml`, with a real server, a real OpenID provider and a proxy that makes faults.
 
 The SDK's driver reads one JSON object a line and answers each with one line; README.md beside this file has the words.
-Driver and example run in the server's directory: arguments that name a file are made absolute.
+Driver and examples run in the server's directory: arguments that name a file are made absolute.
 """
 
 import argparse
@@ -9,6 +9,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import socket
 import ssl
 import subprocess
@@ -96,13 +97,20 @@ class World:
         return printed
 
     def ask(self, **request):
+        print(json.dumps(request), file=self.driver.stdin, flush=True)
+        return json.loads(self.line())
+
+    def line(self) -> str:
         watchdog = threading.Timer(PATIENCE_SECONDS, self.driver.kill)
         watchdog.start()
-        print(json.dumps(request), file=self.driver.stdin, flush=True)
         line = self.driver.stdout.readline()
         watchdog.cancel()
-        assert line, f"the driver ended, or was silent for {PATIENCE_SECONDS} s"
-        return json.loads(line)
+        assert line, f"{self.driver.args} ended, or was silent for {PATIENCE_SECONDS} s"
+        return line
+
+    def prints(self, pattern):
+        while not re.search(pattern, self.line()):
+            pass
 
     def start_server(self, _):
         self.server = self.spawn([self.takt, "serve", "--config", "takt.yaml"], stdout=self.log, stderr=self.log)
@@ -110,6 +118,11 @@ class World:
 
     def kill_server(self, _):
         end(self.server)
+
+    def new_server(self, _):
+        end(self.server)
+        shutil.rmtree(self.dir / "takt-data")
+        self.start_server(None)
 
     def ctl(self, words):
         self.output([self.takt, "ctl", "--endpoint", self.names["server"], "--ca", "ca.pem", *shlex.split(words)])
@@ -124,10 +137,10 @@ class World:
     def heard(self, _):
         return self.proxy.heard
 
-    def environment(self, variables):
+    def environment(self, variables, command=None):
         if self.driver:
             end(self.driver)
-        self.driver = self.spawn(self.command, variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.driver = self.spawn(command or self.command, variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def connect(self, options):
         return self.ask(do="connect", **options)
@@ -211,11 +224,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--takt", required=True, type=os.path.abspath, help="the server's binary")
     parser.add_argument("--example", required=True, type=shlex.split, help="the command of the README's first program")
+    parser.add_argument("--tour", required=True, type=shlex.split, help="that of its other examples, the last of which watches")
     parser.add_argument("driver", nargs="+", help="the command of the driver")
     args = parser.parse_args()
     with ExitStack() as stack:
         world = World(args.takt, absolute(args.driver), stack)
         world.example = lambda variables: world.output(absolute(args.example), variables)
+        world.tour = lambda variables: world.environment(variables, absolute(args.tour))
         for chapter, steps in yaml.safe_load((HERE / "scenario.yaml").read_text()).items():
             try:
                 for step in steps:

@@ -128,3 +128,12 @@ a call to a server that is away ends in time:
   - connect: { endpoint: $server, token: $admin, timeout_seconds: 1 }
   - call: { method: TenantService/GetTenant, request: { tenant: shop } }
     expect: { refusal: { code: ~UNAVAILABLE|DEADLINE_EXCEEDED } }
+
+the other examples of the README work, on a new server:
+  - new_server:
+  - ctl: "access-policy create collectors --scopes traces:write --realms '{tenant: \"*\"}'"
+  - tour: { TAKT_ENDPOINT: $proxy, TOKEN: unused, SECRET: unused }
+  - prints: (?i)delet.*shop|shop.*delet
+  - ctl: tenant create late
+  - prints: late
+  - ctl: tenant get shop

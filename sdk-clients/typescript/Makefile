@@ -30,7 +30,7 @@ verify: $(PROJECT)/out/driver.js
 
 test: $(PROJECT)/out/driver.js
 	node --test-reporter=spec $(PROJECT)/out/client.test.js
-	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example 'node $(PROJECT)/tenants.mjs' -- node $<
+	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example 'node $(PROJECT)/tenants.mjs' --tour 'node $(PROJECT)/out/readme.js' -- node $<
 
 # Unpacked and not installed, which needs no network: the dependencies are found above it.
 $(PROJECT)/out/driver.js: $(MODULES) README.md tsconfig.json $(shell find src tests examples)
