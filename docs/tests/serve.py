@@ -15,7 +15,7 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser()
     parser.add_argument("--config", type=Path)
     file = parser.parse_args().config
-    host = f"{os.environ['NET']}.1"
+    host = os.environ.get("PAGE_HOST", f"{os.environ['NET']}.1")
     # Whatever a file says, also one that a command has made, the server keeps to the address and the directory of the page.
     config = yaml.safe_load(re.sub(r"\b(0\.0\.0\.0|127\.0\.0\.1):", f"{host}:", file.read_text())) if file else {}
     config["data_dir"] = "takt-data"
