@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from chart import make_secrets
+from chart import TOOLS, make_secrets
 
 # For a machine that is busy with something else.
 PATIENCE_SECONDS = 300
@@ -68,6 +68,16 @@ class Kubelet:
         with (self.root / f"{name}.log").open("a") as log:
             self.started.append(subprocess.Popen(command, env=environment, stdout=log, stderr=log))
         return self.started[-1]
+
+    def kafka(self, settings):
+        """A broker, whose `node.id` has to be 1."""
+        data, file = Path(settings["log.dirs"]), self.root / "server.properties"
+        data.mkdir(exist_ok=True)
+        identity = "version=1\nnode.id=1\ncluster.id=dGFrdC1yb2xlcy1rYWZrYQ\ndirectory.id=dGFrdC1yb2xlcy1maWxlcw\n"
+        (data / "meta.properties").write_text(identity)
+        file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        java = ["java", "-XX:+UseSerialGC", "-Xmx512m", "-cp", f"{TOOLS}/kafka/*"]
+        return self.spawn("kafka", [*java, "kafka.Kafka", file])
 
     def end(self):
         for process in self.started:

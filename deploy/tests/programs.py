@@ -58,10 +58,13 @@ def curl(url: str, *options: str, through=()) -> str:
     return run(*through, "curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", *options, url)
 
 
-def send_span(address: str, through=()) -> None:
+def request_with_a_span() -> str:
     """One span of `TRACE`, named `checkout`."""
     now = time.time_ns()
     span = f'"traceId": "{TRACE}", "spanId": "eee19b7ec3c1b174", "name": "checkout", "kind": 2'
     times = f'"startTimeUnixNano": "{now - 10**6}", "endTimeUnixNano": "{now}"'
-    request = '{"resourceSpans": [{"scopeSpans": [{"spans": [{' + span + ", " + times + "}]}]}]}"
-    curl(f"http://{address}:4318/v1/traces", "--json", request, through=through)
+    return '{"resourceSpans": [{"scopeSpans": [{"spans": [{' + span + ", " + times + "}]}]}]}"
+
+
+def send_span(address: str, through=()) -> None:
+    curl(f"http://{address}:4318/v1/traces", "--json", request_with_a_span(), through=through)

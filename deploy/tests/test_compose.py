@@ -1,40 +1,20 @@
-"""The compose files as Compose reads them. No container is started."""
+"""See compose.py. `make upgrade-test` starts the files of many processes."""
 
-import functools
-import json
 import os
 import subprocess
-import unittest
 from pathlib import Path
 
+import compose
 import yaml
+from compose import COMPOSE, processes, services, sources
 
-COMPOSE = Path(__file__).resolve().parents[1] / "compose"
 FILES = ["compose.yaml", "cluster.yaml", "roles.yaml"]
 
 
-@functools.cache
-def services(file):
-    command = [
-        Path(os.environ["TOOLS"]) / "python/bin/docker-compose",
-        "--file",
-        COMPOSE / file,
-        "config",
-        "--format",
-        "json",
-    ]
-    return json.loads(subprocess.check_output(command, env={}))["services"]
+class Compose(compose.Started):
+    def test_one_machine_gives_a_span_back(self):
+        self.assert_a_span_comes_back("compose.yaml")
 
-
-def processes(file):
-    return {name: it for name, it in services(file).items() if it["image"].startswith("takt:")}
-
-
-def sources(service):
-    return {it["target"]: it["source"] for it in service["volumes"]}
-
-
-class Compose(unittest.TestCase):
     def test_takt_accepts_every_configuration_with_the_environment_and_target_of_its_container(self):
         self.assertEqual([len(processes(file)) for file in FILES], [1, 3, 9])
         for file in FILES:
