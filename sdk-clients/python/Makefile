@@ -7,7 +7,7 @@ READY := $(HERE)/.installed-$(firstword $(shell cksum requirements.txt))
 PYTHON := $(HERE)/bin/python
 export RUFF_NO_CACHE := true
 
-.PHONY: generate verify test
+.PHONY: generate verify test dist
 
 generate:
 	$(BIN)/python generate.py src
@@ -30,6 +30,9 @@ test: $(READY) ## all of it against the wheel, installed in an empty directory
 	$(PYTHON) -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-index --no-deps --no-build-isolation --target build/installed .
 	$(BIN)/python -m unittest discover --start-directory tests
 	$(BIN)/python ../scenario/run.py --takt $(TAKT) --example '$(BIN)/python examples/tenants.py' --tour '$(BIN)/python -u tests/tour.py' -- $(BIN)/python tests/driver.py
+
+dist: $(READY) ## wheel and sdist, in OUT
+	$(PYTHON) -m hatchling build --directory $(or $(OUT),build)
 
 $(READY):
 	$(BIN)/python -m venv --clear --system-site-packages $(HERE)

@@ -16,7 +16,7 @@ define generate
 		LC_ALL=C ls takt/admin/v1/*.ts takt/reasons/v1/*.ts | sed 's|\(.*\)ts|export * from "./\1js";|'; } > index.ts
 endef
 
-.PHONY: generate verify test
+.PHONY: generate verify test dist
 
 generate: $(MODULES)
 	$(call generate,.)
@@ -32,11 +32,16 @@ test: $(PROJECT)/out/driver.js
 	node --test-reporter=spec $(PROJECT)/out/client.test.js
 	$(TOOLS)/python/bin/python ../scenario/run.py --takt $(TAKT) --example 'node $(PROJECT)/tenants.mjs' --tour 'node $(PROJECT)/out/readme.js' -- node $<
 
+dist: $(MODULES) ## the package, in OUT
+	rm -rf dist
+	mkdir -p $(or $(OUT),build)
+	npm pack --loglevel=error --update-notifier=false --pack-destination $(or $(OUT),build)
+
 # Unpacked and not installed, which needs no network: the dependencies are found above it.
 $(PROJECT)/out/driver.js: $(MODULES) README.md tsconfig.json $(shell find src tests examples)
-	rm -rf dist $(PROJECT)
+	rm -rf $(PROJECT)
 	mkdir -p $(PROJECT)/node_modules/takt-admin
-	npm pack --loglevel=error --update-notifier=false --pack-destination $(PROJECT)
+	$(MAKE) dist OUT=$(PROJECT)
 	tar -xzf $(PROJECT)/*.tgz --strip-components 1 -C $(PROJECT)/node_modules/takt-admin
 	cp tests/*.ts examples/* $(PROJECT)
 	echo '{ "type": "module" }' > $(PROJECT)/package.json
