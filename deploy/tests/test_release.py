@@ -9,12 +9,14 @@ import sys
 import tarfile
 import tempfile
 import unittest
+import zipfile
 from pathlib import Path
 
 import yaml
 from programs import ROOT, TAKT, TOOLS, TRACE, curl, eventually, own_address, run, send_span, started
 
 VERSION = run(TAKT, "--version").split()[1]
+CHART = f"takt-{VERSION}.tgz"
 # What the tarball and the package both have, below their prefix.
 FURNITURE = [
     "share/man/man1/takt.1.gz",
@@ -39,7 +41,7 @@ def setUpModule():
 
 
 def package(name: str, umask: int, zone: str):
-    hurry = {"ZSTD_CLEVEL": "1", "DPKG_DEB_COMPRESSOR_LEVEL": "1"}
+    hurry = {"ZSTD_CLEVEL": "1", "ZIP_LEVEL": "0", "DPKG_DEB_COMPRESSOR_LEVEL": "1"}
     environment = os.environ | hurry | {"TZ": zone, "PATH": f"{os.environ['PATH']}:{TOOLS}/python/bin"}
     run(ROOT / "deploy/release/package", WORK / "takt", WORK / name, WORK / "key", env=environment, umask=umask)
 
@@ -47,6 +49,12 @@ def package(name: str, umask: int, zone: str):
 def released(pattern: str) -> Path:
     (file,) = (WORK / "release").glob(pattern)
     return file
+
+
+def documented(heading: str) -> list[str]:
+    """The shell blocks of docs/install.md from that heading on."""
+    page = (ROOT / "docs/install.md").read_text().partition(f"## {heading}\n")[2]
+    return re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
 
 
 class Case(unittest.TestCase):
@@ -67,14 +75,13 @@ class Files(Case):
     def test_no_file_tells_the_time_at_which_it_was_packaged(self):
         # Two runs at once may be in the same second.
         committed = int(os.environ.get("SOURCE_DATE_EPOCH") or run("git", "-C", ROOT, "log", "-1", "--format=%ct"))
-        with tarfile.open(released("*.tgz")) as chart:
+        with tarfile.open(released(CHART)) as chart:
             self.assertEqual({member.mtime for member in chart}, {committed})
         with released("*.deb").open("rb") as deb:
             self.assertEqual(int(deb.read(36)[24:]), committed)
 
     def test_the_documented_verification_accepts_the_release_and_nothing_else(self):
-        page = (ROOT / "docs/install.md").read_text().partition("## Verify")[2]
-        commands = re.search(r"```sh\n(.*?)```", page, re.DOTALL)[1]
+        commands = documented("Verify")[0]
         files = sorted(file.name for file in (WORK / "release").iterdir())
         self.assertEqual(
             sorted([*released("SHA256SUMS").read_text().split()[1::2], "SHA256SUMS", "SHA256SUMS.sig"]), files
@@ -85,7 +92,7 @@ class Files(Case):
             directory = Path(tempfile.mkdtemp(dir=self.scratch))
             (directory / "release.pub").symlink_to(key)
             # As for somebody who has fetched only some of the files.
-            for file in map(released, ["SHA256SUMS", "SHA256SUMS.sig", "*.tgz"] if changed else files):
+            for file in map(released, ["SHA256SUMS", "SHA256SUMS.sig", CHART] if changed else files):
                 if changed and file.match(changed):
                     (directory / file.name).write_bytes(file.read_bytes() + b"\n")
                 else:
@@ -95,14 +102,47 @@ class Files(Case):
         verify()
         self.assertRaisesRegex(AssertionError, "Could not verify", verify, key=self.scratch / "stranger.pub")
         self.assertRaisesRegex(AssertionError, "incorrect signature", verify, changed="SHA256SUMS")
-        self.assertRaisesRegex(AssertionError, "did NOT match", verify, changed="*.tgz")
+        self.assertRaisesRegex(AssertionError, "did NOT match", verify, changed=CHART)
 
-    def test_the_tarball_has_a_program_that_runs(self):
-        run("tar", "--extract", "--file", released("*.tar.zst"), "--strip-components=1", "--directory", self.scratch)
-        self.assert_furnished(self.scratch)
+    def test_the_tarball_is_installed_as_documented(self):
+        root, commands = self.scratch, "".join(documented("The tarball")[:2])
+        for directory in ("usr/local", "etc/systemd/system"):
+            (root / directory).mkdir(parents=True)
+        commands = re.sub(r" (/usr/local|/etc)\b", rf" {root}\1", commands.replace("sudo ", ""))
+        commands = commands.replace("systemd-sysusers", f"systemd-sysusers --root={root}")
+        commands = commands.replace("amd64", run("dpkg", "--print-architecture").strip())
+        path = {"PATH": f"{root}/usr/local/bin:{os.environ['PATH']}"}
+        run("bash", "-eo", "pipefail", "-c", commands, cwd=WORK / "release", env=path)
+        self.assert_furnished(root / "usr/local")
+        run(TAKT, "check-config", "--config", root / "etc/takt/takt.yaml")
+        self.assertRegex((root / "etc/passwd").read_text(), "(?m)^takt:")
+        self.assertIn("\nExecStart=/usr/local/bin/takt serve", (root / "etc/systemd/system/takt.service").read_text())
+
+    def test_each_sdk_is_of_this_version_and_has_its_code_and_the_licence(self):
+        for name, code in {
+            f"takt_admin-{VERSION}-py3-none-any.whl": "takt/admin/v1/tenants_pb2.py",
+            f"takt_admin-{VERSION}.tar.gz": "src/takt/admin/v1/tenants_pb2.py",
+            f"takt-admin-{VERSION}.tgz": "dist/index.js",
+            f"takt-admin-{VERSION}.crate": "src/gen/impls.rs",
+            f"takt-go-{VERSION}.tar.gz": "sdk-clients/go/go.mod",
+        }.items():
+            with self.subTest(name):
+                directory = self.scratch / name
+                with (zipfile.ZipFile if name.endswith(".whl") else tarfile.open)(released(name)) as archive:
+                    archive.extractall(directory)
+                self.assertTrue(list(directory.rglob(code)))
+                licences = [it.read_text() for it in directory.rglob("LICENSE")]
+                self.assertEqual(licences, [(ROOT / "LICENSE").read_text()])
+
+    def test_opentofu_takes_the_provider_as_documented(self):
+        home = {"HOME": str(self.scratch), "PATH": os.environ["PATH"]}
+        run("bash", "-ec", documented("SDKs and the provider")[0], cwd=WORK / "release", env=home)
+        (self.scratch / "main.tf").symlink_to(ROOT / "sdk-clients/terraform/example/main.tf")
+        for command in ("init", "validate"):
+            run(TOOLS / "python/bin/tofu", command, cwd=self.scratch, env=home)
 
     def test_the_chart_is_of_this_version(self):
-        with tarfile.open(released("*.tgz")) as archive:
+        with tarfile.open(released(CHART)) as archive:
             chart = yaml.safe_load(archive.extractfile("takt/Chart.yaml"))
         self.assertEqual((chart["version"], chart["appVersion"]), (VERSION, VERSION))
 
