@@ -156,8 +156,8 @@ cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECOND
 sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kills, a pause and a lag of LAG_SECONDS; BUCKET=1 as a cluster without Kafka
 	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) $(if $(BUCKET),,--jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS))
 
-upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) ## a cluster, and roles over Kafka, as the Helm chart rolls them out and back with spans flowing; BEFORE=BINARY is the former release
-	$(UNITTEST) deploy/tests upgrade_in_full.py
+upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## a cluster, and roles over Kafka, as the Helm chart rolls them out and back with spans flowing, and as the compose files start them; BEFORE=BINARY is the former release
+	$(UNITTEST) deploy/tests '*_in_full.py'
 
 outage-test: chaos ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)
@@ -189,11 +189,12 @@ sim-journal: ## the journal in a bucket under faults: SEEDS of them from FIRST o
 	cargo build --locked --workspace --bin sim-journal $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
-explore: ## every random test from a seed of the day, where the others take the same one each time; DAY=n repeats a day
+explore: ## every random test from a seed of the day, where the others take the same one each time, and the pages that start clusters; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
 	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
 	$(MAKE) crash-test cluster-test scale-test sampling-test fuzz differential SEED=$(DAY)
 	$(MAKE) sim sim-journal FIRST=$(DAY)
+	$(MAKE) test-docs SLOW=1
 
 # No path of this machine and no time but the last commit's gets into the binary. RUSTFLAGS would displace the flags of .cargo.
 image release dist-binary: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
@@ -208,9 +209,9 @@ image: deploy-tools $(if $(BINARY),,dist-binary) ## the container image, as dist
 
 release: export ZSTD_CLEVEL ?= 19
 release: export DPKG_DEB_COMPRESSOR_LEVEL ?= $(ZSTD_CLEVEL)
-release: release-key deploy-tools $(PYTHON) $(if $(BINARY),,dist-binary) ## tarball, Debian package, image, chart and SBOM in dist/release, signed with the SSH key KEY=FILE
+release: release-key deploy-tools $(PYTHON) $(if $(BINARY),,dist-binary) ## tarball, Debian package, image, chart, SBOM, SDKs and provider in dist/release, signed with the SSH key KEY=FILE
 	rm -rf dist/release
-	PATH="$$PATH:$(TOOLS)/python/bin" deploy/release/package $(or $(BINARY),$(CARGO_TARGET_DIR)/dist/takt) dist/release $(KEY)
+	TOOLS=$(TOOLS) PATH="$$PATH:$(TOOLS)/python/bin" deploy/release/package $(or $(BINARY),$(CARGO_TARGET_DIR)/dist/takt) dist/release $(KEY)
 
 # Before the compiler takes its time.
 release-key:
@@ -243,7 +244,7 @@ $(KAFKA):
 
 tools: $(PYTHON) $(NODE) $(VERSITYGW) $(KAFKA) $(COLLECTOR) memcached prometheus
 
-deploy-tools: PACKAGES := binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zstd
+deploy-tools: PACKAGES := binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd
 deploy-tools:
 	test "$$(dpkg-query --show --showformat='$${db:Status-Status}\n' $(PACKAGES) 2>&1 | sort -u)" = installed || { $(INSTALL) $(PACKAGES); }
 

@@ -110,6 +110,11 @@ class Commands(unittest.TestCase):
             f"{counts['not run'] + counts['run if slow']} not run ({counts['run if slow']} of those run with SLOW=1)"
         )
 
+    def test_the_pages_whose_commands_are_not_run_are_listed(self):
+        listed = re.findall(r"`([\w/-]+)\.md`", (ROOT / "docs/writing.md").read_text().partition("## What is not run")[2])
+        marked = {path.removesuffix(".html") for path, block in shell_blocks(guides()) if block.how == "not run"}
+        self.assertEqual(set(listed), marked)
+
     def test_every_command_flag_and_make_target_exists(self):
         """Also those that are not run, and those in running text."""
         pages = guides()
