@@ -4,12 +4,12 @@ import concurrent.futures
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tarfile
 import tempfile
 import unittest
-import zipfile
 from pathlib import Path
 
 import yaml
@@ -128,8 +128,8 @@ class Files(Case):
         }.items():
             with self.subTest(name):
                 directory = self.scratch / name
-                with (zipfile.ZipFile if name.endswith(".whl") else tarfile.open)(released(name)) as archive:
-                    archive.extractall(directory)
+                packed = {"format": "zip"} if name.endswith(".whl") else {"format": "gztar", "filter": "data"}
+                shutil.unpack_archive(released(name), directory, **packed)
                 self.assertTrue(list(directory.rglob(code)))
                 licences = [it.read_text() for it in directory.rglob("LICENSE")]
                 self.assertEqual(licences, [(ROOT / "LICENSE").read_text()])
