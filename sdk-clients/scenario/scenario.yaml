@@ -133,7 +133,7 @@ the other examples of the README work, on a new server:
   - new_server:
   - ctl: "access-policy create collectors --scopes traces:write --realms '{tenant: \"*\"}'"
   - tour: { TAKT_ENDPOINT: $proxy, TOKEN: unused, SECRET: unused }
-  - prints: (?i)delet.*shop|shop.*delet
+  - prints: (?i)\bdele.*shop|shop.*\bdele
   - ctl: tenant create late
   - prints: late
   - ctl: tenant get shop
