@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use takt_testkit::{Client, Prometheus, Sender, eventually, free_ports};
@@ -98,6 +99,8 @@ async fn both_make_the_same_series() -> anyhow::Result<()> {
         sender.send(traffic.request(index)).await?;
         spans += traffic.send(&takt, [index]).await;
     }
+    // Calls without their other half count only after the wait.
+    tokio::time::sleep(Duration::from_secs(15)).await;
     let agreed = eventually(2 * SOON, || async {
         let (theirs, ours) = (
             series(&prometheus, "tempo").await?,
