@@ -29,7 +29,7 @@ use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
 
 pub(crate) use call::Client;
-pub(crate) use connection::{Connection, Pages};
+pub(crate) use connection::{Connection, Pages, without_password};
 pub(crate) use policies::{policy_set, policy_set_as_yaml};
 pub(crate) use table::harmless;
 pub(crate) use text::read_document;

@@ -14,44 +14,77 @@ const STYLES: Styles = Styles::styled()
     .literal(AnsiColor::Cyan.on_default().bold())
     .placeholder(AnsiColor::Cyan.on_default());
 
-/// Each stands in the help of the command that it begins with.
+/// The help of a command shows the first [`SHOWN`] that begin with it.
 const EXAMPLES: &[&str] = &[
     "serve",
-    "serve --config takt.yaml --target distributor,gateway",
-    "check-config --config takt.yaml",
     "send traces.json --now",
     "query '{ status = error }' --since 1h",
+    "ctl tenant create shop --dry-run",
+    "serve --config takt.yaml --target distributor,gateway",
+    "check-config --config takt.yaml",
+    "print-config --config takt.yaml",
     "query '{ } | rate() by (resource.service.name)'",
     "query trace 5b8efff798038103d269b633813fc60c",
+    "query values resource.service.name",
+    "query tags",
     "sampling explain 5b8efff798038103d269b633813fc60c",
-    "ctl tenant create shop --dry-run",
+    "sampling simulate policies.yaml",
+    "sampling anomalies",
     "ctl apply -f wanted.yaml",
+    "ctl overrides change --tenant shop --set ingestion.rate_limit_bytes=5MB",
+    "ctl token create collectors-1 --policy collectors",
+    "ctl access-policy create collectors --scopes traces:write --realms '{tenant: shop}'",
+    "ctl overrides get --tenant shop -o yaml",
+    "ctl tenant update shop --cell eu-1",
+    "ctl policy create shop --name slow --rule '{latency: {above_ns: 1s}}'",
+    "ctl policy update shop errors --max-spans-per-second 5000",
+    "ctl policy lint-policy-set shop -f policies.yaml",
+    "ctl rules check rules.yaml",
+    "ctl rules set shop --file rules.yaml",
+    "ctl ledger get-usage shop",
+    "ctl job list --kinds redaction",
+    "ctl node drain takt-3",
+    "ctl log restore --from control.backup --config takt.yaml",
+    "ctl resource list-history --resources lease",
     "migrate config tempo.yaml",
+    "migrate overrides overrides.yaml overrides/shop/overrides.json",
+    "migrate sampling collector.yaml",
     "migrate compare --tempo http://tempo:3200 --watch 10m",
     "block list --store s3://traces/tempo",
+    "block verify --config takt.yaml",
     "block convert --config takt.yaml --tenant shop --to vparquet4",
     "block export --config takt.yaml --tenant shop --format csv --into spans",
     "doctor --config /etc/takt/takt.yaml",
     "doctor --endpoint https://takt.example:3200 --token-file admin.token",
     "top",
     "top http://takt-1:3200 http://takt-2:3200 --once",
+    "man /usr/local/share/man/man1",
     "completion bash",
 ];
+const SHOWN: usize = 4;
 
 /// The whole command line.
 pub(crate) fn command() -> Command {
-    let command = crate::Cli::command().styles(STYLES);
-    command.mut_subcommands(|command| {
-        let name = Some(command.get_name());
-        let own = EXAMPLES.iter().filter(|it| it.split(' ').next() == name);
-        let lines: String = own.map(|example| format!("  takt {example}\n")).collect();
-        if lines.is_empty() {
-            return command;
-        }
-        let header = STYLES.get_header();
-        let rest = command.get_after_help().map(|text| format!("\n{text}"));
-        let rest = rest.unwrap_or_default();
-        command.after_help(format!("{header}Examples:{header:#}\n{lines}{rest}"))
+    with_examples(crate::Cli::command().styles(STYLES), "")
+}
+
+/// `path` has the words that lead to the command, each with a space behind it.
+fn with_examples(command: Command, path: &str) -> Command {
+    let own = EXAMPLES.iter().map(|it| format!("{it} "));
+    let own = own.filter(|it| it.starts_with(path)).take(SHOWN);
+    let lines: String = own
+        .map(|it| format!("  takt {}\n", it.trim_end()))
+        .collect();
+    if lines.is_empty() {
+        return command;
+    }
+    let header = STYLES.get_header();
+    let rest = command.get_after_help().map(|text| format!("\n{text}"));
+    let rest = rest.unwrap_or_default();
+    let command = command.after_help(format!("{header}Examples:{header:#}\n{lines}{rest}"));
+    command.mut_subcommands(|below| {
+        let path = format!("{path}{} ", below.get_name());
+        with_examples(below, &path)
     })
 }
 

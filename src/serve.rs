@@ -13,7 +13,7 @@ mod ring;
 mod roles;
 mod rules;
 mod shutdown;
-mod tls;
+pub(crate) mod tls;
 pub(crate) mod wire;
 
 use std::sync::Arc;
@@ -21,6 +21,8 @@ use std::sync::Arc;
 use anyhow::{Result, anyhow};
 use axum::Router;
 use parking_lot::Mutex;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use takt_cells::Cells;
 use takt_follower::{Replicas, ViewHandle};
@@ -205,6 +207,12 @@ impl Storage {
 impl<'a> Server<'a> {
     fn new(settings: &'a Settings) -> Result<Self> {
         let (clock, mut registry) = (Arc::new(SystemClock), Registry::default());
+        // The dashboards of Tempo's mixin find clusters and namespaces by it.
+        let build = Family::<_, Gauge>::default();
+        build
+            .get_or_create(&[("version", env!("CARGO_PKG_VERSION"))])
+            .set(1);
+        registry.register("tempo_build_info", "Which version of Takt this is", build);
         let credentials = nodes::credentials(&settings.control.nodes)?;
         Ok(Self {
             settings,

@@ -46,6 +46,9 @@ pub(crate) async fn run(mut args: Args) -> Result<()> {
     if args.processes.is_empty() {
         args.processes.push(args.connection.endpoint().to_owned());
     }
+    args.processes
+        .iter()
+        .try_for_each(|it| crate::ctl::without_password(it))?;
     let look_at_all = || join_all(args.processes.iter().map(|process| look(&pages, process)));
     let mut before = look_at_all().await;
     if before.iter().all(Result::is_err) {

@@ -99,8 +99,9 @@ async fn certificates_stand_for_access_policies_where_spans_come_and_go() {
         let created = server.ctl(Some("root"), &[&create[..], &realm].concat());
         assert!(created.status.success(), "{created:?}");
     }
-    let sent = server.url("v1/traces");
-    let sent = sent.replace(&server.port.to_string(), &server.otlp_http.to_string());
+    let [otlp, jaeger, zipkin] = server
+        .receivers
+        .map(|port| format!("https://127.0.0.1:{port}"));
     let found = server.url("api/search");
     for (caller, may_send, may_ask) in [
         (Some("collector"), 200, 403),
@@ -110,8 +111,22 @@ async fn certificates_stand_for_access_policies_where_spans_come_and_go() {
         (None, 401, 401),
     ] {
         let client = server.client(caller);
-        let send = client.post(&sent).json(&json!({})).send();
-        assert_eq!(send.await.unwrap().status(), may_send, "{caller:?} sends");
+        for request in [
+            client.post(format!("{otlp}/v1/traces")).json(&json!({})),
+            client
+                .post(format!("{zipkin}/api/v2/spans"))
+                .json(&json!([])),
+            (client.post(format!("{jaeger}/api/traces")))
+                .header("content-type", "application/x-thrift")
+                // A batch with an empty list of spans.
+                .body(&[15, 0, 2, 12, 0, 0, 0, 0, 0][..]),
+        ] {
+            let answer = request.send().await.unwrap();
+            let status = answer
+                .error_for_status()
+                .map_or_else(|it| it.status().unwrap().as_u16(), |_| 200);
+            assert_eq!(status, may_send, "{caller:?} sends");
+        }
         let ask = client.get(&found).send().await;
         assert_eq!(ask.unwrap().status(), may_ask, "{caller:?} asks");
     }
@@ -127,7 +142,7 @@ async fn other_commands_trust_an_authority_that_they_are_told_of() {
     );
     ours.issue("ada", SanType::URI(ADA.try_into().unwrap()));
     let server = Server::start(dir.path(), "optional").await;
-    let otlp = format!("https://127.0.0.1:{}", server.otlp_http);
+    let otlp = format!("https://127.0.0.1:{}", server.receivers[0]);
     let shop = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/tests/golden/shop-3k/shop-3k.otlp.zst"
@@ -237,13 +252,14 @@ impl<'a> Authority<'a> {
 struct Server {
     dir: PathBuf,
     port: u16,
-    otlp_http: u16,
+    /// Those of OTLP over HTTP, of Jaeger over HTTP, and of Zipkin.
+    receivers: [u16; 3],
     process: Child,
 }
 
 impl Server {
     async fn start(dir: &Path, client_auth: &str) -> Self {
-        let ([port, otlp_http], config) = configure(dir, client_auth);
+        let ([port, receivers @ ..], config) = configure(dir, client_auth);
         let log = fs::File::create(dir.join("server.log")).unwrap();
         let process = takt()
             .args(["serve", "--config"])
@@ -255,7 +271,7 @@ impl Server {
         let server = Self {
             dir: dir.to_owned(),
             port,
-            otlp_http,
+            receivers,
             process: process.unwrap(),
         };
         let (client, url) = (server.client(Some("ada")), server.url("ready"));
@@ -332,10 +348,12 @@ fn takt() -> Command {
     Command::new(env!("CARGO_BIN_EXE_takt"))
 }
 
-fn configure(dir: &Path, client_auth: &str) -> ([u16; 2], PathBuf) {
+fn configure(dir: &Path, client_auth: &str) -> ([u16; 4], PathBuf) {
     // Held together, so that they differ.
-    let ports = [(); 4].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
-    let [http, grpc, otlp_grpc, otlp_http] = ports.map(|port| port.local_addr().unwrap().port());
+    let ports = [(); 6].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
+    let [http, grpc, otlp_grpc, otlp_http, jaeger, zipkin] =
+        ports.map(|port| port.local_addr().unwrap().port());
+    let tls = "{ cert_file: server.pem, key_file: server.key, client_ca_file: ours.ca }";
     let yaml = format!(
         "\
 data_dir: data
@@ -353,7 +371,9 @@ receivers:
   otlp:
     grpc: {{ endpoint: 127.0.0.1:{otlp_grpc} }}
     http: {{ endpoint: 127.0.0.1:{otlp_http} }}
-    tls: {{ cert_file: server.pem, key_file: server.key, client_ca_file: ours.ca }}
+    tls: {tls}
+  jaeger: {{ thrift_http: {{ endpoint: 127.0.0.1:{jaeger} }}, tls: {tls} }}
+  zipkin: {{ endpoint: 127.0.0.1:{zipkin}, tls: {tls} }}
 control:
   auth:
     certificates: spiffe://takt/operator/*=operator, spiffe://takt/root=admin
@@ -361,5 +381,5 @@ control:
     );
     let config = dir.join("takt.yaml");
     fs::write(&config, yaml).unwrap();
-    ([http, otlp_http], config)
+    ([http, otlp_http, jaeger, zipkin], config)
 }

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034
 # What the scripts beside this share. Each takes a built binary first, and its result depends on no clock, umask or locale.
 set -euo pipefail
+shopt -s inherit_errexit
 export LC_ALL=C TZ=UTC
 umask 022
 
@@ -39,9 +40,10 @@ libraries() {
 
 # The Debian packages whose files are in the image.
 packages() {
-    local library
+    local library all
+    all=$(libraries)
     echo ca-certificates
-    for library in $(libraries); do
+    for library in $all; do
         # dpkg knows a file by one of /lib and /usr/lib, which are the same directory.
         dpkg-query --search "*${library#/usr}" | sed -n 's/:.*//p;q' || die "\`$library\` is of no Debian package"
     done | sort --unique
@@ -49,10 +51,12 @@ packages() {
 
 # inventory ROOT: says which those are where scanners of images without dpkg look for it.
 inventory() {
-    local package
+    local package all
+    # Not in the head of the loop, where a failure would go unnoticed.
+    all=$(packages)
     put /etc/os-release "$1/etc/os-release"
     mkdir --parents "$1/var/lib/dpkg/status.d"
-    for package in $(packages); do
+    for package in $all; do
         dpkg-query --status "$package" >"$1/var/lib/dpkg/status.d/$package"
     done
 }

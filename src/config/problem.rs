@@ -48,7 +48,8 @@ impl Problems {
             write!(f, "{}: ", problem.path)?;
         }
         writeln!(f, "{}", problem.message)?;
-        let Some(source) = self.lines.get(line.saturating_sub(1)) else {
+        let source = self.lines.get(line.saturating_sub(1));
+        let Some(source) = source.filter(|it| !may_have_secret(it)) else {
             return Ok(());
         };
         let indent = column.saturating_sub(1);
@@ -72,3 +73,46 @@ impl fmt::Display for Problems {
 }
 
 impl std::error::Error for Problems {}
+
+/// Whether a piece of somebody's file had better not be quoted: messages end in logs and in tickets.
+pub(crate) fn may_have_secret(text: &str) -> bool {
+    let words = [
+        "secret",
+        "token",
+        "password",
+        "authorization",
+        "key:",
+        "key\":",
+        "@",
+    ];
+    let text = text.to_lowercase();
+    words.iter().any(|word| text.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_with_a_secret_is_named_and_not_quoted() {
+        for (text, is_quoted) in [
+            ("bucket: 7", true),
+            ("secretkey: 7", false),
+            ("url: http://a:7@b", false),
+        ] {
+            let (line, column, width) = (1, 1, 1);
+            let problem = Problem {
+                place: Place {
+                    line,
+                    column,
+                    width,
+                },
+                path: String::new(),
+                message: "wrong".to_owned(),
+            };
+            let told = Problems::new("f", text, vec![problem]).to_string();
+            assert!(told.starts_with("f:1:1: wrong"), "{told}");
+            assert_eq!(told.contains('7'), is_quoted, "{told}");
+        }
+    }
+}

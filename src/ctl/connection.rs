@@ -49,6 +49,7 @@ impl Connection {
     /// # Errors
     /// When the address or a file is not usable.
     pub(crate) fn admin(&self) -> Result<Client> {
+        without_password(self.endpoint())?;
         let tls = self.tls()?;
         let token = match read(&self.token_file)? {
             Some(token) => Some(token),
@@ -88,6 +89,7 @@ impl Pages {
     /// # Errors
     /// When there is no answer.
     pub(crate) async fn ask(&self, endpoint: &str, path: &str) -> Result<reqwest::Response> {
+        without_password(endpoint)?;
         let url = format!("{}{path}", endpoint.trim_end_matches('/'));
         let answer = self.0.get(url).send().await;
         answer.map_err(|error| {
@@ -101,12 +103,30 @@ impl Pages {
         let answer = self.ask(endpoint, path).await?;
         let (status, text) = (answer.status(), answer.text().await?);
         let why = super::harmless(text.lines().next().unwrap_or_default(), "");
+        let advice = match status.as_u16() {
+            401 | 403 => {
+                "\nGive `--token-file` with a token that has `control:read` (docs/access.md); the admin token opens no such page"
+            }
+            _ => "",
+        };
         ensure!(
             status.is_success(),
-            "`{endpoint}{path}` says {status}: {why}"
+            "`{endpoint}{path}` says {status}: {why}{advice}"
         );
         Ok(text)
     }
+}
+
+/// Addresses are printed.
+///
+/// # Errors
+/// When it has a user or a password.
+pub(crate) fn without_password(url: &str) -> Result<()> {
+    ensure!(
+        !url.contains('@'),
+        "an address is no place for credentials: give them as a token or a header, see `--help`"
+    );
+    Ok(())
 }
 
 fn read(file: &Option<String>) -> Result<Option<String>> {

@@ -205,7 +205,12 @@ pub(super) fn read(file: &str) -> Result<String> {
 }
 
 fn document(text: &str) -> Result<Value> {
-    Ok(serde_saphyr::from_str(text)?)
+    serde_saphyr::from_str(text).map_err(|error| {
+        match crate::config::may_have_secret(&error.to_string()) {
+            true => anyhow::anyhow!("{}", error.without_snippet()),
+            false => error.into(),
+        }
+    })
 }
 
 #[cfg(test)]

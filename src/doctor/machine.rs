@@ -3,11 +3,13 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::{TcpListener, UdpSocket};
+use std::os::fd::OwnedFd;
 use std::path::{Path, absolute};
 use std::time::Duration;
 
 use takt_gateway::Auth;
 use takt_journal::Fsync;
+use takt_policy::secret::Secret;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
@@ -26,22 +28,7 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
     let mut findings = vec![Finding::ok("every field is in order")];
     let server = &settings.server;
-    let mut files = Vec::new();
-    for tls in server.tls.iter().chain(&settings.receivers.tls) {
-        files.extend([&tls.certificate, &tls.key]);
-        files.extend(&tls.client_authority);
-    }
-    if let Some(tls) = &settings.control.nodes.tls {
-        files.extend([&tls.certificate, &tls.key, &tls.authority]);
-    }
-    for file in files {
-        if let Err(error) = File::open(file) {
-            findings.push(Finding::problem(
-                format!("cannot read `{}`: {error}", file.display()),
-                "put the certificate or key there, and let the server's user read it",
-            ));
-        }
-    }
+    findings.extend(files(settings));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != Auth::Required {
             findings.push(Finding::warning(
@@ -59,6 +46,38 @@ pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
         findings.push(Finding::warning(
             "a crash of the machine loses spans that were acknowledged",
             "set `journal.fsync: always`",
+        ));
+    }
+    findings
+}
+
+/// Those that a server would not start with.
+fn files(settings: &Settings) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let advice = "put the certificate or key there in PEM, and let the server's user read it";
+    for (tls, section) in [
+        (&settings.server.tls, "server.tls"),
+        (&settings.receivers.tls, "receivers.otlp.tls"),
+    ] {
+        if let Some(Err(error)) = tls
+            .as_ref()
+            .map(|tls| crate::serve::tls::usable(tls, section))
+        {
+            findings.push(Finding::problem(format!("{error:#}"), advice));
+        }
+    }
+    let of_nodes = settings.control.nodes.tls.iter();
+    for file in of_nodes.flat_map(|it| [&it.certificate, &it.key, &it.authority]) {
+        if let Err(error) = File::open(file) {
+            let seen = format!("cannot read `{}`: {error}", file.display());
+            findings.push(Finding::problem(seen, advice));
+        }
+    }
+    let file = &settings.control.auth.admin_token_file;
+    if fs::read_to_string(file).is_ok_and(|text| Secret::read(text.trim()).is_none()) {
+        findings.push(Finding::problem(
+            format!("`{}` has no token", file.display()),
+            "copy that of the other processes there, or remove it for a new one",
         ));
     }
     findings
@@ -88,11 +107,14 @@ pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
         let receivers = settings.receivers.ports();
         ports.extend(receivers.map(|(transport, field, at)| (transport.is_udp(), field, at)));
     }
+    // Held together, since two fields may name one port.
+    let mut held = Vec::new();
     let refused = ports.iter().filter_map(|&(is_udp, field, address)| {
-        let error = match is_udp {
-            true => UdpSocket::bind(address).err()?,
-            false => TcpListener::bind(address).err()?,
+        let socket = match is_udp {
+            true => UdpSocket::bind(address).map(OwnedFd::from),
+            false => TcpListener::bind(address).map(OwnedFd::from),
         };
+        let error = socket.map(|it| held.push(it)).err()?;
         let advice = match error.kind() {
             io::ErrorKind::AddrInUse => format!(
                 "stop what has it (`ss -tulpn sport = :{}`), or change `{field}`",

@@ -23,7 +23,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(15);
 /// When the files of the connection are not usable.
 pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let (endpoint, asked) = (connection.endpoint(), Instant::now());
-    let answer = match connection.pages()?.ask(endpoint, "/ready").await {
+    let mut answer = match connection.pages()?.ask(endpoint, "/ready").await {
         Ok(answer) => answer,
         Err(error) => {
             let advice = "look at its log; with TLS, give the name of its certificate in `--endpoint`, and `--ca`";
@@ -34,8 +34,9 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let date = date.and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
     let mut findings = Vec::from_iter(date.map(|it| clock(endpoint, it.timestamp(), asked)));
     let status = answer.status();
-    let said = answer.text().await.unwrap_or_default();
-    let said: String = said.chars().take(1000).collect();
+    // Whatever listens there may never end.
+    let said = answer.chunk().await.ok().flatten().unwrap_or_default();
+    let said: String = String::from_utf8_lossy(&said).chars().take(1000).collect();
     findings.push(match status.is_success() && said.starts_with("ready") {
         true => Finding::ok(said),
         false => Finding::problem(
@@ -127,9 +128,11 @@ fn versions(nodes: &[Node]) -> Option<Finding> {
 }
 
 fn need(need: Need) -> Finding {
+    let seen = format!("{} ({})", need.what, need.why);
+    let advice = "the console's first page leads to it; see also docs/runbooks.md";
     match need.grave {
-        true => Finding::problem(need.what, need.why),
-        false => Finding::warning(need.what, need.why),
+        true => Finding::problem(seen, advice),
+        false => Finding::warning(seen, advice),
     }
 }
 

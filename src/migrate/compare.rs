@@ -117,6 +117,9 @@ struct Both<'a> {
 /// # Errors
 /// When an address or a query is none.
 pub(super) async fn run(args: &Args) -> Result<bool> {
+    for url in [&args.tempo, &args.takt] {
+        crate::ctl::without_password(url)?;
+    }
     let queries = queries(args)?;
     let both = Both::new(args)?;
     let Some(pause) = args.watch else {

@@ -168,10 +168,7 @@ impl<'a> Draft<'a> {
             let section = tempo.get(section);
             let found = section.map(|it| overrides::find(it, prefix, &mut self.remarks));
             for found in found.unwrap_or_default() {
-                if found.name.ends_with("_headers") {
-                    let text = "headers may be secrets, so they are not in the file: set them by `takt ctl overrides change --defaults`";
-                    self.remarks.on_all_of(found.node, Why::ToDo, text);
-                } else if !found.value.is_empty() {
+                if !found.value.is_empty() {
                     let path = format!("overrides.defaults.{}", found.name);
                     self.set(&path, found.value, found.node);
                 }

@@ -23,6 +23,8 @@ const ZERO_IS_UNSET: [&str; 9] = [
     "metrics_generator.native_histogram_max_bucket_number",
 ];
 
+const PROCESSORS: &str = "metrics_generator.processors";
+
 /// The overrides of one scope.
 #[derive(Debug)]
 pub(super) struct Layer {
@@ -109,6 +111,15 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
         }
         is_theirs
     });
+    found.retain(|it| {
+        let is_processors = it.name == PROCESSORS;
+        if is_processors && !it.value.is_empty() {
+            let text = "these take the place of the operator's; some versions of Tempo run both, so add those here if they are to go on";
+            remarks.on(it.node, Why::ToDo, text);
+        }
+        // None would turn the operator's off.
+        !is_processors || !it.value.is_empty()
+    });
     let scope = Scope::UserConfigurable(tenant.to_string_lossy().parse()?);
     Ok(Layer::of(scope, found, remarks))
 }
@@ -185,6 +196,11 @@ fn value(node: &Node, known: Override, remarks: &mut Remarks) -> Option<String> 
         }
         return None;
     }
+    if name.ends_with("_headers") {
+        let text = "headers may be secrets, and overrides keep none: give keys in `tenants` of the `remote_write`, and set other headers by `takt ctl overrides change`";
+        remarks.on_all_of(node, Why::ToDo, text);
+        return None;
+    }
     let value = match known.field.unit {
         "bytes" | "count" => node.number(),
         "duration" => node.duration(),
@@ -212,7 +228,7 @@ fn value(node: &Node, known: Override, remarks: &mut Remarks) -> Option<String> 
 
 fn list(node: &Node, name: &str, remarks: &mut Remarks) -> String {
     let mut items = node.texts();
-    if name == "metrics_generator.processors" && items.contains(&"local-blocks") {
+    if name == PROCESSORS && items.contains(&"local-blocks") {
         items.retain(|item| *item != "local-blocks");
         let text = "`local-blocks`: TraceQL metrics read the same spans as searches";
         remarks.on(node, Why::NotNeeded, text);

@@ -13,6 +13,7 @@ use takt_model::{format_duration, parse_duration};
 
 /// What aliases may add to a file.
 const ALIASED_NODES_MAX: usize = 1_000_000;
+const ALIASED_DEPTH_MAX: usize = 32;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Node {
@@ -148,6 +149,10 @@ impl Node {
         }
     }
 
+    fn depth(&self) -> usize {
+        1 + self.children.iter().map(Self::depth).max().unwrap_or(0)
+    }
+
     /// In values; a long text counts as many.
     fn size(&self) -> usize {
         let own = 1 + (self.key.len() + self.text.len()) / size_of::<Self>();
@@ -235,6 +240,10 @@ impl Builder<'_> {
         ensure!(
             self.aliased <= ALIASED_NODES_MAX,
             "line {line}: aliases stand for more than {ALIASED_NODES_MAX} values"
+        );
+        ensure!(
+            node.depth() <= ALIASED_DEPTH_MAX,
+            "line {line}: an alias stands for more than {ALIASED_DEPTH_MAX} levels"
         );
         Ok(node.clone())
     }

@@ -66,6 +66,22 @@ fn the_path_for_spans_stays() {
 }
 
 #[test]
+fn receivers_of_one_name_keep_their_own_keys() {
+    let tempo = "metrics_generator: { storage: { remote_write: [
+        { name: a.b, url: 'http://inside/' }, { name: a-b, url: 'http://outside/', bearer_token: key } ] } }";
+    let of = |path| {
+        field(
+            tempo,
+            &format!("metrics_generator.storage.remote_write.a-b-1.{path}"),
+        )
+    };
+    assert_eq!(
+        [of("url"), of("authorization")],
+        ["http://outside/", "Bearer key"]
+    );
+}
+
+#[test]
 fn they_pass_the_check_with_their_variables_set() {
     let variable = |name: &str| match name {
         "POD_IP" => Some("10.0.0.9".to_owned()),

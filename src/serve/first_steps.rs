@@ -51,6 +51,8 @@ Something to look at, from another terminal:
   make demo{elsewhere}{token}
   curl -sG{caller} {api}/api/search --data-urlencode 'q={{ status = error }}'
   curl -sG{caller} {api}/api/metrics/query_range --data-urlencode 'q={{ }} | rate() by (resource.service.name)'
+
+`make demo` needs a checkout. Without one, docs/start.md has a trace to send by `curl`.
 ",
         version = env!("CARGO_PKG_VERSION"),
     )

@@ -18,9 +18,14 @@ pub(super) fn acceptor(server: &Server) -> Result<Option<Acceptor>> {
         }
         return Ok(None);
     };
-    let pem = pem(tls, "server.tls")?;
-    let acceptor = Acceptor::new(&pem, &[b"h2", b"http/1.1"]);
-    acceptor.map(Some).context("`server.tls` cannot be used")
+    usable(tls, "server.tls").map(Some)
+}
+
+/// # Errors
+/// When the files of a `section` cannot be read, or are no certificate and its key.
+pub(crate) fn usable(tls: &config::Tls, section: &str) -> Result<Acceptor> {
+    let acceptor = Acceptor::new(&pem(tls, section)?, &[b"h2", b"http/1.1"]);
+    acceptor.with_context(|| format!("`{section}` cannot be used"))
 }
 
 /// Reads the files of a `section`.

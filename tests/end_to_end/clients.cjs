@@ -1,10 +1,23 @@
-// One trace of two spans by each client of Jaeger and Zipkin: node clients.cjs UDP THRIFT_HTTP ZIPKIN TOKEN, with three ports.
+// One trace of two spans as OTLP, and by each client of Jaeger and Zipkin: node clients.cjs UDP THRIFT_HTTP ZIPKIN TOKEN OTLP,
+// with three ports and a URL.
 // Prints the ids of the traces.
 const jaeger = require('jaeger-client');
 const zipkin = require('zipkin');
 const { HttpLogger } = require('zipkin-transport-http');
 
-const [udp, thrift, port, token] = process.argv.slice(2);
+const [udp, thrift, port, token, otlp] = process.argv.slice(2);
+
+async function asOtlp() {
+  const [traceId, root, now] = ['1'.repeat(32), '2'.repeat(16), `${Date.now()}000000`];
+  const text = (key, stringValue) => [{ key, value: { stringValue } }];
+  const spans = [
+    { spanId: root, name: 'pay', kind: 2 },
+    { spanId: '3'.repeat(16), parentSpanId: root, name: 'charge', kind: 3, status: { code: 2 }, attributes: text('card', 'größe'), events: [{ name: 'retry', timeUnixNano: now }] },
+  ].map((span) => ({ ...span, traceId, startTimeUnixNano: now, endTimeUnixNano: now }));
+  const body = JSON.stringify({ resourceSpans: [{ resource: { attributes: text('service.name', 'checkout') }, scopeSpans: [{ spans }] }] });
+  await fetch(`${otlp}/v1/traces`, { method: 'POST', body, headers: { 'content-type': 'application/json', authorization: `Bearer ${token}` } });
+  return traceId;
+}
 
 function byJaeger(reporter) {
   const tracer = jaeger.initTracer({ serviceName: 'checkout', sampler: { type: 'const', param: 1 }, reporter }, {});
@@ -33,6 +46,7 @@ function byZipkin(version, jsonEncoder) {
 
 const alive = setTimeout(() => process.exit(1), 30_000);
 Promise.all([
+  asOtlp(),
   byJaeger({ agentHost: '127.0.0.1', agentPort: Number(udp) }),
   byJaeger({ collectorEndpoint: `http://127.0.0.1:${thrift}/api/traces`, username: 'shop', password: token }),
   byZipkin('v1', zipkin.jsonEncoder.JSON_V1),

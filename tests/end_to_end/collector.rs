@@ -37,7 +37,7 @@ const OVER_PORTS: [&str; 5] = [
 ];
 
 /// By the id of each span, all that is said of it, by paths such as `events.0.attributes.http.route`.
-type Facts = BTreeMap<String, BTreeMap<String, Value>>;
+pub(super) type Facts = BTreeMap<String, BTreeMap<String, Value>>;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_exporter_of_the_collector_brings_the_same_traces() {
@@ -147,7 +147,7 @@ fn collector(program: &Path, dir: &Path, config: &Value) -> Child {
 }
 
 /// As soon as each of the traces has so many spans.
-async fn facts(client: &Client, traces: &BTreeMap<String, usize>) -> Facts {
+pub(super) async fn facts(client: &Client, traces: &BTreeMap<String, usize>) -> Facts {
     fn list<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
         value[field].as_array().into_iter().flatten()
     }
@@ -200,7 +200,7 @@ fn flatten(path: &str, value: &Value, into: &mut BTreeMap<String, Value>) {
 }
 
 /// What differs in any span: paths that are gone (`-`), new (`+`) or changed (`~`), without the numbers of events and links.
-fn differences(sent: &Facts, found: &Facts) -> BTreeSet<String> {
+pub(super) fn differences(sent: &Facts, found: &Facts) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (id, sent) in sent {
         for path in sent.keys().chain(found[id].keys()) {

@@ -212,18 +212,20 @@ async fn prometheus_counts_what_traceql_counts_however_often_the_process_dies() 
         says(&prometheus, query, spans, &server).await;
     }
     says(&prometheus, RESETS, 0, &server).await;
-    has_graph(&prometheus, &graph(&traffic, requests)).await;
+    let expected = graph(&traffic, requests);
+    let kinds: std::collections::BTreeSet<_> = expected.keys().map(|[.., kind]| kind).collect();
+    assert_eq!(kinds.len(), 4, "{kinds:?}");
+    has_graph(&prometheus, "", &expected).await;
     leads_to_traces_and_is_well_formed(&prometheus, &server).await;
 }
 
-async fn has_graph(prometheus: &Prometheus, expected: &BTreeMap<[String; 3], f64>) {
-    let kinds: std::collections::BTreeSet<_> = expected.keys().map(|[.., kind]| kind).collect();
-    assert_eq!(kinds.len(), 4, "{kinds:?}");
+/// Of the series that have these labels.
+async fn has_graph(prometheus: &Prometheus, labels: &str, expected: &BTreeMap<[String; 3], f64>) {
+    let query = format!(
+        "sum by (client, server, connection_type) (traces_service_graph_request_total{{{labels}}})"
+    );
     let same = eventually(SOON, || async {
-        let found = prometheus
-            .query("traces_service_graph_request_total")
-            .await?
-            .into_iter();
+        let found = prometheus.query(&query).await?.into_iter();
         let found = found.map(|(labels, calls)| {
             (
                 ["client", "server", "connection_type"]
@@ -277,6 +279,7 @@ async fn leads_to_traces_and_is_well_formed(prometheus: &Prometheus, server: &Se
         .await
         .expect("an answer")
         .text();
+    assert!(own.contains("\ntempo_build_info{version="), "{own}");
     for name in OF_THE_MIXIN.split_whitespace() {
         let name = format!("tempo_metrics_generator_{name}");
         let mut names = own.lines().filter_map(|line| line.split(['{', ' ']).next());
@@ -398,7 +401,7 @@ async fn over_kafka_counters_move_with_their_partition() {
         binary,
         dir.path(),
         std::slice::from_ref(&broker),
-        &config(&prometheus, "1s", ""),
+        &config(&prometheus, "1h", ""),
     );
     let nodes = [
         ("rest", "control-plane, distributor, live-store"),
@@ -415,6 +418,10 @@ async fn over_kafka_counters_move_with_their_partition() {
         .expect("both take spans");
     let mut spans = traffic.send(&rest, 0..3).await;
     says(&prometheus, CALLS, spans, &one).await;
+    // Both halves of a call are in the partition of their trace. Those that are alone still wait.
+    let mut calls = graph(&traffic, 3);
+    calls.retain(|[.., kind], _| kind != "virtual_node");
+    has_graph(&prometheus, r#"connection_type!="virtual_node""#, &calls).await;
     assert!(
         one.metric("tempo_metrics_generator_spans_received")
             .await

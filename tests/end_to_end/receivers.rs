@@ -1,10 +1,12 @@
 //! Spans by other ways than OTLP's, and copies of them for others.
 
+use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
+use expect_test::expect;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord};
@@ -16,6 +18,7 @@ use tokio::net::UdpSocket;
 
 use super::access::{CLOSED, token};
 use super::cluster::finds;
+use super::collector::{Facts, differences, facts};
 use super::{UNBOUNDED, ctl, directory, send, shop, start};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -77,20 +80,32 @@ async fn the_clients_of_jaeger_and_zipkin_are_understood() {
         .env("NODE_PATH", modules)
         .arg(CLIENTS)
         .args(ports)
-        .arg(&secret)
+        .args([&secret, &server.otlp_http()])
         .output()
         .expect("node runs");
     assert!(sent.status.success(), "{sent:?}");
     let client = server.client().token(&secret);
-    has_traces(&client, PAY, 4).await;
-    has_traces(&client, r#"{ span.card = "größe" }"#, 4).await;
-    for trace in String::from_utf8_lossy(&sent.stdout).lines() {
-        assert_eq!(
-            client.span_ids(trace).await.expect("an answer").len(),
-            2,
-            "{trace}"
-        );
+    has_traces(&client, PAY, 5).await;
+    let (sent, mut told) = (String::from_utf8_lossy(&sent.stdout), String::new());
+    let mut traces = sent.lines();
+    let otlp = traces.next().expect("it was sent as OTLP, too");
+    let otlp = by_name(&client, otlp).await;
+    for trace in traces {
+        let differences = Vec::from_iter(differences(&otlp, &by_name(&client, trace).await));
+        writeln!(told, "[{}]", differences.join(", ")).expect("a text takes it");
     }
+    // Jaeger's tracer says what it is and why it has sampled.
+    expect![""].assert_eq(&told);
+}
+
+/// Without ids and times, which each client makes up.
+async fn by_name(client: &Client, trace: &str) -> Facts {
+    let spans = facts(client, &[(trace.to_owned(), 2)].into()).await;
+    let named = spans.into_values().map(|mut span| {
+        span.retain(|path, _| !path.ends_with("Id") && !path.ends_with("UnixNano"));
+        (span["name"].to_string(), span)
+    });
+    named.collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,6 +139,7 @@ async fn each_port_takes_its_formats_from_who_may_send_and_says_what_is_wrong() 
             &secret,
             "400 request is not an array of Zipkin's",
         ),
+        (v2, "", format!("[{good}]").into(), &secret, "202 "),
         (v2, thrift, Vec::new(), &secret, "415 "),
         (
             (http, "/api/traces"),

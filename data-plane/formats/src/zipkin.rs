@@ -54,6 +54,20 @@ pub(crate) struct Span {
     /// Its client has a span of the same id.
     shared: Option<bool>,
     debug: Option<bool>,
+    #[serde(rename = "binaryAnnotations")]
+    _of_v1: OtherVersion,
+}
+
+/// A field that only the other version has. Passed over, it would leave a span without its service and tags.
+#[derive(Debug, Default)]
+pub(crate) struct OtherVersion;
+
+impl<'de> Deserialize<'de> for OtherVersion {
+    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+        Err(serde::de::Error::custom(
+            "it is of the other version: `/api/v1/spans` takes `binaryAnnotations`, `/api/v2/spans` takes `localEndpoint`",
+        ))
+    }
 }
 
 /// Of `N` bytes, or empty where it cannot be read. In JSON it is hex, of which zeros on the left may be missing.
@@ -218,7 +232,7 @@ impl<'r, 'a> Reader<'r, 'a> {
 
 /// Exporters leave the kind out where it is internal.
 fn kind(name: Option<&str>) -> SpanKind {
-    match name {
+    match name.map(str::to_ascii_uppercase).as_deref() {
         Some("SERVER") => SpanKind::Server,
         Some("CLIENT") => SpanKind::Client,
         Some("PRODUCER") => SpanKind::Producer,

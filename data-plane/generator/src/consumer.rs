@@ -38,6 +38,8 @@ pub struct Generator {
     /// Of the last checkpoint.
     offsets: BTreeMap<String, u64>,
     was_used: bool,
+    /// Since the last checkpoint. One is due then: after a crash, spans that have been shown would be counted by other overrides.
+    is_reconfigured: bool,
     /// What it follows now, and whether any tenant wants metrics by that.
     view: Arc<View>,
     is_used: bool,
@@ -110,6 +112,7 @@ impl Generator {
             sources: Vec::new(),
             offsets: BTreeMap::new(),
             was_used: false,
+            is_reconfigured: false,
             is_used: view.generates(),
             view,
             phase: takt_trace::dict::hash(instance.as_bytes()) >> 32,
@@ -234,7 +237,7 @@ impl Generator {
         if !Arc::ptr_eq(&view, &self.view) {
             (self.is_used, self.view) = (view.generates(), Arc::clone(&view));
             let view = Arc::clone(&view);
-            self.with_state(move |state| state.configure(&view)).await;
+            self.is_reconfigured |= self.with_state(move |state| state.configure(&view)).await;
         }
         let (mut has_read, mut complete_to) = (false, now);
         for (at, end) in ends.into_iter().enumerate() {
@@ -283,6 +286,7 @@ impl Generator {
         };
         let is_due = interval != self.interval
             || self.is_used != self.was_used
+            || self.is_reconfigured
             || self.sources.iter().any(is_wished)
             || self
                 .state
@@ -293,7 +297,7 @@ impl Generator {
             self.sources.iter().for_each(Source::release);
         } else if is_last || is_due && may_try {
             match self.collect(now, is_last).await {
-                Ok(()) => self.interval = interval,
+                Ok(()) => (self.interval, self.is_reconfigured) = (interval, false),
                 Err(error) => self.note_refusal(error)?,
             }
         }

@@ -49,6 +49,14 @@ pub(crate) fn value(bytes: &[u8]) -> Cow<'_, str> {
     Cow::Owned(text)
 }
 
+/// To at most so many bytes, at the end of a character.
+#[inline]
+pub(crate) fn cut(text: &mut Cow<'_, str>, bytes: usize) {
+    if text.len() > bytes {
+        *text = text[..text.floor_char_boundary(bytes)].to_owned().into();
+    }
+}
+
 /// The label for an attribute. One that is taken gets `__` before it.
 pub(crate) fn name(attribute: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let mut name = sanitised(&attribute[..attribute.floor_char_boundary(MAX_NAME_BYTES)]);

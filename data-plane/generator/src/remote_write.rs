@@ -48,6 +48,8 @@ pub struct Endpoint {
     pub url: Url,
     pub version: Version,
     pub authorization: Option<HeaderValue>,
+    /// In its place for some tenants, by their names.
+    pub of_tenants: BTreeMap<String, HeaderValue>,
     /// Trusted besides those of the system.
     pub authorities: Vec<Certificate>,
     /// Of one request.

@@ -87,7 +87,8 @@ impl State {
         if let Some(entry) = self.tenants.get_mut(&record.tenant) {
             let used = usize::try_from(self.metrics.bytes.get()).unwrap_or_default();
             let left = self.settings.max_bytes.saturating_sub(used);
-            entry.tenant.count(&record.body, record.received, left);
+            let longest = view.limits(&record.tenant).max_attribute_bytes;
+            entry.tenant.count(record, longest.as_usize(), left);
             entry.gauge();
             self.has_changed = true;
         }
@@ -129,19 +130,22 @@ impl State {
         }
     }
 
-    /// Follows the overrides of tenants that have series.
-    pub(crate) fn configure(&mut self, view: &View) {
+    /// Follows the overrides of tenants that have series. Whether any are other than they were.
+    pub(crate) fn configure(&mut self, view: &View) -> bool {
+        let mut is_other = false;
         self.tenants.retain(|id, entry| {
             let limits = &view.limits(id).generator;
             let configured = entry.tenant.configure(limits, &self.settings);
             let is_wanted = limits.is_on() && view.admit(id).is_ok();
-            self.has_changed |= configured != Ok(false) || !is_wanted;
+            is_other |= configured != Ok(false) || !is_wanted;
             entry.gauge();
             configured
                 .map_err(|why| unreadable(id, &why, &self.metrics))
                 .is_ok()
                 && is_wanted
         });
+        self.has_changed |= is_other;
+        is_other
     }
 
     /// All that came before `now` has been counted.

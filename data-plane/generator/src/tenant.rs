@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use foldhash::quality::FixedState;
 use hashbrown::HashSet;
+use takt_journal::Record;
 use takt_model::{GeneratorLimits, UnixNano};
 use takt_trace::stamp::is_uncounted;
 use takt_trace::walk::{self, Head};
@@ -29,6 +30,8 @@ use crate::{Settings, labels};
 
 /// So many records are remembered at most, to know them when their client sends them again.
 const MAX_REMEMBERED: usize = 1 << 16;
+/// And so many whatever other tenants have left of the memory.
+const MIN_REMEMBERED: usize = 1 << 10;
 const REMEMBERED_BYTES: usize = 32;
 /// Milliseconds between two looks for halves whose wait is over.
 const EXPIRE_EVERY: u64 = 1000;
@@ -163,8 +166,9 @@ impl Tenant {
         }
     }
 
-    /// Counts the spans of an encoded `ExportTraceServiceRequest`. It grows while it takes less than what is `left` of the memory.
-    pub(crate) fn count(&mut self, request: &[u8], received: UnixNano, left: usize) {
+    /// Counts the spans of a record. It grows while it takes less than what is `left` of the memory.
+    pub(crate) fn count(&mut self, record: &Record, max_attribute_bytes: usize, left: usize) {
+        let (request, received) = (&record.body[..], record.received);
         let at = milliseconds(received);
         self.pass(at);
         self.share_out(left);
@@ -187,9 +191,8 @@ impl Tenant {
             ..
         } = self;
         let timely = received.minus(plan.slack).0..=received.plus(plan.slack).0;
-        let (mut resource, mut own, mut scratch) =
-            (Values::default(), Values::default(), String::new());
-        let (mut spans, mut untimely, mut has_skipped) = (0, 0, false);
+        let [mut resource, mut own] = [max_attribute_bytes; 2].map(Values::new);
+        let (mut spans, mut untimely, mut has_skipped, mut scratch) = (0, 0, false, String::new());
         for batch in walk::batches(request) {
             resource.clear(&plan.keys);
             let attributes = walk::resource_attributes(batch);
@@ -248,7 +251,7 @@ impl Tenant {
         let part = self.bytes().midpoint(left) / 16;
         (self.table.room, self.waiting.room) = (10 * part, 4 * part);
         self.names.room = part;
-        self.remembered.most = MAX_REMEMBERED.min(part / REMEMBERED_BYTES);
+        self.remembered.most = (part / REMEMBERED_BYTES).clamp(MIN_REMEMBERED, MAX_REMEMBERED);
     }
 
     /// All that came before `now` has been counted. Whether that has changed anything.

@@ -252,6 +252,10 @@ impl Journal {
                 tracing::warn!(path = %gone.path().display(), %error, "a journal segment that nobody needs was not deleted");
             }
         }
+        self.gauge(&segments);
+    }
+
+    fn gauge(&self, segments: &[Arc<Segment>]) {
         let held: u64 = segments.iter().map(|segment| segment.bytes()).sum();
         let held = i64::try_from(held).unwrap_or(i64::MAX);
         let before = self.inner.held.swap(held, Ordering::Relaxed);
@@ -301,7 +305,12 @@ impl Log for Journal {
 
     async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
         let this = self.clone();
-        tokio::task::spawn_blocking(move || this.read_now(from, max_bytes)).await?
+        let read = move || {
+            // Whatever is written is read at once, also while nothing can be forgotten.
+            this.gauge(&this.inner.shared.segments.read());
+            this.read_now(from, max_bytes)
+        };
+        tokio::task::spawn_blocking(read).await?
     }
 
     async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError> {

@@ -6,6 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt as _};
@@ -153,7 +154,7 @@ impl TraceIndexes {
         }
     }
 
-    /// The index of `tenants`; a new one if the old one is full and lacks some of `blocks`.
+    /// The index of `tenants`; a new one if the old one is full and lacks some of `blocks`, or is [outworn](Table::is_outworn).
     fn of<'a>(
         &self,
         tenants: &[TenantId],
@@ -161,7 +162,8 @@ impl TraceIndexes {
     ) -> Arc<TraceIndex> {
         let known = self.kept.get(tenants).filter(|index| {
             let table = index.read();
-            has_room(&table, self.most_bytes) || blocks.all(|meta| table.has(meta.block))
+            !table.is_outworn()
+                && (has_room(&table, self.most_bytes) || blocks.all(|meta| table.has(meta.block)))
         });
         known.unwrap_or_else(|| {
             let index = Arc::<TraceIndex>::default();
@@ -172,7 +174,10 @@ impl TraceIndexes {
 
     /// Tells that an index has grown.
     fn weigh(&self, tenants: &[TenantId], index: &Arc<TraceIndex>) {
-        self.kept.insert(tenants.to_vec(), Arc::clone(index));
+        // Another query may have begun its successor.
+        if !index.read().is_outworn() {
+            self.kept.insert(tenants.to_vec(), Arc::clone(index));
+        }
     }
 }
 
@@ -209,6 +214,8 @@ pub(crate) struct Table {
     shared: HashMap<Number, Vec<u32>>,
     /// Those of which a span lies in several blocks.
     copied: HashSet<Number>,
+    /// How often a query has looked at a trace that was shared with no other block of that query.
+    in_vain: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -247,6 +254,18 @@ impl First {
 impl Table {
     pub(crate) fn has(&self, block: BlockId) -> bool {
         self.numbers.contains_key(&block)
+    }
+
+    pub(crate) fn looked_in_vain(&self, traces: usize) {
+        self.in_vain.fetch_add(traces, Ordering::Relaxed);
+    }
+
+    /// Blocks that were merged stay here, for queries that have begun with them; so each of their traces seems to be shared, and
+    /// every query looks at it. Whether that has taken as long by now as entering all traces anew.
+    fn is_outworn(&self) -> bool {
+        /// One look takes as long as entering about so many.
+        const TRACES_OF_A_LOOK: usize = 8;
+        self.in_vain.load(Ordering::Relaxed) > self.first.len() / TRACES_OF_A_LOOK
     }
 
     /// Bytes held, roughly.
@@ -368,6 +387,17 @@ mod tests {
             assert_eq!(table.shared_in(block(n)), [trace(2)], "block {n}");
         }
         assert!(table.shared_in(block(4)).is_empty());
+    }
+
+    #[test]
+    fn an_index_is_begun_anew_once_queries_have_looked_in_vain_for_long() {
+        let indexes = TraceIndexes::new(1 << 20);
+        let of = || indexes.of(&[TenantId::single()], std::iter::empty());
+        of().0.write().enter(block(1), (0..80).map(trace));
+        for (looks, is_kept) in [(10, true), (1, false)] {
+            of().read().looked_in_vain(looks);
+            assert_eq!(of().read().has(block(1)), is_kept);
+        }
     }
 
     #[test]

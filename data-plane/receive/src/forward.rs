@@ -37,7 +37,11 @@ pub(crate) const FORWARDED: &str = "takt-forwarded";
 const WAITING_BYTES: usize = 64 << 20;
 /// Each copy counts as so many bytes at least, which bounds their number.
 const LEAST_BYTES: usize = 8 << 10;
-const UNDER_WAY: usize = 8;
+/// Requests at once: of a tenant, so that one whose answers are slow leaves turns to the others, and of all.
+const OF_A_TENANT: usize = 8;
+const UNDER_WAY: usize = 8 * OF_A_TENANT;
+/// Copies that are filtered at once; each is decoded for that.
+const SELECTING: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const LONGEST_ANSWER: usize = 64 << 10;
 const RETRY_FIRST: Duration = Duration::from_millis(250);
@@ -87,6 +91,7 @@ struct Forwarder {
     destination: Destination,
     client: Client,
     turns: Semaphore,
+    selecting: Semaphore,
     outcomes: Outcomes,
 }
 
@@ -144,6 +149,7 @@ impl Forwarders {
                 destination,
                 client: client.build()?,
                 turns,
+                selecting: Semaphore::new(SELECTING),
                 outcomes,
             };
             tasks.spawn("forwarder", forwarder.run(copies, tasks.clone()));
@@ -211,20 +217,36 @@ impl Drop for Copy {
 impl Forwarder {
     async fn run(self, mut copies: mpsc::Receiver<Copy>, tasks: Tasks) -> Result<(), Infallible> {
         let mut sending = FuturesUnordered::new();
+        let mut tenants = BTreeMap::<TenantId, Arc<Semaphore>>::new();
         loop {
             tokio::select! {
                 biased;
                 Some(()) = sending.next() => {}
-                Some(copy) = copies.recv() => sending.push(self.deliver(copy)),
+                Some(copy) = copies.recv() => {
+                    if !tenants.contains_key(&copy.tenant) {
+                        tenants.retain(|_, turns| Arc::strong_count(turns) > 1);
+                    }
+                    let own = tenants.entry(copy.tenant.clone());
+                    let own = own.or_insert_with(|| Arc::new(Semaphore::new(OF_A_TENANT)));
+                    sending.push(self.deliver(copy, Arc::clone(own)));
+                }
                 () = tasks.stopped() => break,
             }
         }
-        let _or_lost = timeout(LAST_SEND, sending.count()).await;
+        let _or_lost = timeout(LAST_SEND, sending.by_ref().count()).await;
+        if !sending.is_empty() {
+            let (forwarder, copies) = (&self.name, sending.len());
+            tracing::warn!(
+                forwarder,
+                copies,
+                "copies that wait are lost, as the process stops"
+            );
+        }
         Ok(())
     }
 
     /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
-    async fn deliver(&self, mut copy: Copy) {
+    async fn deliver(&self, mut copy: Copy, own_turns: Arc<Semaphore>) {
         let mut why = "it had no turn within a minute".to_owned();
         let outcome = timeout(RETRY_FOR, async {
             // Its share is for one of the two: as it came, or as it is sent.
@@ -236,7 +258,11 @@ impl Forwarder {
                 }
             };
             let (body, mut pause) = (self.framed(request), RETRY_FIRST);
-            while let Err((now, can_help)) = self.attempt(&copy.tenant, body.clone()).await {
+            let attempt = || async {
+                let _turn = own_turns.acquire().await;
+                self.attempt(&copy.tenant, body.clone()).await
+            };
+            while let Err((now, can_help)) = attempt().await {
                 why = now;
                 if !can_help {
                     return Some(false);
@@ -257,7 +283,7 @@ impl Forwarder {
 
     async fn select(&self, request: Bytes) -> Result<Option<Bytes>, Malformed> {
         let selectors = self.destination.selectors.clone();
-        let _turn = self.turns.acquire().await;
+        let _turn = self.selecting.acquire().await;
         takt_kit::blocking(move || selected(request, &selectors)).await
     }
 

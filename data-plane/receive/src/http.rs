@@ -127,7 +127,11 @@ fn form(transport: Transport, path: &str, headers: &HeaderMap) -> Option<Form> {
             b"application/x-thrift" | b"application/vnd.apache.thrift.binary"
         ),
     );
-    let is_json = essence == b"application/json";
+    // Zipkin takes what has no type for JSON. Any page can post that without asking, and then its browser names an origin.
+    let is_untyped = transport == Transport::Zipkin
+        && matches!(&essence[..], b"" | b"text/plain")
+        && !headers.contains_key(header::ORIGIN);
+    let is_json = essence == b"application/json" || is_untyped;
     match (transport, path) {
         (Transport::JaegerHttp, _) => is_thrift.then_some(Form::Other(Format::JaegerThrift)),
         (Transport::Zipkin, ZIPKIN_V1) if is_thrift => Some(Form::Other(Format::ZipkinV1Thrift)),

@@ -26,6 +26,7 @@ use crate::forward::{FORWARDED, Forwarders};
 use crate::metrics::Metrics;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
+use crate::stamps::SenderKeys;
 use crate::tenant::tenant;
 use crate::{Form, Transport};
 
@@ -190,9 +191,13 @@ impl Receiver {
         let tenant = tenant(headers, self.settings().multitenancy)?;
         sent.tenant = Some(tenant.clone());
         let is_cell = headers.contains_key(FROM_CELL);
-        // The cell before has said who sent it, and what a token forces stands.
-        for stamp in self.settings().sender_keys.stamps(headers, peer) {
-            if !is_cell && admitted.stamps.iter().all(|it| it.key != stamp.key) {
+        // The Takt before has said who sent it, and what a token forces stands.
+        let keys = match is_cell || headers.contains_key(FORWARDED) {
+            true => &SenderKeys::default(),
+            false => &self.settings().sender_keys,
+        };
+        for stamp in keys.stamps(headers, peer) {
+            if admitted.stamps.iter().all(|it| it.key != stamp.key) {
                 admitted.stamps.push(stamp);
             }
         }

@@ -59,7 +59,8 @@ rollout:
 pod:
   # Takt takes half of the limit for `server.max_memory`.
   resources:
-    requests: { cpu: 500m, memory: 2Gi }
+    # Kubernetes requests as much memory as the limit.
+    requests: { cpu: 500m }
     limits: { memory: 2Gi }
   env: []
   envFrom: []

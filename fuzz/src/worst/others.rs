@@ -108,6 +108,16 @@ fn of_zipkin() -> Vec<(&'static str, Way, Vec<u8>)> {
             Way::Zipkin(V2, JSON),
             json(&embedded),
         ),
+        (
+            "Zipkin from Kafka, JSON: bare spans",
+            Way::Topic("zipkin_json"),
+            br#"{"traceId":"?","id":"1"}"#.to_vec(),
+        ),
+        (
+            "Zipkin from Kafka, Thrift: empty tags",
+            Way::Topic("zipkin_thrift"),
+            list(8, PARTS),
+        ),
         ("Zipkin v1: one tag", Way::Zipkin(V1, JSON), json(&tags)),
         (
             "Zipkin v1: empty tags",
@@ -149,8 +159,8 @@ impl Other {
                 &[0, 0],
             ]
             .concat(),
-            Way::Zipkin(_, THRIFT) => [structs(count), all].concat(),
-            Way::Zipkin(_, JSON) => array(),
+            Way::Zipkin(_, THRIFT) | Way::Topic("zipkin_thrift") => [structs(count), all].concat(),
+            Way::Zipkin(_, JSON) | Way::Topic("zipkin_json") => array(),
             Way::Topic("jaeger_json") => [&br#"{"tags":"#[..], &array(), b"}"].concat(),
             _ => all,
         }

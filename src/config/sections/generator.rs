@@ -153,6 +153,14 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
         }
     };
     let authorization = ruler::authorization(fields, "authorization");
+    let of_tenants = fields.named_sections(
+        "tenants",
+        "A tenant with a key of its own at this receiver.",
+        |_, fields| ruler::authorization(fields, "authorization"),
+    );
+    let of_tenants = of_tenants
+        .into_iter()
+        .filter_map(|(tenant, it)| Some((tenant, it?)));
     let ca_file = fields.optional(
         "ca_file",
         "those of the system",
@@ -176,6 +184,7 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
             url: url?,
             version,
             authorization,
+            of_tenants: of_tenants.collect(),
             authorities,
             timeout,
         },

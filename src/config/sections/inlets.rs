@@ -225,7 +225,7 @@ pub(super) fn forwarders(fields: &mut Fields<'_, '_, '_>) -> Forwarders {
             fields.refuse("endpoint", "says where copies are sent; give it");
         }
         if endpoint.as_ref().is_some_and(|url| url.path().ends_with("/v1/traces")) {
-            fields.refuse("endpoint", "is given without `/v1/traces`; for OTLP over HTTP set `protocol: http`");
+            fields.refuse("endpoint", "ends with `/v1/traces`: leave that out, `protocol: http` adds it");
         }
         let selectors = only.map(|it| (it, true)).into_iter().chain(except.map(|it| (it, false))).collect();
         let (is_grpc, authorities) = (protocol == "grpc", Vec::new());

@@ -99,8 +99,12 @@ fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
 
 fn sender_keys(fields: &mut Fields<'_, '_, '_>) -> SenderKeys {
     let doc = "Attributes that each resource gets, to tell who has sent it. They replace those of the same name, and are billed.";
-    fields.section("stamp", doc, |fields| SenderKeys {
+    let keys = fields.section("stamp", doc, |fields| SenderKeys {
         user_agent: fields.optional("user_agent", "none", "The name of the one with the header `User-Agent`, such as `sender.user_agent`."),
         client_address: fields.optional("client_address", "none", "The name of the one with the IP address that the connection comes from, which may be a proxy's."),
-    })
+    });
+    if keys.user_agent.is_some() && keys.user_agent == keys.client_address {
+        fields.refuse("stamp", "gives both the same name");
+    }
+    keys
 }

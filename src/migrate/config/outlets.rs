@@ -23,8 +23,11 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
 }
 
 fn remote_write<'a>(item: &'a Node, draft: &mut Draft<'a>) {
-    let name = name(item, "receiver", draft);
-    let to = format!("metrics_generator.storage.remote_write.{name}.");
+    let to = section(
+        item,
+        ("metrics_generator.storage.remote_write", "receiver", "url"),
+        draft,
+    );
     let texts =
         "url protobuf_message tls_config.ca_file>ca_file headers.Authorization>authorization";
     draft.carry(item, ("", &to), VERBATIM, texts);
@@ -73,7 +76,7 @@ fn header(node: &Node) -> Option<String> {
 }
 
 fn forwarder<'a>(item: &'a Node, draft: &mut Draft<'a>) {
-    let to = format!("forwarders.{}.", name(item, "forwarder", draft));
+    let to = section(item, ("forwarders", "forwarder", "endpoint"), draft);
     let text = "while Tempo forwards too, that endpoint gets each span twice";
     draft.remarks.on(item, Why::ToDo, text);
     let is_plain = item
@@ -97,16 +100,20 @@ fn forwarder<'a>(item: &'a Node, draft: &mut Draft<'a>) {
     }
 }
 
-/// What an item of a list is called as a section.
-fn name(item: &Node, kind: &str, draft: &mut Draft<'_>) -> String {
-    let Some(given) = item.take("name") else {
-        return format!("{kind}-{}", item.key);
-    };
-    let name = given.text.replace('.', "-");
-    if name != given.text {
+/// The path of the section for an item of a list, with a dot behind it. No other has its `address` there yet.
+fn section(item: &Node, (all, kind, address): (&str, &str, &str), draft: &mut Draft<'_>) -> String {
+    let given = item.take("name");
+    let mut name = given.map_or_else(
+        || format!("{kind}-{}", item.key),
+        |it| it.text.replace('.', "-"),
+    );
+    while !draft.text(&format!("{all}.{name}.{address}")).is_empty() {
+        name = format!("{name}-{}", item.key);
+    }
+    if let Some(given) = given.filter(|it| it.text != name) {
         draft
             .remarks
             .on(given, Why::Differs, format!("it is called `{name}`"));
     }
-    name
+    format!("{all}.{name}.")
 }

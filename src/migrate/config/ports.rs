@@ -59,6 +59,8 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
         }
     }
     let Some(all) = tempo.get("distributor.receivers") else {
+        let text = "it has no receivers, so Takt takes spans on loopback alone: translate the distributor's file, or set `receivers`";
+        draft.remarks.on_file(Why::ToDo, text);
         return;
     };
     for (from, to, family, port) in RECEIVERS {

@@ -186,7 +186,7 @@ fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
     }
     draft.add("cluster.enabled", true);
     draft.add("overrides.defaults.ingestion.rate_strategy", "local");
-    let text = "Tempo is several processes, so this is a cluster: start three or more with this file, each with a small disk (docs/scaling.md)";
+    let text = "Tempo is several processes, so this is a cluster: start three or more with this file, each with a small disk and the same `control.auth.admin_token_file` (docs/scaling.md)";
     draft.remarks.on_file(Why::ToDo, text);
     for (name, ..) in STORES {
         let blocks = draft.text(&format!("storage.{name}.prefix")).to_owned();

@@ -19,7 +19,7 @@ enum Mark {
     Scan(u32),
     /// At most so many milliseconds.
     Within(u32),
-    /// Likewise, of a day in steps of a minute, with exemplars: what aggregates answer.
+    /// Likewise, of a day in steps of a minute, with exemplars: aggregates answer it in the blocks that have them.
     Dashboard(u32),
 }
 

@@ -12,7 +12,7 @@ use takt_testkit::{Client, Prometheus, Sender, eventually, free_ports};
 use super::{SOON, Traffic, config, prometheus};
 use crate::directory;
 
-/// A part of a series' text, and why its value may differ: rows of the table in `docs/generator.md`.
+/// A part of a series' text, and why its value may be more in Takt: rows of the table in `docs/generator.md`.
 const ARGUED: [(&str, &str); 1] = [(
     r#""connection_type": "messaging_system""#,
     "a message with several consumers is a call to each",
@@ -119,7 +119,11 @@ async fn both_make_the_same_series() -> anyhow::Result<()> {
             // Sums of seconds depend on their order.
             if !matches!(both, (Some(one), Some(other)) if (one - other).abs() <= 1e-9 * one.abs())
             {
-                match ARGUED.iter().find(|(part, _)| labels.contains(part)) {
+                let is_more = both.1 > both.0;
+                match ARGUED
+                    .iter()
+                    .find(|(part, _)| is_more && labels.contains(part))
+                {
                     Some((_, why)) => argued.push(format!("{labels}: {both:?}: {why}")),
                     None => others.push(format!("{labels}: {both:?}")),
                 }

@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use super::{Endpoint, Id, Reader, Text};
+use super::{Endpoint, Id, OtherVersion, Reader, Text};
 use crate::Error;
 
 /// The kind, the annotations that begin and end it, and the tag whose endpoint is its other side.
@@ -27,6 +27,8 @@ pub(crate) struct Span {
     pub(super) debug: Option<bool>,
     pub(super) annotations: Option<Vec<Annotation>>,
     pub(super) binary_annotations: Option<Vec<Tag>>,
+    #[serde(rename = "localEndpoint")]
+    pub(super) _of_v2: OtherVersion,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -107,12 +107,9 @@ impl Sender {
         if tenant.as_str() != TenantId::SINGLE {
             headers.extend(HeaderValue::from_str(tenant.as_str()).map(|it| (TENANT, it)));
         }
-        headers.extend(
-            self.endpoint
-                .authorization
-                .clone()
-                .map(|it| (AUTHORIZATION, it)),
-        );
+        let authorization = self.endpoint.of_tenants.get(tenant.as_str());
+        let authorization = authorization.or(self.endpoint.authorization.as_ref());
+        headers.extend(authorization.map(|it| (AUTHORIZATION, it.clone())));
         let view = self.view.load();
         let own = serde_json::from_str::<BTreeMap<String, String>>(
             view.limits(tenant).generator.get("remote_write_headers"),

@@ -144,6 +144,7 @@ impl World {
             url: self.url.clone(),
             version: Version::Two,
             authorization: Some(HeaderValue::from_static("Bearer of-all")),
+            of_tenants: [("b".to_owned(), HeaderValue::from_static("Bearer of-b"))].into(),
             authorities: Vec::new(),
             timeout: Duration::from_secs(20),
         };
@@ -260,6 +261,8 @@ async fn headers_of_an_override_replace_the_endpoints_but_not_the_protocols() {
     };
     world.run(&[("a", 2)], 1 << 20, &[("delivered", 1)]).await;
     assert_eq!(seen(), ["Bearer of-all", "snappy"]);
+    world.run(&[("b", 2)], 1 << 20, &[("delivered", 2)]).await;
+    assert_eq!(seen(), ["Bearer of-b", "snappy"]);
     let mut patch = OverridesPatch::default();
     let headers = r#"{ "Authorization": "Bearer own", "Content-Encoding": "gzip" }"#;
     patch
@@ -269,6 +272,17 @@ async fn headers_of_an_override_replace_the_endpoints_but_not_the_protocols() {
         defaults: patch.over(&Limits::default()).into(),
         ..View::default()
     });
-    world.run(&[("a", 3)], 1 << 20, &[("delivered", 2)]).await;
+    world.run(&[("a", 3)], 1 << 20, &[("delivered", 3)]).await;
     assert_eq!(seen(), ["Bearer own", "snappy"]);
+}
+
+#[tokio::test]
+async fn an_hour_of_collections_waits_for_its_receiver_and_comes_in_order() {
+    let world = World::new(&[("a", 503)]).await;
+    let hour: Vec<_> = (1..=240).map(|it| ("a", it * 15_000)).collect();
+    world.run(&hour, 1 << 20, &[("retried", 1)]).await;
+    world.receiver.lock().answers.clear();
+    world.run(&[], 1 << 20, &[("delivered", 240)]).await;
+    let expected: Vec<_> = hour.iter().map(|(_, at)| format!("a{at}")).collect();
+    assert_eq!(world.times(), expected);
 }

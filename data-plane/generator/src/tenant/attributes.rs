@@ -42,8 +42,12 @@ pub(super) struct Value<'a> {
 }
 
 /// What a span or a resource has of the keys.
-#[derive(Debug, Default)]
-pub(super) struct Values<'a>(Vec<Option<Value<'a>>>);
+#[derive(Debug)]
+pub(super) struct Values<'a> {
+    all: Vec<Option<Value<'a>>>,
+    /// Texts are cut to so many bytes, as the stored ones are: a label has no value that a query would not find.
+    longest: usize,
+}
 
 /// All that is known of one span.
 #[derive(Debug, Clone, Copy)]
@@ -70,10 +74,21 @@ impl Keys {
 }
 
 impl<'a> Values<'a> {
+    /// With the tenant's `max_attribute_bytes`, where 0 is no bound.
+    pub(super) fn new(max_attribute_bytes: usize) -> Self {
+        Self {
+            all: Vec::new(),
+            longest: match max_attribute_bytes {
+                0 => usize::MAX,
+                bytes => bytes,
+            },
+        }
+    }
+
     /// Forgets what it had.
     pub(super) fn clear(&mut self, keys: &Keys) {
-        self.0.fill(None);
-        self.0.resize(keys.names.len(), None);
+        self.all.fill(None);
+        self.all.resize(keys.names.len(), None);
     }
 
     /// Keeps an attribute if it is asked for. Of two with one key the first stands.
@@ -81,15 +96,25 @@ impl<'a> Values<'a> {
     pub(super) fn offer(&mut self, keys: &Keys, (name, encoded): (&[u8], &'a [u8])) {
         if keys.bits & bit(name) != 0
             && let Some(code) = keys.names.find(name)
-            && let none @ None = &mut self.0[code as usize]
+            && self.all[code as usize].is_none()
         {
-            *none = Value::of(encoded);
+            self.all[code as usize] = self.value(encoded);
         }
+    }
+
+    /// Of any attribute.
+    #[inline]
+    pub(super) fn value<'v>(&self, encoded: &'v [u8]) -> Option<Value<'v>> {
+        let mut value = Value::of(encoded)?;
+        if value.kind == Type::String {
+            labels::cut(&mut value.text, self.longest);
+        }
+        Some(value)
     }
 
     #[inline]
     pub(super) fn get(&self, key: Key) -> Option<&Value<'a>> {
-        self.0[key.0].as_ref()
+        self.all[key.0].as_ref()
     }
 
     /// Empty where it has none.
@@ -101,7 +126,7 @@ impl<'a> Values<'a> {
 
 impl<'a> Value<'a> {
     #[inline]
-    pub(super) fn of(encoded: &'a [u8]) -> Option<Self> {
+    fn of(encoded: &'a [u8]) -> Option<Self> {
         let (kind, text) = match AnyValue::of(encoded)? {
             AnyValue::String(text) => (Type::String, labels::value(text)),
             AnyValue::Bool(flag) => (Type::Bool, if flag { "true" } else { "false" }.into()),

@@ -106,6 +106,9 @@ pub(super) struct Waiting {
     bytes: usize,
 }
 
+/// Those of a half, in the order of their names: there may be hundreds, and each is looked for.
+type Dimensions<'a> = Vec<(&'a str, &'a str)>;
+
 /// A call, as much as is known of it.
 struct Edge<'a> {
     client: Option<&'a Half>,
@@ -302,9 +305,10 @@ impl GraphPlan {
             return;
         };
         scratch.clear();
+        let dimensions = [edge.client, edge.server].map(Half::by_name);
         for (name, source) in &self.labels {
             if scratch.len() <= labels::MAX_BYTES {
-                labels::push(scratch, name, edge.value(source));
+                labels::push(scratch, name, edge.value(source, &dimensions));
             }
         }
         let taken = |half: Option<&Half>| half.map_or(0.0, |it| seconds(it.start, it.end));
@@ -358,11 +362,10 @@ impl<'a> Edge<'a> {
         }
     }
 
-    fn value(&self, source: &Source) -> &'a str {
-        let of = |half: Option<&'a Half>, name: &str| {
-            labels::pairs(&half?.dimensions)
-                .find(|(of, _)| *of == name)
-                .map(|(_, value)| value)
+    fn value(&self, source: &Source, [client, server]: &[Dimensions<'a>; 2]) -> &'a str {
+        let of = |all: &Dimensions<'a>, name: &str| {
+            let found = all.binary_search_by_key(&name, |it| it.0);
+            found.ok().map(|at| all[at].1)
         };
         match source {
             Source::Client => self.client.map_or(self.peer, |it| &it.service),
@@ -370,11 +373,11 @@ impl<'a> Edge<'a> {
             Source::Connection => self.connection,
             Source::Virtual if self.connection != VIRTUAL => "",
             Source::Virtual => self.client.map_or("client", |_| "server"),
-            Source::Either(name) => of(self.server, name)
-                .or_else(|| of(self.client, name))
+            Source::Either(name) => of(server, name)
+                .or_else(|| of(client, name))
                 .unwrap_or_default(),
-            Source::OfClient(name) => of(self.client, name).unwrap_or_default(),
-            Source::OfServer(name) => of(self.server, name).unwrap_or_default(),
+            Source::OfClient(name) => of(client, name).unwrap_or_default(),
+            Source::OfServer(name) => of(server, name).unwrap_or_default(),
         }
     }
 
@@ -386,6 +389,15 @@ impl<'a> Edge<'a> {
 }
 
 impl Half {
+    fn by_name(half: Option<&Self>) -> Dimensions<'_> {
+        let Some(half) = half.filter(|it| !it.dimensions.is_empty()) else {
+            return Vec::new();
+        };
+        let mut all: Vec<_> = labels::pairs(&half.dimensions).collect();
+        all.sort_unstable();
+        all
+    }
+
     /// A message may have more consumers.
     fn waits(&self) -> bool {
         !self.is_matched || self.is_message && !self.is_server

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use takt_model::{DimensionMapping, TraceId};
 use takt_trace::walk::{self, padded};
 
-use super::attributes::{Key, Keys, Span, Type, Value, Values, seconds};
+use super::attributes::{Key, Keys, Span, Type, Values, seconds};
 use super::filter::Filter;
 use super::names::Names;
 use super::plan::{Multiplier, Section};
@@ -225,7 +225,10 @@ impl SpanMetrics {
             let key = labels::value(key);
             if key.starts_with(|first: char| !first.is_ascii_digit())
                 && !excluded.iter().any(|it| *it == key)
-                && let Some(value) = Value::of(encoded).filter(|it| !it.text.is_empty())
+                && let Some(value) = span
+                    .resource
+                    .value(encoded)
+                    .filter(|it| !it.text.is_empty())
                 && bytes <= labels::MAX_BYTES
             {
                 let name = labels::name(&key, |it| taken.iter().any(|taken| taken == it));
@@ -304,10 +307,7 @@ impl HostInfo {
 }
 
 fn cut(mut text: Cow<'_, str>) -> Cow<'_, str> {
-    if text.len() > labels::MAX_VALUE_BYTES {
-        let end = text.floor_char_boundary(labels::MAX_VALUE_BYTES);
-        text.to_mut().truncate(end);
-    }
+    labels::cut(&mut text, labels::MAX_VALUE_BYTES);
     text
 }
 

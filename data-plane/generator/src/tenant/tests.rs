@@ -468,3 +468,21 @@ fn a_resource_can_say_that_its_spans_do_not_count() {
         [1.0, 1.0]
     );
 }
+
+#[test]
+fn labels_are_cut_as_the_stored_attributes_are() {
+    let mut world = World::new(&[
+        "processors=span-metrics-count",
+        "spans.dimensions=own",
+        "spans.enable_target_info=true",
+    ]);
+    let mut limits = Limits::clone(&world.view.defaults);
+    limits.max_attribute_bytes = takt_model::ByteSize(12);
+    world.view.defaults = limits.into();
+    let (long, short) = ("0123456789aß and more", r#"="0123456789a""#);
+    let resource = json!({ "service.name": "shop", "team": long });
+    world.send(resource, [span("one", json!({ "own": long }))]);
+    for label in ["own", "team"] {
+        assert_eq!(world.sum(&format!("{label}{short}")), 1.0, "{label}");
+    }
+}

@@ -94,10 +94,14 @@ impl Splits {
 
     /// Blocks that are gone are no places any more.
     fn splits(&self, traces: impl Iterator<Item = Number>, table: &Table) -> Vec<Split> {
-        traces
+        let mut all = 0;
+        let splits: Vec<Split> = traces
+            .inspect(|_| all += 1)
             .map(|trace| (trace, places_of(trace, table, &self.places).collect()))
             .filter(|(_, places): &Split| places.len() > 1)
-            .collect()
+            .collect();
+        table.looked_in_vain(all - splits.len());
+        splits
     }
 
     pub(super) fn leave_out(&mut self, splits: &[Split]) {

@@ -61,7 +61,7 @@ pub(super) fn between(text: &str, least: u64, most: u64) -> Result<String, Strin
 pub(super) fn choice(text: &str, known: &[&str]) -> Result<String, String> {
     match known.contains(&text) {
         true => Ok(text.to_owned()),
-        false => Err(format!("`{}` is none of {}", cut(text), known.join(", "))),
+        false => Err(format!("`{}` is none of {known:?}", cut(text))),
     }
 }
 
@@ -82,6 +82,9 @@ fn list(text: &str) -> Result<Vec<&str>, String> {
             "the value is {} bytes long, at most {MAX_BYTES} are allowed",
             text.len()
         ));
+    }
+    if text.starts_with('[') {
+        return Err("a list is written with commas and without brackets: `a,b`".to_owned());
     }
     let items: Vec<&str> = text
         .split(',')
@@ -213,7 +216,7 @@ fn json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, String> {
             text.len()
         ));
     }
-    serde_json::from_str(text).map_err(|error| error.to_string())
+    serde_json::from_str(text).map_err(|error| format!("as JSON: {error}"))
 }
 
 fn written<T: Serialize>(value: &T) -> Result<String, String> {

@@ -121,7 +121,7 @@ pub(super) const FIELDS: &[Recorded] = &[
         "metrics_generator.remote_write_headers",
         JSON,
         headers,
-        "Headers sent with series, as an object of texts.",
+        "Headers sent with series, as an object of texts. No place for a secret: who may read overrides or the audit log sees them.",
     ).acted_on("{}"),
     theirs(
         "metrics_generator.ingestion_time_range_slack",

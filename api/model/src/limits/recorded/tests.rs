@@ -57,6 +57,11 @@ fn illegal_values_are_refused_with_the_reason() {
             "between",
         ),
         (
+            "metrics_generator.processor.span_metrics.dimensions",
+            "[http.method, http.route]".to_owned(),
+            "without brackets",
+        ),
+        (
             "metrics_generator.processors",
             "spanmetrics".to_owned(),
             "span-metrics",
@@ -94,7 +99,7 @@ fn illegal_values_are_refused_with_the_reason() {
         (
             "storage.parquet_dedicated_columns",
             r#"[{"name":"a","type":"float"}]"#.to_owned(),
-            "string, int",
+            r#""string", "int""#,
         ),
         (
             "metrics_generator.processor.host_info.metric_name",

@@ -30,7 +30,9 @@ class Connection:
 
     def __init__(self, endpoint: str, ca: Path | None, cert: Path | None, key: Path | None) -> None:
         url = urlsplit(endpoint)
-        if url.scheme not in ("http", "https") or not url.hostname or url.path.strip("/") or url.username:
+        if "@" in endpoint:
+            raise ValueError("an address is no place for credentials: give a token")
+        if url.scheme not in ("http", "https") or not url.hostname or url.path.strip("/"):
             raise ValueError(f"`{endpoint}` is not a URL such as `http://127.0.0.1:3200`")
         if (cert is None) != (key is None):
             raise ValueError("give both `cert` and `key` (TAKT_CERT and TAKT_KEY), or neither")
