@@ -95,7 +95,12 @@ async fn the_clients_of_jaeger_and_zipkin_are_understood() {
         writeln!(told, "[{}]", differences.join(", ")).expect("a text takes it");
     }
     // Jaeger's tracer says what it is and why it has sampled.
-    expect![""].assert_eq(&told);
+    expect![[r#"
+        [+attributes.sampler.param, +attributes.sampler.type, +resource.attributes.client-uuid, +resource.attributes.host.name, +resource.attributes.ip, +resource.attributes.jaeger.version]
+        [+attributes.sampler.param, +attributes.sampler.type, +resource.attributes.client-uuid, +resource.attributes.host.name, +resource.attributes.ip, +resource.attributes.jaeger.version]
+        []
+        []
+    "#]].assert_eq(&told);
 }
 
 /// Without ids and times, which each client makes up.
