@@ -43,6 +43,7 @@ pub enum Signal {
 }
 
 impl Signal {
+    /// After [`Signal::Stop`] the process answers nothing more: `kill` returns while its threads still run, so this waits for them.
     pub(crate) fn send(self, process: u32) -> anyhow::Result<()> {
         let name = match self {
             Self::Stop => "-STOP",
@@ -52,8 +53,25 @@ impl Signal {
         let process = process.to_string();
         let status = Command::new("kill").args([name, &process]).status()?;
         ensure!(status.success(), "the signal {name} could not be sent");
+        let deadline = Instant::now() + STOP_BUDGET;
+        while matches!(self, Self::Stop) && runs(&process)? {
+            ensure!(Instant::now() < deadline, "{process} does not stand still");
+            std::thread::sleep(Duration::from_millis(1));
+        }
         Ok(())
     }
+}
+
+/// Whether a thread of the process is neither stopped nor dead, by the states of `proc_pid_status(5)`.
+fn runs(process: &str) -> anyhow::Result<bool> {
+    let threads = fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+    // A thread may end between being listed and being read.
+    let mut states = threads.filter_map(|it| fs::read_to_string(it.path().join("status")).ok());
+    Ok(states.any(|it| {
+        ["R", "S", "D"]
+            .iter()
+            .any(|state| it.contains(&format!("\nState:\t{state}")))
+    }))
 }
 
 impl Server {
