@@ -28,6 +28,10 @@ REFUSED = [
     (None, {"config": {"server": {"tls": {"client_auth": "required"}}}}, "no probe would be let in"),
     (None, {"fullnameOverride": "t" * 46}, "set a shorter `fullnameOverride`"),
     (None, {"podMonitor": {"enabled": True}}, "`podMonitor.tokenSecret` is missing"),
+    (None, {"podMonitor": {"labels": {"helm.sh/chart": "x"}}}, "take it out of `podMonitor.labels`"),
+    (None, {"services": {"otlp": {"extraPorts": [{"name": "http", "port": 9411}]}}}, "the port `http` twice"),
+    (None, {"services": {"otlp": {"extraPorts": [{"name": "zipkin", "port": 4318}]}}}, "the port `4318/TCP` twice"),
+    (None, {"services": {"otlp": {"extraPorts": [{"name": "9411", "port": 9411}]}}}, "/extraPorts/0/name"),
     ("cluster", {"auth": {"adminTokenSecret": ""}}, "`auth.adminTokenSecret` is missing"),
     ("cluster", {"tls": {"voterSecret": ""}}, "need certificates"),
     ("cluster", {"tls": {"certManager": {"enabled": True}}}, "exclude each other"),
@@ -78,6 +82,11 @@ class Values(unittest.TestCase):
                 done = helm("template", "takt", example=example, values=values)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(words, done.stderr)
+
+    def test_a_release_whose_name_no_service_may_have_needs_another(self):
+        for name in "1st", "eu.west":
+            self.assertIn("set `fullnameOverride`", helm("template", name).stderr)
+            self.assertEqual(helm("template", name, values={"fullnameOverride": "takt"}).returncode, 0)
 
     def test_every_secret_of_the_configuration_is_known_as_one(self):
         secrets = re.findall(

@@ -46,6 +46,24 @@
   {{- fail "with `config.ruler.enabled` every query frontend would evaluate the rules: set `roles.ruler.replicas: 1` instead" }}
 {{- end }}
 
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" (include "takt.name" .)) }}
+  {{- fail (printf "`%s` cannot name a Service, which begins with a letter and has no dots: set `fullnameOverride`" (include "takt.name" .)) }}
+{{- end }}
+{{- $taken := list "http" "grpc" "otlp-grpc" "otlp-http" "nodes" "3200/TCP" "9095/TCP" "4317/TCP" "4318/TCP" "9096/TCP" }}
+{{- range .Values.services.otlp.extraPorts }}
+  {{- range list .name (printf "%d/%s" (int .port) (.protocol | default "TCP")) }}
+    {{- if has . $taken }}
+      {{- fail (printf "a pod would have the port `%s` twice: change it in `services.otlp.extraPorts`" .) }}
+    {{- end }}
+    {{- $taken = append $taken . }}
+  {{- end }}
+{{- end }}
+{{- range $label, $_ := .Values.podMonitor.labels }}
+  {{- if hasKey (include "takt.metadata" (list $ "") | fromYaml).labels $label }}
+    {{- fail (printf "`%s` is set by the chart: take it out of `podMonitor.labels`" $label) }}
+  {{- end }}
+{{- end }}
+
 {{- range $name, $it := include "takt.workloads" . | fromYaml }}
   {{- include "takt.refuseFixed" (list "config" $it.config (include "takt.fixedConfig" (list $ $it) | fromYaml)) }}
   {{- include "takt.refuseSecrets" (list "config" $it.config) }}

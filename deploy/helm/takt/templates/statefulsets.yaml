@@ -38,7 +38,7 @@ spec:
       labels: {{- merge (dict) $selector $it.pod.labels | toYaml | nindent 8 }}
       annotations: {{- merge (dict "checksum/config" (sha256sum $config)) $it.pod.annotations | toYaml | nindent 8 }}
     spec:
-      serviceAccountName: {{ include "takt.serviceAccount" $ }}
+      serviceAccountName: {{ include "takt.serviceAccount" $ | quote }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       {{- /* Some more than the drain, for closing the journal and sending its own traces. */}}
@@ -85,7 +85,7 @@ spec:
             - { name: otlp-grpc, containerPort: 4317 }
             - { name: otlp-http, containerPort: 4318 }
             {{- range $.Values.services.otlp.extraPorts }}
-            - { name: {{ .name }}, containerPort: {{ int .port }}, protocol: {{ .protocol | default "TCP" }} }
+            - { name: {{ quote .name }}, containerPort: {{ int .port }}, protocol: {{ .protocol | default "TCP" }} }
             {{- end }}
             {{- end }}
             {{- if $it.certificate }}
