@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/format"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -181,7 +182,7 @@ func TestTheReadmeShowsCodeThatCompiles(t *testing.T) {
 		return string(text)
 	}
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("README.md"), -1)
-	if blocks[0][1] != read("examples/tenants/main.go") {
+	if first, err := format.Source([]byte(blocks[0][1])); err != nil || string(first) != read("examples/tenants/main.go") {
 		t.Error("the first program is not examples/tenants/main.go")
 	}
 	examples := strings.ReplaceAll(read("example_test.go"), "\n\t", "\n")

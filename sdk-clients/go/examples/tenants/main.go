@@ -1,8 +1,10 @@
 package main
 
-import "context"
-import "fmt"
-import takt "takt.example/sdk-clients/go"
+import (
+	"context"
+	"fmt"
+	takt "takt.example/sdk-clients/go"
+)
 
 func main() {
 	client, err := takt.New(takt.Config{})
