@@ -144,6 +144,7 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     report.tell("config", machine::configuration(settings))?;
     report.tell("ports", machine::ports(settings, runs))?;
     report.tell("disk", machine::disks(settings))?;
+    report.tell("disk", machine::owner(settings, runs))?;
     report.tell("bucket", bucket::examine(settings).await)?;
     report.tell("kafka", machine::brokers(settings).await)?;
     match runs || is_named {

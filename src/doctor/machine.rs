@@ -8,7 +8,7 @@ use std::path::{Path, absolute};
 use std::time::Duration;
 
 use takt_gateway::Auth;
-use takt_journal::Fsync;
+use takt_journal::{Fsync, Local};
 use takt_policy::secret::Secret;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -152,6 +152,29 @@ pub(super) fn disks(settings: &Settings) -> Vec<Finding> {
         })
     };
     dirs.into_iter().map(examine).collect()
+}
+
+/// The process that has the journal and the one that `runs` on the port are to be one.
+pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
+    let (dir, address) = (&settings.journal.dir, settings.server.http_listen_address);
+    let is_alone = settings.cluster.is_none() && settings.ingest.kafka.is_none();
+    // What may not be read there has been said by `disks`.
+    match (Local::is_in_use(dir).ok()?, runs) {
+        (true, false) => Some(Finding::problem(
+            format!(
+                "a process that does not answer on {address} has `{}`",
+                dir.display()
+            ),
+            "stop it or wait for it, or give this one a `data_dir` of its own",
+        )),
+        (false, true) if is_alone && settings.target.has(Role::Distributor) => {
+            Some(Finding::warning(
+                format!("the Takt on {address} does not use `{}`", dir.display()),
+                "if it is this one, run this in its directory and with its file; else stop it, or change the ports",
+            ))
+        }
+        _ => None,
+    }
 }
 
 /// Writes where `dir` is, or would be made. With `reserve` bytes free, or fewer, spans are refused.

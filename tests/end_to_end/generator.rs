@@ -360,6 +360,54 @@ async fn a_tenant_is_scraped_by_who_may_see_all_of_it_and_counts_what_is_sampled
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_crash_does_not_count_earlier_spans_by_later_overrides() {
+    let (dir, traffic) = (directory(), Traffic::new());
+    let own = "defaults: { metrics_generator: { processors: [span-metrics], ingestion_time_range_slack: 12h },";
+    let seldom = "metrics_generator: { registry: { collection_interval: 5m } }";
+    let config = UNBOUNDED.replace("defaults: {", own) + seldom;
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let mut server = Server::start(binary, dir.path(), &config)
+        .await
+        .expect("it starts");
+    // Once all `spans` are counted: how many of them have the dimension.
+    let labelled = async |server: &Server, spans: u64| {
+        let counted = eventually(SOON, || async {
+            let client = server.client();
+            let page = client.get("/metrics/tenants/single-tenant").await?.text();
+            let sum = |label: &str| -> u64 {
+                let calls = page.lines().filter(|it| {
+                    it.starts_with("traces_spanmetrics_calls_total") && it.contains(label)
+                });
+                calls
+                    .filter_map(|it| it.rsplit(' ').next()?.parse::<u64>().ok())
+                    .sum()
+            };
+            ensure!(sum("") == spans, "{page}");
+            Ok(sum("service_name="))
+        });
+        counted.await.expect("each span is counted")
+    };
+    let (mut spans, mut requests) = (traffic.send(&server, [0]).await, 1..10);
+    assert_eq!(labelled(&server, spans).await, 0);
+    let set = "--set=metrics_generator.processor.span_metrics.dimensions=service.name";
+    ctl(&server, &["overrides", "change", "--defaults", set]);
+    while labelled(&server, spans).await == 0 {
+        spans += traffic
+            .send(
+                &server,
+                [requests.next().expect("the override is followed")],
+            )
+            .await;
+    }
+    // These are read after the checkpoint that the change has made due.
+    spans += traffic.send(&server, [10]).await;
+    let before = labelled(&server, spans).await;
+    server.kill().expect("it runs");
+    server.run().await.expect("it starts again");
+    assert_eq!(labelled(&server, spans).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn who_takes_a_journal_over_finishes_its_counts() {
     let (dir, traffic) = (directory(), Traffic::new());
     let Some(mut prometheus) = prometheus(&dir) else {

@@ -67,6 +67,21 @@ fn the_doctor_names_each_problem_and_leaves_nothing_behind() {
 
     let (well, said) = doctor(dir.path(), "diary: {}", 0);
     assert!(!well && problems(&said) == ["config"], "{said}");
+
+    let junk = dir.path().join("junk");
+    fs::write(&junk, "neither a token nor PEM").unwrap();
+    let ([port], file) = (free_ports().unwrap(), dir.path().join("doctor.yaml"));
+    let (twice, junk) = (format!("127.0.0.1:{port}"), junk.display());
+    let yaml = format!(
+        "data_dir: {}
+server: {{ http_listen_address: {twice}, grpc_listen_address: 127.0.0.1:0, tls: {{ cert_file: {junk}, key_file: {junk} }} }}
+receivers: {{ otlp: {{ grpc: {{ endpoint: {twice} }}, http: {{ endpoint: 127.0.0.1:0 }} }} }}
+control: {{ auth: {{ admin_token_file: {junk} }} }}",
+        dir.path().display()
+    );
+    fs::write(&file, yaml).unwrap();
+    let (_, said) = takt(&["doctor", "--config", &file.display().to_string()]);
+    assert_eq!(problems(&said), ["config", "config", "ports"], "{said}");
 }
 
 #[test]
@@ -106,6 +121,13 @@ async fn a_running_server_is_examined_and_watched() {
     let config = dir.path().join("takt.yaml").display().to_string();
     let (well, said) = takt(&["doctor", "--config", &config]);
     assert!(well && said.contains("1 of 1 answer"), "{said}");
+    assert!(!said.contains("does not use"), "{said}");
+    let (other, http) = (directory(), endpoint.rsplit(':').next().unwrap());
+    let (_, said) = doctor(other.path(), "", http.parse().unwrap());
+    assert!(said.contains("does not use"), "{said}");
+    let its_journal = format!("journal: {{ dir: {} }}", server.data("journal").display());
+    let (_, said) = doctor(other.path(), &its_journal, 0);
+    assert_eq!(problems(&said), ["disk"], "{said}");
     let (well, said) = takt(&["doctor", "--endpoint", &endpoint]);
     assert!(well && said.contains("give `--token-file`"), "{said}");
     assert!(takt(&["ready", "--endpoint", &endpoint]).0);

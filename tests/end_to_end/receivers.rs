@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use expect_test::expect;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use prost::Message as _;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord};
@@ -352,4 +354,50 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
     });
     emptied.await.expect("nothing waits any more");
     assert!(!first.log().contains("not forwarded"), "{}", first.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copies_that_are_never_answered_keep_no_other_tenant_waiting() {
+    let (dir, corpus) = (directory(), shop());
+    let (seen, mut tenants) = tokio::sync::mpsc::channel(1000);
+    let never = async move |headers: http::HeaderMap| {
+        let _ended = seen.send(headers["x-scope-orgid"].clone()).await;
+        std::future::pending::<()>().await;
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = format!(
+        "{}multitenancy: {{ enabled: true }}\nforwarders: {{ deaf: {{ endpoint: 'http://{}', protocol: http }} }}",
+        UNBOUNDED.replace("defaults: {", "defaults: { forwarders: [deaf],"),
+        listener.local_addr().unwrap()
+    );
+    let (tasks, deaf) = (
+        takt_kit::Tasks::default(),
+        axum::Router::new().fallback(never),
+    );
+    tasks.spawn("deaf", axum::serve(listener, deaf).into_future());
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let server = Server::start(binary, dir.path(), &config).await.unwrap();
+    let request = ExportTraceServiceRequest::decode(corpus.request(0, Replay::default()));
+    let mut request = request.unwrap();
+    request.resource_spans.truncate(1);
+    request.resource_spans[0].scope_spans.truncate(1);
+    request.resource_spans[0].scope_spans[0].spans.truncate(1);
+    // More than a forwarder has under way for all tenants together.
+    for (tenant, requests) in [("loud", 100), ("quiet", 1)] {
+        let mut sender = server.sender().await.unwrap().tenant(tenant);
+        for _ in 0..requests {
+            sender.send(request.encode_to_vec().into()).await.unwrap();
+        }
+    }
+    // Counted, not timed: behind all of the other's it would be the last.
+    let mut before = 0;
+    while tokio::time::timeout(SOON, tenants.recv())
+        .await
+        .unwrap()
+        .unwrap()
+        != "quiet"
+    {
+        before += 1;
+    }
+    assert!(before < 50, "{before}");
 }

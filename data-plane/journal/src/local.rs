@@ -29,6 +29,9 @@ use crate::{
     ReadError, Taken, Topic, earlier,
 };
 
+/// The file in the directory of a log that its owner keeps locked.
+const LOCK: &str = "lock";
+
 /// When a record counts as written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fsync {
@@ -84,6 +87,25 @@ impl Local {
     #[must_use]
     pub fn new(settings: Settings, metrics: Metrics) -> Self {
         Self { settings, metrics }
+    }
+
+    /// Whether a process has spans in `dir` open. Nothing is made or changed.
+    ///
+    /// # Errors
+    /// When a lock is there and cannot be looked at.
+    pub fn is_in_use(dir: &Path) -> io::Result<bool> {
+        for topic in [Topic::SPANS, Topic::SPOOL] {
+            let file = match File::open(dir.join(topic.0).join(LOCK)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                file => file?,
+            };
+            match file.try_lock_shared() {
+                Ok(()) => {}
+                Err(fs::TryLockError::WouldBlock) => return Ok(true),
+                Err(fs::TryLockError::Error(error)) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 }
 
@@ -335,7 +357,7 @@ impl Log for Journal {
 }
 
 fn lock(dir: &Path) -> Result<File, OpenError> {
-    let path = dir.join("lock");
+    let path = dir.join(LOCK);
     let file = File::create(&path).map_err(|source| OpenError::Io {
         path: path.clone(),
         source,

@@ -56,6 +56,10 @@ impl Signal {
         let deadline = Instant::now() + STOP_BUDGET;
         while matches!(self, Self::Stop) && runs(&process)? {
             ensure!(Instant::now() < deadline, "{process} does not stand still");
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "only `/proc` tells that the last thread has stopped"
+            )]
             std::thread::sleep(Duration::from_millis(1));
         }
         Ok(())

@@ -94,6 +94,16 @@ fn records_come_back_in_order_across_segments_and_restarts() {
 }
 
 #[test]
+fn the_gauge_of_bytes_grows_while_nothing_is_forgotten() {
+    let (dir, metrics) = (tempfile::tempdir().unwrap(), Metrics::default());
+    let (journal, _) = Journal::open(Settings::in_dir(dir.path()), metrics.clone()).unwrap();
+    let before = metrics.held.get();
+    append(&journal, &[0; 1000]).unwrap();
+    runtime().block_on(journal.read(Offset(0), 1)).unwrap();
+    assert!(metrics.held.get() >= before + 1000);
+}
+
+#[test]
 fn those_who_wait_together_share_a_write() {
     let dir = tempfile::tempdir().unwrap();
     let metrics = Metrics::default();
