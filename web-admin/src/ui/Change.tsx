@@ -1,4 +1,11 @@
-import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import {
+  create,
+  type DescMessage,
+  type DescMethodUnary,
+  equals,
+  type MessageInitShape,
+  type MessageShape,
+} from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { createConnectQueryKey, skipToken, useMutation, useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData, useQueryClient } from "@tanstack/react-query";
@@ -58,7 +65,11 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
   const last = (!isUnanswered && made.submittedAt > plan.dataUpdatedAt && made.error) || plan.error;
   const refused = request && !made.isPending && last;
   // What is shown is what this request comes to, and not one from before the last letter.
-  const isShown = asked === request && !plan.isPlaceholderData && !plan.error && sentences.length > 0;
+  // By value: each drawing of the page behind makes a new request, and a click on a button that flickers is lost.
+  const { input } = method;
+  const isAsked =
+    asked === request || (!!asked && !!request && equals(input, create(input, asked), create(input, request)));
+  const isShown = isAsked && !plan.isPlaceholderData && !plan.error && sentences.length > 0;
   const ready = request !== undefined && isShown && !made.isPending;
   const submit = () => {
     if (ready) made.mutate(ask(request, { commandId: id }));

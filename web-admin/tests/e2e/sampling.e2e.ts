@@ -164,6 +164,29 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await expect(page.getByRole("row", { name: /12.5 % today so far/ })).toBeVisible();
 });
 
+test("a form stays ready while the page behind it is drawn anew", async ({ page, start }) => {
+  const takt = await start(SOON);
+  await keepErrors(takt);
+  await page.goto(`${takt.console}tenants/single-tenant/sampling`);
+  await page
+    .getByRole("row", { name: /^errors/ })
+    .getByRole("button", { name: "Edit" })
+    .click();
+  const form = page.getByRole("dialog");
+  await form.getByLabel("Owner").fill("shop");
+  const submit = form.getByRole("button", { name: "Change policy" });
+  await expect(submit).toBeEnabled();
+  // A click in the moment in which it is disabled is lost.
+  await submit.evaluate((button) => {
+    const watcher = new MutationObserver(() => button.setAttribute("data-flickered", ""));
+    watcher.observe(button, { attributeFilter: ["disabled"] });
+  });
+  const spec = fromJson(PolicySpecSchema, { name: "rest", rule: { probabilistic: { share: 50_000_000 } } });
+  await createClient(PolicyService, adminOf(takt.url, takt.token)).createPolicy({ tenant, spec });
+  await expect(page.getByRole("row", { name: /^rest Keep/ })).toBeVisible();
+  await expect(submit).not.toHaveAttribute("data-flickered");
+});
+
 test("who keeps a share sees that in a search, and is told what else to keep", async ({ page, start }) => {
   const takt = await start(SOON);
   await keep(takt, "rest", { probabilistic: { share: 50_000_000 } });
