@@ -232,11 +232,11 @@ impl<'r, 'a> Reader<'r, 'a> {
 
 /// Exporters leave the kind out where it is internal.
 fn kind(name: Option<&str>) -> SpanKind {
-    match name.map(str::to_ascii_uppercase).as_deref() {
-        Some("SERVER") => SpanKind::Server,
-        Some("CLIENT") => SpanKind::Client,
-        Some("PRODUCER") => SpanKind::Producer,
-        Some("CONSUMER") => SpanKind::Consumer,
+    match name {
+        Some(name) if name.eq_ignore_ascii_case("SERVER") => SpanKind::Server,
+        Some(name) if name.eq_ignore_ascii_case("CLIENT") => SpanKind::Client,
+        Some(name) if name.eq_ignore_ascii_case("PRODUCER") => SpanKind::Producer,
+        Some(name) if name.eq_ignore_ascii_case("CONSUMER") => SpanKind::Consumer,
         _ => SpanKind::Internal,
     }
 }
