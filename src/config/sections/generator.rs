@@ -153,14 +153,6 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
         }
     };
     let authorization = ruler::authorization(fields, "authorization");
-    let of_tenants = fields.named_sections(
-        "tenants",
-        "A tenant with a key of its own at this receiver.",
-        |_, fields| ruler::authorization(fields, "authorization"),
-    );
-    let of_tenants = of_tenants
-        .into_iter()
-        .filter_map(|(tenant, it)| Some((tenant, it?)));
     let ca_file = fields.optional(
         "ca_file",
         "those of the system",
@@ -177,6 +169,15 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
     if url.is_none() {
         fields.refuse("url", "says where samples are sent; give it");
     }
+    // Last, or the reference would list the endpoint's own fields under a tenant.
+    let of_tenants = fields.named_sections(
+        "tenants",
+        "A tenant with a key of its own at this receiver.",
+        |_, fields| ruler::authorization(fields, "authorization"),
+    );
+    let of_tenants = of_tenants
+        .into_iter()
+        .filter_map(|(tenant, it)| Some((tenant, it?)));
     let (name, authorities) = (name.to_owned(), Vec::new());
     Some((
         Endpoint {
