@@ -30,7 +30,8 @@ SEEDS ?= 50
 SDKS := go python rust typescript terraform
 BUILT := GRPC_VERBOSITY=ERROR TAKT=$(CARGO_TARGET_DIR)/debug/takt TOOLS=$(TOOLS)
 UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
-in_sdks = for sdk in $1; do $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
+# `verify`, `test` and `release` build in the same directory of an SDK, and may run side by side.
+in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
 .PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs docs budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
