@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use crate::query::json::{items, number, text};
 
+const TOO_LATE: &str = "they count only for a policy without share or budget that needs no other span, unless `ingest.decision_wait` is made longer";
+
 /// Seconds since the Unix epoch, for people.
 fn moment(seconds: &Value) -> Option<String> {
     Some(DateTime::from_timestamp(seconds.as_i64()?, 0)?.to_rfc3339_opts(SecondsFormat::Secs, true))
@@ -51,7 +53,7 @@ fn fate(body: &Value) -> String {
     );
     let why = match (policy.is_null(), percent(body)) {
         (_, None) => String::new(),
-        (true, _) => ", as no policy keeps such traces".to_owned(),
+        (true, _) => ", as no policy keeps what had come of it by then".to_owned(),
         (false, Some(share)) => {
             format!(" by policy {name}, which keeps {share} of traces like it")
         }
@@ -87,7 +89,10 @@ fn remarks(body: &Value) -> Vec<String> {
         (trace["hasRoot"] == false).then(|| "its root span has not come".to_owned()),
         (trace.is_null() && body["complete"] == false)
             .then(|| "it lacks its root, or the parent of a span".to_owned()),
-        spans("lateSpans", "came after the decision"),
+        spans("lateSpans", "came after the decision").map(|late| match text(body, "outcome") {
+            "dropped" => format!("{late}; {TOO_LATE}"),
+            _ => late,
+        }),
         spans("missingParents", "lack their parent"),
     ];
     let missing = items(body, "missing").iter().filter_map(Value::as_str);

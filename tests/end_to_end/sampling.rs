@@ -6,7 +6,7 @@ mod day;
 mod decisions;
 mod head;
 mod isolation;
-mod timing;
+pub(crate) mod timing;
 
 use std::collections::BTreeMap;
 use std::process::Command;

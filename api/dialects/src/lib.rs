@@ -24,7 +24,11 @@ pub use remarks::{Error, Translated};
 pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
     match &samplers(document, "")[..] {
         [(_, rules)] if rules["Samplers"].is_object() => refinery::import(rules),
-        [(_, processor)] => collector::import(processor),
+        [(path, processor)] => {
+            let mut translated = collector::import(processor)?;
+            translated.remarks.extend(other_samplers(document, path));
+            Ok(translated)
+        }
         [] if document["policies"].is_array() => collector::import(document),
         [] => Err(Error::new(
             "there is neither a `tail_sampling` processor nor `Samplers` of Refinery 2; \
@@ -34,6 +38,28 @@ pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
             "there are several samplers, `{one}` and `{other}`: leave the one that counts"
         ))),
     }
+}
+
+/// A remark on each processor beside the one at `path` that lets only a part of the traces through.
+fn other_samplers(document: &Value, path: &str) -> Vec<String> {
+    let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
+    let processors = document.pointer(&parent.replace('.', "/"));
+    let names = processors
+        .and_then(Value::as_object)
+        .into_iter()
+        .flat_map(|it| it.keys());
+    let drops = |name: &&String| {
+        matches!(
+            name.split('/').next(),
+            Some("probabilistic_sampler" | "filter")
+        )
+    };
+    let remark = |name| {
+        format!(
+            "`{name}`: not imported: leave it in the Collector, or what it drops comes to these policies"
+        )
+    };
+    names.filter(drops).map(remark).collect()
 }
 
 /// With their paths.

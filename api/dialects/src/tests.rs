@@ -238,3 +238,18 @@ fn a_range_of_latencies_needs_no_root_span_in_refinery_and_vetoes_nothing() {
     assert_eq!(rules[0]["Name"], "latency");
     assert_eq!(rules[0]["Conditions"], yaml(any_span));
 }
+
+#[test]
+fn a_collectors_wait_and_its_other_samplers_are_remarked_on() {
+    let remarks = |wait: &str| {
+        let document = format!(
+            "config: {{ processors: {{ batch: {{}}, probabilistic_sampler/half: {{ sampling_percentage: 50 }},
+               tail_sampling: {{ {wait} policies: [{{ name: all, type: always_sample }}] }} }} }}"
+        );
+        import(&yaml(&document)).unwrap().remarks
+    };
+    let [wait, sampler] = remarks("decision_wait: 2m,").try_into().unwrap();
+    assert!(wait.contains("waits 2m") && wait.contains("`ingest.decision_wait`"));
+    assert!(sampler.starts_with("`probabilistic_sampler/half`: not imported"));
+    assert!(remarks("")[0].contains("waits 30s"));
+}

@@ -133,20 +133,20 @@ fn with_field(state: &str, prefix: &str, value: Option<String>) -> String {
     with_first(own, OTEL, state)
 }
 
-/// Who changes a member puts it first.
+/// Who changes a member puts it first. Of too many, the last ones go that say nothing about sampling.
 fn with_first(own: Option<String>, key: &str, state: &str) -> String {
-    let is_own = |member: &str| {
-        member
-            .strip_prefix(key)
-            .is_some_and(|rest| rest.starts_with('='))
-    };
-    let others = members(state).filter(|member| !member.is_empty() && !is_own(member));
-    let others = others.map(str::to_owned);
-    let all: Vec<String> = own.into_iter().chain(others).take(MAX_MEMBERS).collect();
+    let has_key = |member: &str, key| member.split_once('=').is_some_and(|(it, _)| it == key);
+    let others = members(state).filter(|member| !member.is_empty() && !has_key(member, key));
+    let mut rest = own.as_deref().into_iter().chain(others);
+    let mut all: Vec<&str> = rest.by_ref().take(MAX_MEMBERS - 1).collect();
+    let of_sampling = rest
+        .clone()
+        .find(|it| has_key(it, OTEL) || has_key(it, OWN));
+    all.extend(of_sampling.or_else(|| rest.next()));
     all.join(",")
 }
 
-fn members(state: &str) -> impl Iterator<Item = &str> {
+fn members(state: &str) -> impl Iterator<Item = &str> + Clone {
     state.split(',').map(str::trim)
 }
 
@@ -244,6 +244,9 @@ mod tests {
         let many: Vec<String> = (0..40).map(|n| format!("k{n}=v")).collect();
         let state = with_threshold(&many.join(","), Some(Threshold::ALWAYS));
         assert_eq!(state.split(',').count(), MAX_MEMBERS);
+        let full = format!("{},ot=th:f", many[..MAX_MEMBERS - 1].join(","));
+        let state = Told::of("takt=at:1").unwrap().within(&full);
+        assert!(state.ends_with(",k29=v,ot=th:f"), "{state}");
         let long = format!("ot=a:{}", "b".repeat(300));
         assert_eq!(with_threshold(&long, Some(Threshold::ALWAYS)), "ot=th:0");
     }

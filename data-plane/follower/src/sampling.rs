@@ -19,8 +19,8 @@ use crate::rows::Key;
 pub struct Sampling {
     tail: Map<TenantId, Arc<Policies>>,
     head: Map<TenantId, Arc<Head>>,
-    /// Who has a set without policies: what was sampled before is still there.
-    emptied: Map<TenantId, ()>,
+    /// Who has had policies, and now has none that decide: what was sampled before is still there.
+    former: Map<TenantId, ()>,
 }
 
 impl Sampling {
@@ -32,7 +32,7 @@ impl Sampling {
 
     /// Those whose traces are sampled, or were.
     pub fn tenants(&self) -> impl Iterator<Item = &TenantId> {
-        self.tail.keys().chain(self.emptied.keys())
+        self.tail.keys().chain(self.former.keys())
     }
 
     /// Whether any tenant has such policies.
@@ -44,7 +44,7 @@ impl Sampling {
     /// Whether any has, or may have had.
     #[must_use]
     pub fn was_used(&self) -> bool {
-        !(self.tail.is_empty() && self.head.is_empty() && self.emptied.is_empty())
+        !(self.tail.is_empty() && self.former.is_empty())
     }
 
     /// What its SDKs are told; none if they are to sample everything.
@@ -56,9 +56,7 @@ impl Sampling {
     /// Whether a tenant's spans stand for others, because it samples or did.
     #[must_use]
     pub fn weighs(&self, tenant: &TenantId) -> bool {
-        self.tail.contains_key(tenant)
-            || self.head.contains_key(tenant)
-            || self.emptied.contains_key(tenant)
+        self.tail.contains_key(tenant) || self.former.contains_key(tenant)
     }
 
     /// Takes a row in; none takes it away.
@@ -69,11 +67,8 @@ impl Sampling {
         let tenant = TenantId::new(&key.tenant)?;
         self.tail.remove(&tenant);
         self.head.remove(&tenant);
-        self.emptied.remove(&tenant);
+        self.former.remove(&tenant);
         if let Some(Row::PolicySet(set)) = row.map(shown).transpose()?.flatten() {
-            if set.policies.is_empty() && set.version > 0 {
-                self.emptied.insert(tenant.clone(), ());
-            }
             if let Some(head) = Head::new(
                 set.policies
                     .iter()
@@ -84,6 +79,8 @@ impl Sampling {
             if let Some(mut policies) = read(&tenant, &set) {
                 policies.version = set.version;
                 self.tail.insert(tenant, Arc::new(policies));
+            } else if set.version > 0 {
+                self.former.insert(tenant, ());
             }
         }
         Ok(())
@@ -97,4 +94,38 @@ fn read(tenant: &TenantId, set: &PolicySet) -> Option<Policies> {
         tracing::warn!(%tenant, %hindered, "every trace of the tenant is kept until its sampling policies can be carried out");
         None
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_wire::takt::admin::v1::Policy;
+    use takt_wire::takt::control::log::v1::policy_rule::Rule;
+    use takt_wire::takt::control::log::v1::{AlwaysSampleRule, PolicyRule, PolicySpec};
+
+    use super::*;
+    use crate::held::tests::row;
+
+    #[test]
+    fn spans_are_weighed_also_when_only_a_shadow_is_left() {
+        let rule = Some(Rule::AlwaysSample(AlwaysSampleRule {}));
+        let shadow = Policy {
+            spec: Some(PolicySpec {
+                rule: Some(PolicyRule { rule }),
+                shadow: true,
+                ..PolicySpec::default()
+            }),
+            ..Policy::default()
+        };
+        let set = PolicySet {
+            version: 2,
+            policies: vec![shadow],
+            ..PolicySet::default()
+        };
+        let (mut sampling, tenant) = (Sampling::default(), TenantId::new("shop").unwrap());
+        let key = Key::new(Resource::PolicySet, "shop", "");
+        sampling
+            .tell(&key, Some(&row(Row::PolicySet(set))))
+            .unwrap();
+        assert!(sampling.of(&tenant).is_none() && sampling.weighs(&tenant));
+    }
 }

@@ -132,7 +132,7 @@ impl Frontend {
         // It is by the spans that must not be seen, too.
         let is_oversized = sees_all && sources.trace.is_oversized;
         if is_oversized {
-            missing.push(format!("the trace has reached its limit of {limit} bytes, and spans that came later were dropped"));
+            missing.push(format!("the trace has reached its limit of {limit} bytes, and spans that came later may have been refused"));
         }
         if sees_all && sources.trace.is_held_back {
             missing.push(HELD_BACK.to_owned());

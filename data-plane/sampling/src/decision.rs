@@ -175,13 +175,10 @@ impl Decision {
         let brought = trace_state::randomness(state);
         let after = match (self.weight, before) {
             (Weight::Untouched, _) => return Choice::AsItIs,
-            // A span that should not have come by its own threshold does not know its probability.
-            (Weight::Known, Some(before))
-                if !before.keeps(brought.unwrap_or_else(|| last_bits(trace))) =>
-            {
-                None
-            }
             (Weight::Known, before) => {
+                // A threshold by which the span should not have come says nothing; that of the policies holds all the same.
+                let before =
+                    before.filter(|it| it.keeps(brought.unwrap_or_else(|| last_bits(trace))));
                 Some(before.map_or(self.threshold, |before| before.max(self.threshold)))
             }
             (Weight::Unknown, _) => None,
@@ -391,7 +388,7 @@ mod tests {
             ("ot=th:8", ",ot=th:8"),
             ("ot=th:c,a=1", ",ot=th:c,a=1"),
             // It was dropped by its own account.
-            ("ot=th:4;rv:00000000000001", ",ot=rv:00000000000001"),
+            ("ot=th:f;rv:90000000000000", ",ot=th:8;rv:90000000000000"),
         ] {
             let after = Choice::With(format!("takt=at:7;th:8;p:3{after}"));
             assert_eq!(half().due(span(state)), after, "{state}");

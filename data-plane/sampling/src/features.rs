@@ -143,6 +143,15 @@ impl Probes {
     }
 }
 
+/// Of a long one, only its ends and its length: one value of a resource is hashed for each span, while nobody else is judged.
+fn hash_of_value(bytes: &[u8]) -> u64 {
+    const END: usize = 128;
+    match bytes.len().checked_sub(END).filter(|tail| *tail > END) {
+        Some(tail) => mix(mix(fnv(&bytes[..END]), fnv(&bytes[tail..])), tail as u64),
+        None => fnv(bytes),
+    }
+}
+
 impl Probed<'_> {
     pub(crate) fn is_cut_short(&self) -> bool {
         self.tests.is_none()
@@ -215,8 +224,8 @@ impl Probed<'_> {
             };
             let value = match attribute(self.columns, row, key) {
                 None => continue,
-                Some(ValueRef::String(text)) => fnv(text.as_bytes()),
-                Some(ValueRef::Other(bytes)) => fnv(bytes),
+                Some(ValueRef::String(text)) => hash_of_value(text.as_bytes()),
+                Some(ValueRef::Other(bytes)) => hash_of_value(bytes),
                 Some(ValueRef::Int(number)) => number.cast_unsigned(),
                 Some(ValueRef::Float(number)) => number.to_bits(),
                 Some(ValueRef::Bool(flag)) => flag.into(),

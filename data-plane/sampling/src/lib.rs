@@ -30,6 +30,7 @@ pub use decision::{
 };
 pub use policies::{Hindered, Opinion, Policies, check};
 pub use selector::Selector;
+pub use span::shorten;
 pub use traffic::Traffic;
 pub use traffic::anomaly::{Anomaly, Symptom};
 pub use traffic::days::{Day, OfPolicy};

@@ -5,12 +5,15 @@ use takt_engine::Scope;
 use takt_model::{KINDS, TimeRange};
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
-use takt_trace::{Column, Projection, SpanColumns, Status, ValueRef};
+use takt_trace::{Column, Dict, Projection, SpanColumns, Status, ValueRef};
 use takt_traceql::Filter;
 
 use crate::matching::{Compare, as_float, number};
 use crate::ottl;
 
+/// Policies see so much of a text. No larger list or map is looked into, and no converter of OTTL makes a longer text: within each other
+/// they could double it again and again.
+pub(crate) const MOST_BYTES: usize = 64 << 10;
 /// The W3C flag `sampled`, in the flags of a span.
 const SAMPLED: u32 = 1;
 
@@ -66,18 +69,24 @@ impl SpanTest {
         still: &dyn Fn() -> bool,
     ) -> Option<Prepared<'a>> {
         let holds = self.prepare(columns, still)?;
-        if !matches!(
-            self,
+        // How many rows are asked between two looks at the clock.
+        let at_once = match self {
             Self::Attribute {
-                is: Is::Pattern(_),
-                ..
-            } | Self::Compare(_)
-        ) {
-            return Some(holds);
-        }
+                is: Is::Pattern(_), ..
+            }
+            | Self::Compare(_) => 1,
+            Self::Attribute { .. } | Self::TraceState { .. } => 32,
+            // These take the same short time for any span, or were asked already.
+            Self::Status(_)
+            | Self::Sampled
+            | Self::Root
+            | Self::Ottl(_)
+            | Self::Filter(_)
+            | Self::All(_) => return Some(holds),
+        };
         let rows = (0..)
             .take(columns.len())
-            .map(|row| still().then(|| holds(row)));
+            .map(|row| (row % at_once != 0 || still()).then(|| holds(row)));
         let rows: Vec<bool> = rows.collect::<Option<_>>()?;
         Some(Box::new(move |row| rows[row as usize]))
     }
@@ -218,4 +227,50 @@ fn intrinsic<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueR
 pub(crate) fn state(columns: &SpanColumns, row: u32) -> &str {
     let code = columns.trace_state.get(row);
     code.map_or("", |code| columns.trace_states.text(code))
+}
+
+/// Cuts the texts of spans that are decoded only to be judged. A regular expression cannot be stopped within one, and may take seconds for a megabyte.
+pub fn shorten(columns: &mut SpanColumns) {
+    let (events, links, scopes) = (&mut columns.events, &mut columns.links, &mut columns.scopes);
+    let tables = [
+        &mut columns.attrs,
+        &mut columns.resources.attrs,
+        &mut scopes.attrs,
+        &mut events.attrs,
+        &mut links.attrs,
+    ];
+    let mut texts = vec![
+        &mut columns.names,
+        &mut columns.messages,
+        &mut columns.trace_states,
+        &mut columns.resources.services,
+        &mut scopes.names,
+        &mut scopes.versions,
+        &mut events.names,
+    ];
+    for column in tables.into_iter().flat_map(|table| &mut table.columns) {
+        texts.push(&mut column.strings);
+        // What is left is no message, and still too large to be looked into.
+        cut(&mut column.others, |_| MOST_BYTES + 1);
+    }
+    for dict in texts {
+        cut(dict, |text| {
+            str::from_utf8(text).map_or(0, |it| it.floor_char_boundary(MOST_BYTES))
+        });
+    }
+}
+
+/// Leaves `length` bytes of the entries that are too long.
+fn cut(dict: &mut Dict, length: fn(&[u8]) -> usize) {
+    if dict.iter().any(|entry| entry.len() > MOST_BYTES) {
+        let mut short = Dict::default();
+        for entry in dict.iter() {
+            short.push(if entry.len() > MOST_BYTES {
+                &entry[..length(entry)]
+            } else {
+                entry
+            });
+        }
+        *dict = short;
+    }
 }

@@ -128,7 +128,7 @@ impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
             }
         }
         let trace = trace.try_into().map(TraceId).unwrap_or_default();
-        let choice = (self.choose)(trace, std::str::from_utf8(state).unwrap_or_default());
+        let choice = (self.choose)(trace, &String::from_utf8_lossy(state));
         match &choice {
             Choice::LeaveOut => {}
             Choice::AsItIs => out.extend_from_slice(whole),

@@ -52,7 +52,7 @@ async fn send(server: &Server, spans: Vec<Span>) {
     sender.send(request.into()).await.expect("it is taken");
 }
 
-fn file(server: &Server, policies: &str) -> String {
+pub(super) fn file(server: &Server, policies: &str) -> String {
     let file = server.data("policies.yaml");
     std::fs::write(&file, format!("policies: [{policies}]")).expect("a file");
     file.to_str().expect("a path").to_owned()

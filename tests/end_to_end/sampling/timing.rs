@@ -14,7 +14,7 @@ use super::*;
 const TRACE: &str = "01010101010101010101010101010101";
 
 /// Span 1 is the parent of all others; number 0 is no id.
-pub(super) fn span(number: u8, has_failed: bool) -> Span {
+pub(crate) fn span(number: u8, has_failed: bool) -> Span {
     Span {
         trace_id: vec![1; 16],
         span_id: vec![number; 8],
@@ -45,7 +45,7 @@ fn request(spans: Vec<Span>) -> Bytes {
     TracesData { resource_spans }.encode_to_vec().into()
 }
 
-pub(super) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) {
+pub(crate) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) {
     let mut sender = server
         .sender()
         .await
@@ -122,6 +122,7 @@ async fn a_late_error_revives_its_trace_also_through_a_crash() {
         becomes(&server, "dropped", 2).await["trace"]["lateSpans"],
         1
     );
+    assert!(ctl_sampling(&server, &["explain", TRACE]).contains("`ingest.decision_wait`"));
     send_span(&server, 3, true).await;
     get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
     server.kill().expect("the server runs");
@@ -140,6 +141,17 @@ async fn a_late_error_revives_its_trace_also_through_a_crash() {
     assert!(
         count["series"][0]["value"].as_f64() < Some(0.5),
         "those of the half stand for it: {count}"
+    );
+
+    // A backtest knows which spans came late: they are not counted with the others, and can revive.
+    let file = day::file(
+        &server,
+        "{spec: {name: long, rule: {span_count: {min_spans: 3}}}}, {spec: {name: errors, rule: {status_code: {status_codes: [ERROR]}}}}",
+    );
+    let tried = ctl_sampling(&server, &["simulate", &file, "--since", "87600h"]);
+    assert!(
+        tried.contains("long: keeps 0,") && tried.contains("errors: keeps 1,"),
+        "{tried}"
     );
 }
 

@@ -9,6 +9,9 @@ use crate::fields::{WHOLE, at_most_whole};
 use crate::remarks::{Error, Remarks, Result, Translated};
 use crate::set::{Names, spec};
 
+/// The Collector's `decision_wait` where none is given.
+const USUAL_WAIT: &str = "30s";
+
 pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
     let (mut remarks, mut names, mut specs) = (Remarks::default(), Names::default(), Vec::new());
     for policy in processor["policies"].as_array().into_iter().flatten() {
@@ -26,9 +29,15 @@ pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         ));
     }
     let settings = processor.as_object().into_iter().flatten();
-    for (name, _) in settings.filter(|(name, _)| *name != "policies") {
+    let wait = processor["decision_wait"].as_str().unwrap_or(USUAL_WAIT);
+    remarks.say(format!(
+        "the Collector waits {wait} for the spans of a trace: unless the server's `ingest.decision_wait` is as long, policies do not see some that they saw"
+    ));
+    for (name, _) in
+        settings.filter(|(name, _)| !["policies", "decision_wait"].contains(&name.as_str()))
+    {
         remarks.about(name, |remarks| {
-            remarks.say("left out: waiting and memory are settings of the server (`ingest.decision_wait`, `server.max_memory`), and all policies are asked of every trace");
+            remarks.say("left out: memory is a setting of the server (`server.max_memory`), and all policies are asked of every trace");
             Ok(())
         })?;
     }

@@ -71,6 +71,7 @@ impl Arriving {
                     meter.record(*log, record, count, &view);
                 }
             }
+            takt_sampling::shorten(&mut columns);
             let (sets, count) = (self.window.lock().sets(tenant, policies), rows(&columns));
             let spans = self.allowances.lock().spend(tenant, count, |still| {
                 sets.probe(&columns, &arrivals, still)

@@ -1,7 +1,7 @@
 //! The converters that conditions use. Those that are settled when a condition is read are in `parse`.
 
-use super::value::MOST_BYTES;
 use super::value::Value::{self, Bool, Float, Int, List, Map, Nil, Rows, Text};
+use crate::span::MOST_BYTES;
 
 /// Its name, how many arguments it has, and what it makes of them: none where they are not what it takes.
 pub(super) type Function = (&'static str, usize, fn(&[Value<'_>]) -> Made);

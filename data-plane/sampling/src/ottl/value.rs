@@ -9,9 +9,7 @@ use serde_json::Value as Json;
 use takt_trace::ValueRef;
 
 use crate::matching::as_float;
-
-/// No larger list or map is looked into, and no converter makes a longer text: within each other they could double it again and again.
-pub(super) const MOST_BYTES: usize = 64 << 10;
+use crate::span::MOST_BYTES;
 
 #[derive(Debug, Clone)]
 pub(super) enum Value<'a> {

@@ -142,6 +142,44 @@ fn a_span_with_very_many_events_is_given_up_when_its_time_is_over() {
 }
 
 #[test]
+fn no_condition_whose_time_a_sender_chooses_is_asked_after_the_time_is_over() {
+    let text = Stored::StringAttribute(StringAttributeRule {
+        key: "service.name".into(),
+        values: vec!["shop".into()],
+        ..StringAttributeRule::default()
+    });
+    let columns = columns(vec![span(1)]);
+    for (rule, is_timed) in [(text, true), (state("x"), true), (errors(), false)] {
+        let policies = policies(&[policy(rule)]);
+        assert_eq!(
+            policies.probes.over(&columns, &|| false).is_cut_short(),
+            is_timed
+        );
+    }
+}
+
+#[test]
+fn long_texts_are_cut_between_two_characters_and_others_stay() {
+    let long = Span {
+        name: format!("a{}", "é".repeat(1 << 20)),
+        attributes: vec![attribute("text", Value::StringValue("b".repeat(1 << 20)))],
+        ..span(1)
+    };
+    let mut columns = columns(vec![
+        long,
+        Span {
+            name: "short".into(),
+            ..span(2)
+        },
+    ]);
+    crate::shorten(&mut columns);
+    let name = |row: usize| columns.names.text(columns.name[row]);
+    assert_eq!((name(0).len(), name(1)), ((64 << 10) - 1, "short"));
+    let text = "b".repeat(64 << 10);
+    assert!(columns.attrs.get(0, "text") == Some(takt_trace::ValueRef::String(&text)));
+}
+
+#[test]
 fn what_cannot_be_asked_is_refused_with_the_reason() {
     for (spec, why) in [
         (traceql("{ } >> { }"), "each span as it comes"),
