@@ -34,7 +34,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs docs budgets verify fix bench bench-blocks bench-control bench-sampling bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs docs budgets verify fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -118,6 +118,10 @@ bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## what deciding and explaining 
 	cargo build --locked --release --workspace --bin takt --example sampling
 	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(if $(NEZHA),$(NEZHA) $(TAIL_SAMPLING))
 
+compare-imports: $(TAIL_SAMPLING) ## the policies of a Collector's CONFIG=FILE, imported and in its own processor, on the same TRACES=FILE
+	cargo build --locked --workspace --example imports
+	$(CARGO_TARGET_DIR)/debug/examples/imports $< $(or $(CONFIG),data-plane/sampling/examples/imports/collector.yaml) $(or $(TRACES),tests/golden/shop-3k/shop-3k.otlp.zst)
+
 bench-generator: ## what metrics from spans cost, for a span and for a series
 	cargo run --locked --release --package takt-generator --example generator
 
@@ -156,6 +160,10 @@ cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECOND
 
 sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kills, a pause and a lag of LAG_SECONDS; BUCKET=1 as a cluster without Kafka
 	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) $(if $(BUCKET),,--jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS))
+
+tempo-test: tools $(CONSOLE) ## records, blocks and metrics from spans, each against the Tempo whose binary is TEMPO=FILE
+	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
+	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) tests/services/run $(TOOLS) cargo test --workspace --locked --test end_to_end -- --ignored --nocapture tempo::
 
 upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## a cluster, and roles over Kafka, as the Helm chart rolls them out and back with spans flowing, and as the compose files start them; BEFORE=BINARY is the former release
 	$(UNITTEST) deploy/tests '*_in_full.py'

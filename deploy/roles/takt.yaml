@@ -1,4 +1,4 @@
-# The one file that all processes share (docs/kafka.md); each is told its roles by `--target`. `make roles` runs ten with it.
+# The one file that all processes share (docs/kafka.md); each is told its roles by `--target`. `make roles` runs eleven with it.
 cluster:
   enabled: true
 

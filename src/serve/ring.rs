@@ -31,7 +31,10 @@ type Shared = State<Arc<Roles>>;
 pub(super) fn router(roles: Arc<Roles>) -> Router {
     let by_hand = "the control plane keeps as many partitions active as the ring should have, and would undo this: say how many with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
     let ring = get(ring).post(move || async move { (StatusCode::CONFLICT, by_hand) });
-    let mut router = Router::new().route("/partition/ring", ring);
+    // Tempo's live stores have the first, its generators the second.
+    let mut router = Router::new()
+        .route("/partition-ring", ring.clone())
+        .route("/partition/ring", ring);
     if roles.has(Role::LiveStore) {
         let partitions = get(async |State(roles): Shared| Json(downscale(&roles)))
             .post(async |State(roles): Shared| drain(&roles, true).await)
@@ -126,7 +129,7 @@ impl Drop for Asking<'_> {
 /// Why it cannot be drained.
 fn why_not(roles: &Roles) -> Option<&'static str> {
     let view = view(roles);
-    let own = view.node(&roles.node).filter(|it| !it.is_draining)?;
+    let own = view.node(&roles.node)?;
     let mut others = view.members.iter().filter(|it| it.node != own.node);
     match standing(roles) {
         Standing::Pending => {
@@ -140,25 +143,36 @@ fn why_not(roles: &Roles) -> Option<&'static str> {
 }
 
 async fn drain(roles: &Roles, drain: bool) -> Response {
-    if let Some(why) = why_not(roles).filter(|_| drain) {
-        return (StatusCode::CONFLICT, why).into_response();
-    }
+    let is_new = drain && draining_since(roles).is_none();
+    let refused = || why_not(roles).filter(|_| is_new);
     let _asking = Asking(roles);
     let decided = async {
-        while draining_since(roles).is_some() != drain {
-            roles
-                .following
-                .say(|heartbeat| heartbeat.drain = Some(drain));
-            sleep(LOOK_EVERY).await;
+        if let Some(why) = refused() {
+            return Some(why);
         }
+        decide(roles, drain).await;
+        // Of two that are asked at once, the later sees the other only now.
+        let why = refused()?;
+        decide(roles, false).await;
+        Some(why)
     };
     match timeout(DECIDED_WITHIN, decided).await {
-        Ok(()) => Json(downscale(roles)).into_response(),
+        Ok(None) => Json(downscale(roles)).into_response(),
+        Ok(Some(why)) => (StatusCode::CONFLICT, why).into_response(),
         Err(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
             "the control plane does not answer; try again\n",
         )
             .into_response(),
+    }
+}
+
+async fn decide(roles: &Roles, drain: bool) {
+    while draining_since(roles).is_some() != drain {
+        roles
+            .following
+            .say(|heartbeat| heartbeat.drain = Some(drain));
+        sleep(LOOK_EVERY).await;
     }
 }
 

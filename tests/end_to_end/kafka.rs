@@ -5,12 +5,14 @@ use std::slice;
 use std::time::Duration;
 
 use anyhow::ensure;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use reqwest::Method;
+use takt_kit::{Clock as _, SystemClock};
 use takt_testkit::{
     Broker, CacheServer, Deployment, Replay, Server, Stored, eventually, spans_by_trace,
 };
@@ -19,6 +21,8 @@ use tempfile::TempDir;
 use super::billing::used;
 use super::cluster::{count, finds};
 use super::golden::{agree, recorded};
+use super::sampling::timing::{send_spans, span};
+use super::tempo_blocks::job_ends;
 use super::{UNBOUNDED, ctl, directory, send, shop};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -46,7 +50,7 @@ struct PushBytesRequest {
 }
 
 /// Questions wait for Kafka as long as a busy machine may take.
-fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
+pub(super) fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
     let patient = UNBOUNDED.replace("query: {", "query: { journal_wait: 10s,");
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
     Deployment::new(
@@ -58,7 +62,7 @@ fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
     .expect("a port is free")
 }
 
-async fn broker(dir: &TempDir, more: &str) -> Option<Broker> {
+pub(super) async fn broker(dir: &TempDir, more: &str) -> Option<Broker> {
     Broker::for_test(dir.path(), more)
         .await
         .expect("Kafka starts")
@@ -125,6 +129,12 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
         "at once"
     );
     assert_eq!(call(&distributor, Method::GET, "/api/search").await.0, 404);
+    assert!(
+        call(&a, Method::GET, "/partition-ring")
+            .await
+            .1
+            .contains("live-a, live-b")
+    );
     agree(&frontend, &golden, "live stores");
 
     a.kill().expect("it runs");
@@ -197,8 +207,10 @@ impl Others {
         self.write_raw(partition, key, &value).await;
     }
 
+    /// As if it were an hour ago.
     async fn write_raw(&self, partition: i32, key: &str, value: &[u8]) {
         let record = FutureRecord::to("tempo")
+            .timestamp((SystemClock.now().as_secs().cast_signed() - 3600) * 1000)
             .partition(partition)
             .key(key)
             .payload(value);
@@ -339,6 +351,49 @@ async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it
     send(&one, &corpus, [7]).await;
     let found = count(&one, "").await.expect("an answer");
     assert_eq!(found, (spans(&[2, 3, 4, 5, 6, 7]), None), "at once");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_hour_of_lag_is_told_from_the_first_answer_on_and_nothing_is_too_old() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let others = Others::of(&broker).await;
+    for index in 0..corpus.len() {
+        let request = corpus.request(index, Replay::default());
+        others.write(0, "single-tenant", &request).await;
+    }
+    let mut deployment = deployment(&dir, &broker, "");
+    deployment.kafka = ", topic: tempo".to_owned();
+    deployment.more = deployment
+        .more
+        .replace("journal_wait: 10s", "journal_wait: 500ms");
+    // Until there is a builder, it has room for a part only.
+    deployment.ingest = format!("{AT_ONCE}, max_live_bytes: 4MiB");
+    let door = deployment
+        .spawn("door", "control-plane, query-frontend")
+        .expect("it starts");
+    let stays_pending = [
+        "ring",
+        "update",
+        "--ring=ingest",
+        "--min-wait-milliseconds=600000",
+    ];
+    let told = eventually(SOON, || async { door.tell(&stays_pending) });
+    told.await.expect("the control plane answers");
+    let _live = deployment.spawn("live", "live-store").expect("it starts");
+    let behind = eventually(SOON, || async {
+        let (found, why) = count(&door, "").await?;
+        let why = why.unwrap_or_else(|| panic!("{found} spans are taken for all"));
+        ensure!(found > 0 && why.contains("spans of the last 36"), "{why}");
+        Ok(())
+    });
+    behind.await.expect("it says by how many seconds");
+    let _builder = deployment
+        .spawn("builder", "block-builder")
+        .expect("it starts");
+    finds(&door, "", corpus.spans() as u64).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -493,19 +548,67 @@ async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_a
             "{ true }",
         ],
     );
-    let done = eventually(SOON, || async {
-        let jobs = ctl(
-            &door,
-            &["job", "list", "--kinds", "redaction", "-o", "json"],
-        );
-        ensure!(jobs.contains("JOB_STATE_DONE"), "{jobs}");
-        Ok(())
-    });
-    done.await.expect("the traces are taken out");
+    job_ends(&door, "redaction", "JOB_STATE_DONE").await;
     for hint in ["", " with (dropped=true)"] {
         assert_eq!(count(&door, hint).await.expect("an answer"), (0, None));
     }
     waits_without_a_policy(&door, &mut sampler).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
+    let dir = directory();
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let nodes = [
+        ("door", "control-plane, gateway, compactor, block-builder"),
+        ("live", "live-store"),
+    ];
+    let deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
+    let [door, _live] = deployment.start(Some(1), nodes).await.expect("they start");
+    let (door, secret) = (&door, r#"{ name = "secret" }"#);
+    let send = async |number: u64, name: &str| {
+        let span = Span {
+            span_id: number.to_be_bytes().to_vec(),
+            name: name.to_owned(),
+            ..span(1, false)
+        };
+        send_spans(door, "single-tenant", vec![span]).await;
+    };
+    let found = async || door.client().search(secret, 1, 1).await.expect("an answer");
+    send(1, "secret").await;
+    assert_eq!(found().await.len(), 1);
+    let grow = async {
+        for number in 2.. {
+            send(number, "more").await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let redact = async {
+        ctl(
+            door,
+            &[
+                "job",
+                "redact-traces",
+                "--tenant=single-tenant",
+                "--query",
+                secret,
+            ],
+        );
+        job_ends(door, "redaction", "JOB_STATE_DONE").await;
+        eventually(SOON, || async {
+            ensure!(count(door, "").await?.1.is_none());
+            Ok(())
+        })
+        .await
+        .expect("answers are whole");
+        found().await
+    };
+    tokio::select! {
+        () = grow => unreachable!(),
+        left = redact => assert_eq!(left.len(), 0),
+    }
 }
 
 /// Spans that wait for a sampler are missed also when the last policy is gone.

@@ -20,6 +20,7 @@ mod rules;
 mod sampling;
 mod sdk;
 mod self_tracing;
+mod tempo;
 mod tempo_blocks;
 mod terminal;
 

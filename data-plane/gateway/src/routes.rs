@@ -60,6 +60,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/usage_metrics", OPERATES),
     ("/status", OPERATES),
     ("/status/*", OPERATES),
+    ("/partition-ring", OPERATES),
     ("/partition/ring", OPERATES),
     ("/live-store/*", Rule::Needs(Scope::ControlNode)),
     ("/admin/api/v3/*", Rule::Guarded),

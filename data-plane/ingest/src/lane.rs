@@ -14,6 +14,7 @@ use takt_live::Live;
 use takt_meter::Meter;
 use takt_peers::Tenure;
 use takt_store::Catalogue;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::builder::{self, BlockBuilder};
 use crate::sampler::Arrivals;
@@ -37,6 +38,8 @@ pub struct Lane {
     pub(crate) topic: Topic,
     /// Otherwise another process does.
     pub(crate) writes_blocks: bool,
+    /// Of one that follows another's blocks: asks it to keep no span that is in them. The answer comes, or is dropped, once that is so.
+    pub(crate) purge: Option<mpsc::Sender<oneshot::Sender<()>>>,
     /// Where the log ended when this process took it.
     taken_to: Offset,
     store_away: Arc<AtomicBool>,
@@ -76,6 +79,7 @@ impl Lane {
             tenure: None,
             topic: Topic::SPANS,
             writes_blocks: true,
+            purge: None,
             taken_to,
             store_away: Arc::default(),
         }
@@ -167,6 +171,16 @@ impl Lane {
             }
         };
         futures::join!(self.flush_log(at_most), dropped) == (true, true)
+    }
+
+    /// Lets go of every span that another process has in blocks, also of traces that have grown since.
+    pub(crate) async fn purge(&self) {
+        let (done, is_done) = oneshot::channel();
+        if let Some(purge) = &self.purge
+            && purge.send(done).await.is_ok()
+        {
+            let _or_it_has_ended = is_done.await;
+        }
     }
 
     async fn flush_log(&self, at_most: Duration) -> bool {

@@ -177,6 +177,8 @@ impl Lanes {
             return None;
         }
         let mut lanes = self.all();
+        let purged = join_all(lanes.iter().map(|lane| lane.purge()));
+        tokio::time::timeout(FLUSHED_WITHIN, purged).await.ok()?;
         lanes.retain(|lane| lane.writes_blocks);
         let flushed = join_all(lanes.iter().map(|lane| lane.flush(FLUSHED_WITHIN))).await;
         (!flushed.contains(&false)).then_some(lanes)
@@ -190,7 +192,7 @@ impl Lanes {
         match (peers.journals(), &self.over) {
             (Journals::Kafka(partitions), Some(over)) => {
                 let open = |duty| partitions.open(&over.view.load(), duty);
-                // In this order: what samplers keep comes to the builders.
+                // In this order: what samplers keep comes to the builders, and live stores let go of what those have.
                 let sampled = open(Duty::Sample);
                 (sampled.is_empty()
                     || self
@@ -198,6 +200,9 @@ impl Lanes {
                         .await)
                     && self
                         .flush_at(peers, |it| it.has(Role::BlockBuilder), open(Duty::Build))
+                        .await
+                    && self
+                        .flush_at(peers, |it| it.has(Role::LiveStore), BTreeSet::new())
                         .await
             }
             (journals, _) => match journals.bucket().open().await {

@@ -382,7 +382,12 @@ impl TenantLive {
             state.leave(&open, &stay, now);
         }
         let mut known = self.known.write();
-        known.sealed.retain(|it| it.sealed.cut.to > mark);
+        // The mark is that of all tenants, and the quietest holds it back.
+        known.sealed.retain(|Waiting { sealed, .. }| {
+            let last = Offset(sealed.cut.to.0.saturating_sub(1));
+            let mut traces = sealed.segment.columns().traces.id.iter();
+            last >= mark && !traces.all(|id| covered.contains(last, *id))
+        });
         state.weigh(&mut known);
     }
 

@@ -441,3 +441,19 @@ async fn who_follows_the_cuts_of_another_lets_go_of_whole_traces_that_are_stored
     live.release_covered(&cuts);
     assert!(live.tenants().is_empty());
 }
+
+#[tokio::test]
+async fn what_a_follower_has_sealed_goes_when_it_is_stored_wherever_the_mark_is() {
+    let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+    let journal = journal(dir.path());
+    let World { live, .. } = start(&journal, &Cuts::default(), Settings::default(), &tasks);
+    for trace in [1, 2] {
+        append(&journal, 100, trace, 1).await;
+    }
+    assert!(live.catch_up(WAIT).await);
+    live.seal_all(&TenantId::single());
+    for (cuts, left) in [(earlier(1, 9), 2), (earlier(2, 1), 2), (earlier(2, 9), 0)] {
+        live.release_covered(&cuts);
+        assert_eq!((spans(&live).len(), cuts.mark()), (left, Offset(0)));
+    }
+}

@@ -178,7 +178,7 @@ fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
             .on_all_of(section, Why::NotNeeded, "Kafka is off, or has no topic");
     }
     if let Some(target) = target {
-        let text = "every process plays all roles; over Kafka, `--target` can give each its own (docs/kafka.md)";
+        let text = "every process plays all roles; over Kafka, `--target` and `control.addresses` can give each its own (docs/kafka.md)";
         draft.remarks.on(target, Why::Differs, text);
     }
     if !has_kafka && (is_local || !has_peers) {

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_journal::bucket::{Duty, Follower, Held, Missed, Name};
-use takt_journal::{Log, Logs as _, Note, OpenError, Topic};
+use takt_journal::{Log, Logs as _, Note, OpenError, Taken, Topic};
 use takt_kafka::Opened;
 use takt_kit::Tasks;
 use takt_live::Live;
 use takt_meter::Meter;
 use takt_peers::Tenure;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::{Job, Keeper, Work};
@@ -66,39 +67,47 @@ impl Keeper {
         let mut settings = self.settings.kept.live;
         settings.max_segment_spans = settings.max_segment_spans.saturating_mul(SEGMENT_TIMES);
         settings.max_segment_bytes = settings.max_segment_bytes.saturating_mul(SEGMENT_TIMES);
-        let lane = pipeline::start_reading(taken, settings, &self.parts.pipeline, &groups.stages);
-        let live = lane.live.clone();
+        let mut lane =
+            pipeline::start_reading(taken, settings, &self.parts.pipeline, &groups.stages);
+        let (live, (purge, purges)) = (lane.live.clone(), mpsc::channel(1));
+        lane.purge = Some(purge);
         self.add((Work::Read, partition), name, lane);
         tokio::select! {
             () = self.relieved(stop) => Ok(()),
             () = groups.failed() => Err(Ended::Failed),
-            missed = self.follow(notes, &live) => Err(missed.into()),
+            followed = self.follow(notes, &live, purges) => Ok(followed?),
         }
     }
 
-    async fn follow(&self, mut notes: Follower, live: &Live) -> Missed {
+    /// Ends when the partition is to be read anew.
+    async fn follow(
+        &self,
+        mut notes: Follower,
+        live: &Live,
+        mut purges: mpsc::Receiver<oneshot::Sender<()>>,
+    ) -> Result<(), Missed> {
         // Whether spans may be here, or may yet be read, that the notes have in blocks.
         let mut is_due = false;
         loop {
-            sleep(FOLLOW_EVERY).await;
-            loop {
-                match notes.next().await {
-                    Err(missed) => return missed,
-                    Ok(None) => break,
-                    Ok(Some(new)) => new.into_iter().for_each(|note| match note {
-                        Note::Stored(tenant, block) => {
-                            self.parts.pipeline.kept.tell(tenant, block);
-                            is_due = true;
-                        }
-                        Note::Mark(_) | Note::All(_) => is_due = true,
-                        _ => {}
-                    }),
-                }
+            let purge = timeout(FOLLOW_EVERY, purges.recv()).await.ok().flatten();
+            while let Some(new) = notes.next().await? {
+                new.into_iter().for_each(|note| match note {
+                    Note::Stored(tenant, block) => {
+                        self.parts.pipeline.kept.tell(tenant, block);
+                        is_due = true;
+                    }
+                    Note::Mark(_) | Note::All(_) => is_due = true,
+                    _ => {}
+                });
             }
             if is_due {
                 let (live, cuts) = (live.clone(), notes.cuts().clone());
                 is_due = live.consumed() < cuts.end();
                 takt_kit::blocking(move || live.release_covered(&cuts)).await;
+            }
+            // A trace that has grown stays whole, and a redaction must not leave its earlier spans here.
+            if purge.is_some() && live.low_watermark() < notes.cuts().mark() {
+                return Ok(());
             }
         }
     }
@@ -173,6 +182,8 @@ impl Keeper {
     async fn sample(&self, held: &Held, groups: &Groups) -> Result<(Lane, Meter), Ended> {
         let (kafka, partition) = (&self.parts.kafka, held.name().slot);
         let notes = Topics::take(held, held).await?;
+        let has_seen = |arrivals: &Taken| arrivals.cuts.seen().is_some();
+        let had_seen = has_seen(&notes.arrivals);
         let arrivals = kafka.open(
             (Topic::ARRIVALS, partition),
             Opened::Own(notes.arrivals),
@@ -190,6 +201,10 @@ impl Keeper {
             &source,
             self.parts.meters.clone(),
         );
+        // The topic was made anew, and the count is not among the notes that have ended with it.
+        if had_seen && !has_seen(&topics.arrivals) {
+            meter.count_arrivals_anew().await;
+        }
         let mut settings = self.settings.clone();
         settings.learned = settings
             .learned

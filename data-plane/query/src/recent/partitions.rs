@@ -53,13 +53,15 @@ impl Frontend {
             Some(Duty::Sample) | None => samples,
             Some(Duty::Generate) => false,
         };
-        // A distributor may know before this process that they take spans.
+        // A distributor may know before this process that they take spans, and Tempo's may have written to them all along.
         let pending = view
             .partitions
             .iter()
             .filter(|it| is_of_kept && !it.standing.readable());
-        let pending = pending.map(|it| partitions.name(Duty::Build, it.number));
-        let awaited = pending.chain(needed.iter().cloned()).collect();
+        let pending: BTreeSet<Name> = pending
+            .map(|it| partitions.name(Duty::Build, it.number))
+            .collect();
+        let awaited = pending.union(&needed).cloned().collect();
 
         let (asked, mut tellers) = (FuturesUnordered::new(), 0);
         asked.push(
@@ -83,6 +85,10 @@ impl Frontend {
         };
         all.gather(asked, (awaited, &matters), tellers).await;
         needed.extend(all.unread().filter(|log| matters(log)).cloned());
+        // In a ring that is new, nobody has looked yet whether they have records.
+        let is_new = pending.len() == view.partitions.len();
+        let is_opened = |log: &Name| all.lanes.iter().any(|lane| lane.log() == Some(log));
+        needed.extend(pending.into_iter().filter(|log| is_new || is_opened(log)));
         all.keep_one_of_each(&needed);
         let read = all.lanes.iter().filter(|lane| lane.is_read);
         read.filter_map(|lane| lane.tenure.as_ref())

@@ -11,6 +11,7 @@ mod backtest;
 mod faults;
 mod index;
 mod others;
+mod processor;
 mod sets;
 
 use std::collections::BTreeSet;

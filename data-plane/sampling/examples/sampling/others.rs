@@ -1,9 +1,7 @@
 //! Other samplers. Both return what they keep of a stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -12,6 +10,7 @@ use takt_model::TraceId;
 use takt_trace::encode::trace_proto;
 
 use crate::faults::{Stream, Trace};
+use crate::processor;
 
 /// The Collector's `tail_sampling` with the policies `latency` and `probabilistic`, in the `program` of the directory `collector`.
 pub(crate) fn collector(
@@ -25,37 +24,15 @@ pub(crate) fn collector(
         { "name": "slow", "type": "latency", "latency": { "threshold_ms": millis } },
         { "name": "rest", "type": "probabilistic", "probabilistic": { "sampling_percentage": percent } },
     ] });
-    let (told, mut command) = (
-        tempfile::NamedTempFile::new().unwrap(),
-        Command::new(program),
-    );
-    command
-        .arg(config.to_string())
-        .stdin(Stdio::piped())
-        .stdout(told.reopen().unwrap());
-    let (mut process, mut random, mut sent) = (
-        command.spawn().unwrap(),
-        StdRng::seed_from_u64(1),
-        BTreeMap::new(),
-    );
-    for (_, at) in stream {
+    let (mut random, mut sent) = (StdRng::seed_from_u64(1), BTreeMap::new());
+    let requests = stream.iter().map(|(_, at)| {
         let columns = &mut traces[*at].columns;
         columns.traces.id[0] = TraceId(random.random());
         sent.insert(columns.traces.id[0], *at);
-        let request = trace_proto(columns, &columns.rows_of(0).collect::<Vec<_>>());
-        let length = u32::try_from(request.len()).unwrap().to_be_bytes();
-        process
-            .stdin
-            .as_mut()
-            .unwrap()
-            .write_all(&[&length[..], &request].concat())
-            .unwrap();
-    }
-    assert!(process.wait().unwrap().success());
-    let kept = std::fs::read_to_string(told).unwrap();
-    kept.lines()
-        .map(|id| sent[&TraceId::parse(id).unwrap()])
-        .collect()
+        trace_proto(columns, &columns.rows_of(0).collect::<Vec<_>>())
+    });
+    let kept = processor::keeps(program, &config, requests);
+    kept.iter().map(|id| sent[id]).collect()
 }
 
 /// Refinery's `DynamicSampler` as it is documented, with service and span name as its fields. Every 30 seconds the goal is divided among the keys by the logarithms
