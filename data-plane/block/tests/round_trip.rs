@@ -59,6 +59,13 @@ proptest! {
     }
 
     #[test]
+    fn some_traces_read_at_once_are_those_picked_from_all(requests in prop::collection::vec(request(), 1..4), picked: u64) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        some_are_as_in_all(&columns, |trace| picked >> (trace % 64) & 1 == 1);
+    }
+
+    #[test]
     fn parents_point_to_the_row_that_bears_their_id(requests in prop::collection::vec(request(), 1..4)) {
         let columns = decoded(&requests);
         prop_assume!(!columns.is_empty());
@@ -73,6 +80,51 @@ proptest! {
             }
         }
     }
+}
+
+fn some_are_as_in_all(columns: &SpanColumns, is_picked: impl Fn(u32) -> bool) {
+    let block = write(columns, &spec()).unwrap();
+    let (opened, bytes) = (opened(&block), Fetched::whole(block.data.clone()));
+    let traces: Vec<u32> = opened.group_traces(0).filter(|it| is_picked(*it)).collect();
+    let each: Vec<_> = traces.iter().map(|it| opened.locate(*it).rows).collect();
+    let some = opened
+        .decode_each(0, &Projection::All, &each, &bytes)
+        .unwrap();
+    let all = opened.decode(0, &Projection::All, None, &bytes).unwrap();
+    assert_eq!(
+        flat(&some),
+        flat(&takt_trace::reorder::select(&all, &traces))
+    );
+    for (row, parent) in some
+        .parent
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| **it != NO_ROW)
+    {
+        assert_eq!(some.span_id[*parent as usize], some.parent_id[row]);
+    }
+    if let [first, .., last] = &each[..] {
+        let backwards = [last.clone(), first.clone()];
+        assert!(
+            opened
+                .decode_each(0, &Projection::All, &backwards, &bytes)
+                .is_err()
+        );
+    }
+}
+
+#[test]
+fn pages_between_the_traces_that_are_read_are_passed_over() {
+    let (mut columns, few) = (SpanColumns::default(), shop(250));
+    for round in 0..40 {
+        let mut more = few.clone();
+        more.traces.id.iter_mut().for_each(|id| id.0[0] = round);
+        takt_trace::reorder::append(&mut columns, &more);
+    }
+    assert!(columns.len() > 4 * 4096 && columns.traces.len() == 10_000);
+    some_are_as_in_all(&columns, |trace| {
+        trace % 2 == 0 && !(200..9800).contains(&trace)
+    });
 }
 
 #[test]

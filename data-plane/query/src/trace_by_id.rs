@@ -270,7 +270,7 @@ impl Frontend {
         let mut held = context.lease();
         let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
         held.hold(room.saturating_mul(EXPANSION))?;
-        let (part, turn) = (Some(place.rows), self.workers().turn(context));
+        let (part, turn) = (vec![place.rows], self.workers().turn(context));
         let columns = self
             .store()
             .columns(&opened, place.group, projection, part, turn)

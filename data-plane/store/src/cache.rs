@@ -14,7 +14,7 @@ use takt_trace::{Column, SpanColumns};
 use crate::Error;
 
 /// Block, row group, its rows unless they are all, and columns.
-type ColumnsKey = (BlockId, usize, Option<Range<u32>>, BTreeSet<Column>);
+type ColumnsKey = (BlockId, usize, Vec<Range<u32>>, BTreeSet<Column>);
 
 /// What an entry takes beside its values, its key included: of a single trace, that is most of it.
 const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
@@ -37,7 +37,9 @@ impl Caches {
         let columns = Cache::builder()
             .eviction_policy(EvictionPolicy::lru())
             .max_capacity(bytes - bytes / 4)
-            .weigher(|_, columns: &Arc<SpanColumns>| weight(ENTRY_BYTES + columns.memory()))
+            .weigher(|(_, _, rows, _): &ColumnsKey, columns: &Arc<SpanColumns>| {
+                weight(ENTRY_BYTES + size_of_val(&rows[..]) + columns.memory())
+            })
             .build();
         Self { opened, columns }
     }

@@ -62,7 +62,7 @@ async fn suite(store: Store) {
             &opened,
             found.group,
             &Projection::All,
-            Some(found.rows.clone()),
+            vec![found.rows.clone()],
             ready(|| ()),
         )
         .await
@@ -73,7 +73,15 @@ async fn suite(store: Store) {
     );
     let names = Projection::only([Column::Name]);
     for (rows, spans) in [(None, 3), (Some(found.rows), 1)] {
-        let read = || store.columns(&opened, 0, &names, rows.clone(), ready(|| ()));
+        let read = || {
+            store.columns(
+                &opened,
+                0,
+                &names,
+                Vec::from_iter(rows.clone()),
+                ready(|| ()),
+            )
+        };
         let (columns, again) = (read().await.unwrap(), read().await.unwrap());
         assert_eq!(columns.len(), spans);
         assert!(Arc::ptr_eq(&columns, &again), "kept in memory");

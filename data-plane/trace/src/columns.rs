@@ -201,6 +201,21 @@ impl LinkColumns {
 }
 
 impl TraceTable {
+    /// With room for so many traces.
+    #[must_use]
+    pub fn with_capacity(traces: usize) -> Self {
+        Self {
+            id: Vec::with_capacity(traces),
+            start: Vec::with_capacity(traces),
+            end: Vec::with_capacity(traces),
+            last_row: Vec::with_capacity(traces),
+            spans: Vec::with_capacity(traces),
+            root: Vec::with_capacity(traces),
+            bytes: Vec::with_capacity(traces),
+            by_id: HashTable::with_capacity(traces),
+        }
+    }
+
     #[must_use]
     pub fn len(&self) -> usize {
         self.id.len()

@@ -29,9 +29,20 @@ const PROBES: usize = 1000;
 const PROBE_EVERY: Duration = Duration::from_millis(25);
 /// Of each process.
 const MAX_MEMORY: &str = "1GiB";
+/// The time that the spans of the backlog are spread over.
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// The processes that stay, and what they were sent so far.
+struct Bench<'a> {
+    deployment: Deployment,
+    corpus: &'a Corpus,
+    all: [Server; NODES.len()],
+    spans: usize,
+    bytes: usize,
+    table: String,
+}
 
 /// The table.
-#[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
 pub(crate) async fn run(
     takt: &Path,
     jars: &Path,
@@ -40,79 +51,258 @@ pub(crate) async fn run(
 ) -> anyhow::Result<String> {
     let dir = TempDir::new()?;
     let brokers = Broker::start(jars, dir.path(), 1, "").await?;
-    let more = format!("  max_memory: {MAX_MEMORY}\n{OPTIONS}");
+    let more = format!("  max_memory: {MAX_MEMORY}\n{OPTIONS}compaction: {{ cycle: 2s }}\n");
     let mut deployment = Deployment::new(takt, dir.path(), &brokers, &more)?;
     deployment.ingest = ", max_block_age: 20s".to_owned();
-    let mut all = deployment.start(Some(PARTITIONS), NODES).await?;
+    let all = deployment.start(Some(PARTITIONS), NODES).await?;
     Deployment::settled(&all[1], PARTITIONS as usize, 1).await?;
-    let otlp = [all[1].otlp_grpc()];
-    let send = |spans| load::send(&otlp, corpus, spans, SENDERS, Duration::ZERO);
-    let stored = async |spans: usize| {
-        let is_stored = || async {
-            let stored = Stored::under(&deployment.blocks())?.spans;
-            ensure!(stored == spans, "{stored} of {spans} spans are in blocks");
-            Ok(())
-        };
-        eventually(SETTLE_BUDGET, is_stored).await
+    let mut bench = Bench {
+        deployment,
+        corpus,
+        all,
+        spans: 0,
+        bytes: 0,
+        table: String::from("| | |\n|---|---|\n"),
     };
+    bench.tell("tenant create single-tenant")?;
+    Box::pin(bench.write(spans)).await?;
+    Box::pin(bench.read()).await?;
+    Box::pin(bench.merge()).await?;
+    Box::pin(bench.find()).await?;
+    Box::pin(bench.catch_up(10 * spans)).await?;
+    Box::pin(bench.sample(2 * spans)).await?;
+    Ok(bench.table)
+}
 
-    // Memory costs most when it is first used, and the broker's code when it is first run.
-    let mut total = send(0..spans).await?.spans;
-    stored(total).await?;
-    let before = all
-        .iter()
-        .map(Server::usage)
-        .collect::<Result<Vec<_>, _>>()?;
-    let sent = send(spans..3 * spans).await?;
-    total += sent.spans;
-    stored(total).await?;
-    let mut out = String::from("| | |\n|---|---|\n");
-    for ((server, (_, role)), before) in all.iter().zip(NODES).zip(before) {
-        let cpu = (server.usage()?.cpu_seconds - before.cpu_seconds) / (sent.bytes as f64 / 1e9);
-        writeln!(
-            out,
-            "| `{role}`, processor seconds per GB of OTLP | {cpu:.1} |"
+#[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
+impl Bench<'_> {
+    /// Spans from the distributor to blocks and to metrics.
+    async fn write(&mut self, spans: usize) -> anyhow::Result<()> {
+        let generator = self.start("metrics-generator").await?;
+        self.tell(
+            "overrides change --defaults --set=metrics_generator.processors=span-metrics,service-graphs \
+             --set=metrics_generator.ingestion_time_range_slack=12h",
         )?;
+        // Memory costs most when it is first used, and the broker's code when it is first run.
+        self.send(spans, Duration::ZERO).await?;
+        self.stored().await?;
+        let counted = "tempo_metrics_generator_spans_received_total";
+        let counted_before = generator.metric(counted).await?;
+        let before = cpu_seconds(self.all[..4].iter().chain([&generator]))?;
+        let sent = self.send(2 * spans, Duration::ZERO).await?;
+        self.stored().await?;
+        reaches(&generator, counted, counted_before + sent.spans as u64).await?;
+        let after = cpu_seconds(self.all[..4].iter().chain([&generator]))?;
+        let roles = NODES[..4].iter().map(|(_, role)| *role);
+        for ((role, before), after) in roles.chain(["metrics-generator"]).zip(before).zip(after) {
+            self.cost(role, "", after - before, sent.bytes)?;
+        }
+        self.tell("overrides change --defaults --clear=metrics_generator.processors")
     }
-    let (acknowledged, found) = probe(&all[1], &all[4], corpus).await?;
-    writeln!(
-        out,
-        "| acknowledged within, median / p99 | {} |",
-        percentiles(&acknowledged)
-    )?;
-    writeln!(
-        out,
-        "| from then until found by trace id, median / p99 | {} |",
-        percentiles(&found)
-    )?;
 
-    total += (0..PROBES)
-        .map(|it| corpus.spans_of(it % corpus.len()))
-        .sum::<usize>();
-    let [_, _, live, builder, frontend] = &mut all;
-    builder.stop().await?;
-    live.stop().await?;
-    let backlog = send(3 * spans..13 * spans).await?;
-    let began = Instant::now();
-    builder.spawn()?;
-    live.spawn()?;
-    let partial = caught_up(frontend).await?;
-    let (took, bytes) = (began.elapsed(), backlog.bytes as f64);
-    let [live, builder] =
-        [live.usage()?, builder.usage()?].map(|it| it.peak_resident_bytes / 1_000_000);
-    ensure!(partial > 0, "no answer was partial");
-    all_are_found(frontend, total + backlog.spans).await?;
-    writeln!(
-        out,
-        "| a backlog of {:.1} GB until answers are whole; {partial} were partial | {took:.1?}: {:.0} MB/s |",
-        bytes / 1e9,
-        bytes / took.as_secs_f64() / 1e6,
-    )?;
-    writeln!(
-        out,
-        "| peak memory meanwhile, live store / block builder, of {MAX_MEMORY} each | {live} / {builder} MB |"
-    )?;
-    Ok(out)
+    /// The first question about all that is stored.
+    async fn read(&mut self) -> anyhow::Result<()> {
+        let querier = self.start("querier").await?;
+        // Until the frontend knows of it.
+        sleep(Duration::from_secs(3)).await;
+        let before = cpu_seconds([&self.all[4], &querier])?;
+        self.all_are_found().await?;
+        let after = cpu_seconds([&self.all[4], &querier])?;
+        let opened = querier.metric("takt_store_blocks_opened").await?;
+        ensure!(opened > 0, "the querier was not asked");
+        for (at, role) in ["query-frontend", "querier"].into_iter().enumerate() {
+            let seconds = after[at] - before[at];
+            self.cost(role, ", to count it once", seconds, self.bytes)?;
+        }
+        Ok(())
+    }
+
+    /// From their start until blocks have become fewer and no job is left.
+    async fn merge(&mut self) -> anyhow::Result<()> {
+        let roles = ["backend-scheduler", "backend-worker"];
+        let mut both = [self.start(roles[0]).await?, self.start(roles[1]).await?];
+        eventually(SETTLE_BUDGET, || async {
+            sleep(Duration::from_secs(3)).await;
+            let jobs = self.all[0]
+                .ctl()
+                .args(["job", "list", "-o=json"])
+                .output()?;
+            let jobs = String::from_utf8(jobs.stdout)?;
+            let done = jobs.matches("JOB_STATE_DONE").count();
+            ensure!(
+                done > 0 && done == jobs.matches("JOB_STATE_").count(),
+                "{jobs}"
+            );
+            Ok(())
+        })
+        .await?;
+        // Not every block is due.
+        let merged = usize::try_from(both[1].metric("takt_compact_spans_total").await?)?;
+        let bytes = self.bytes / self.spans * merged;
+        for (role, server) in roles.into_iter().zip(&mut both) {
+            self.cost(role, ", to merge it", server.usage()?.cpu_seconds, bytes)?;
+            server.stop().await?;
+        }
+        Ok(())
+    }
+
+    async fn find(&mut self) -> anyhow::Result<()> {
+        let (acknowledged, found) = probe(&self.all[1], &self.all[4], self.corpus).await?;
+        let requests = (0..PROBES).map(|it| it % self.corpus.len());
+        self.spans += requests.map(|it| self.corpus.spans_of(it)).sum::<usize>();
+        self.row(
+            "acknowledged within, median / p99",
+            &percentiles(&acknowledged),
+        )?;
+        self.row(
+            "from then until found by trace id, median / p99",
+            &percentiles(&found),
+        )
+    }
+
+    /// Live store and builder come back to so many spans, which are those of an hour.
+    async fn catch_up(&mut self, spans: usize) -> anyhow::Result<()> {
+        self.all[3].stop().await?;
+        self.all[2].stop().await?;
+        let rounds = u32::try_from(spans.div_ceil(self.corpus.spans()))?;
+        let bytes = self.send(spans, HOUR / rounds).await?.bytes as f64;
+        let began = Instant::now();
+        let [_, _, live, builder, frontend] = &mut self.all;
+        builder.spawn()?;
+        live.spawn()?;
+        let partial = caught_up(frontend).await?;
+        let took = began.elapsed();
+        let [live, builder] =
+            [live.usage()?, builder.usage()?].map(|it| it.peak_resident_bytes / 1_000_000);
+        ensure!(partial > 0, "no answer was partial");
+        self.all_are_found().await?;
+        self.row(
+            &format!(
+                "an hour of {:.1} MB/s in Kafka, until answers are whole; {partial} were partial",
+                bytes / HOUR.as_secs_f64() / 1e6
+            ),
+            &format!(
+                "{took:.1?}: {:.0} MB/s, {:.0} × real time",
+                bytes / took.as_secs_f64() / 1e6,
+                HOUR.div_duration_f64(took)
+            ),
+        )?;
+        self.row(
+            &format!("peak memory meanwhile, live store / block builder, of {MAX_MEMORY} each"),
+            &format!("{live} / {builder} MB"),
+        )
+    }
+
+    /// Errors and a tenth of the rest are kept; the others go into blocks of dropped traces.
+    async fn sample(&mut self, spans: usize) -> anyhow::Result<()> {
+        let mut sampler = self.start("sampler").await?;
+        for rule in [
+            "errors --rule={\"status_code\":{\"status_codes\":[\"ERROR\"]}}",
+            "rest --rule={\"probabilistic\":{\"share\":\"10%\"}}",
+        ] {
+            self.tell(&format!("policy create single-tenant --name={rule}"))?;
+        }
+        // Requests are refused until the topic of arrivals is made.
+        let request = self.corpus.request(0, Replay::default());
+        let received = "takt_sampler_spans_received_total";
+        eventually(SETTLE_BUDGET, || async {
+            self.all[1].sender().await?.send(request.clone()).await?;
+            sleep(Duration::from_secs(1)).await;
+            ensure!(sampler.metric(received).await? > 0, "nothing is sampled");
+            Ok(())
+        })
+        .await?;
+        let (earlier, before) = (sampler.metric(received).await?, sampler.usage()?);
+        let sent = self.send(spans, Duration::ZERO).await?;
+        reaches(&sampler, received, earlier + sent.spans as u64).await?;
+        eventually(SETTLE_BUDGET, || async {
+            for waiting in ["takt_sampler_spans_waiting", "takt_live_spans "] {
+                ensure!(sampler.metric(waiting).await? == 0, "{waiting} is not 0");
+            }
+            Ok(())
+        })
+        .await?;
+        let seconds = sampler.usage()?.cpu_seconds - before.cpu_seconds;
+        sampler.stop().await?;
+        self.cost(
+            "sampler",
+            ", with blocks of what it drops",
+            seconds,
+            sent.bytes,
+        )
+    }
+
+    async fn start(&self, role: &str) -> anyhow::Result<Server> {
+        let mut server = self.deployment.spawn(&role.replace('-', ""), role)?;
+        server.ready().await?;
+        Ok(server)
+    }
+
+    fn tell(&self, words: &str) -> anyhow::Result<()> {
+        self.all[0].tell(&words.split_whitespace().collect::<Vec<_>>())
+    }
+
+    async fn send(&mut self, spans: usize, apart: Duration) -> anyhow::Result<load::Sent> {
+        let (otlp, spans) = ([self.all[1].otlp_grpc()], self.spans..self.spans + spans);
+        let sent = load::send(&otlp, self.corpus, spans, SENDERS, apart).await?;
+        self.spans += sent.spans;
+        self.bytes += sent.bytes;
+        Ok(sent)
+    }
+
+    async fn stored(&self) -> anyhow::Result<()> {
+        eventually(SETTLE_BUDGET, || async {
+            let (stored, sent) = (Stored::under(&self.deployment.blocks())?.spans, self.spans);
+            ensure!(stored == sent, "{stored} of {sent} spans are in blocks");
+            Ok(())
+        })
+        .await
+    }
+
+    async fn all_are_found(&self) -> anyhow::Result<()> {
+        let now = load::now()?.as_secs();
+        let (start, end) = ((now - 7200).to_string(), (now + 60).to_string());
+        let question = [
+            ("q", "{ } | count_over_time()"),
+            ("start", &start),
+            ("end", &end),
+        ];
+        let client = self.all[4].client();
+        let answer = client.get_with("/api/metrics/query", &question).await?;
+        let found = answer.json()?["series"][0]["value"].as_f64();
+        let spans = self.spans;
+        ensure!(
+            found == Some(spans as f64),
+            "of {spans} spans: {}",
+            answer.text()
+        );
+        Ok(())
+    }
+
+    fn cost(&mut self, role: &str, of: &str, seconds: f64, bytes: usize) -> anyhow::Result<()> {
+        self.row(
+            &format!("`{role}`, processor seconds per GB of OTLP{of}"),
+            &format!("{:.2}", seconds / (bytes as f64 / 1e9)),
+        )
+    }
+
+    fn row(&mut self, what: &str, figure: &str) -> anyhow::Result<()> {
+        Ok(writeln!(self.table, "| {what} | {figure} |")?)
+    }
+}
+
+fn cpu_seconds<'a>(servers: impl IntoIterator<Item = &'a Server>) -> anyhow::Result<Vec<f64>> {
+    let seconds = |server: &Server| Ok(server.usage()?.cpu_seconds);
+    servers.into_iter().map(seconds).collect()
+}
+
+async fn reaches(server: &Server, metric: &str, least: u64) -> anyhow::Result<()> {
+    eventually(SETTLE_BUDGET, || async {
+        let now = server.metric(metric).await?;
+        ensure!(now >= least, "{metric} is {now} of {least}");
+        Ok(())
+    })
+    .await
 }
 
 /// How long requests took until they were acknowledged, and from then until one of their traces was found with all of their spans.
@@ -162,27 +352,4 @@ async fn caught_up(frontend: &Server) -> anyhow::Result<usize> {
         sleep(Duration::from_millis(250)).await;
     }
     anyhow::bail!("answers stay partial")
-}
-
-async fn all_are_found(frontend: &Server, spans: usize) -> anyhow::Result<()> {
-    let now = load::now()?.as_secs();
-    let (start, end) = ((now - 7200).to_string(), (now + 60).to_string());
-    let question = [
-        ("q", "{ } | count_over_time()"),
-        ("start", &start),
-        ("end", &end),
-    ];
-    let answer = frontend
-        .client()
-        .get_with("/api/metrics/query", &question)
-        .await?;
-    let found = answer.json()?["series"][0]["value"]
-        .as_f64()
-        .unwrap_or_default();
-    ensure!(
-        format!("{found:.0}") == spans.to_string(),
-        "of {spans} spans: {}",
-        answer.text()
-    );
-    Ok(())
 }

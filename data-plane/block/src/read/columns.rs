@@ -21,18 +21,22 @@ use crate::index::traces::Traces;
 use crate::layout::{Held, Layout, Leaf, What};
 use crate::{Error, text};
 
-/// What needs no column: the trace table, and the trace and previous row of each row.
-pub(crate) fn skeleton(traces: &Traces, wanted: Range<u32>) -> SpanColumns {
+/// What needs no column: the trace table, and the trace and previous row of each of so many rows.
+pub(crate) fn skeleton(traces: &Traces, wanted: &[Range<u32>], rows: usize) -> SpanColumns {
     let mut out = SpanColumns {
+        traces: TraceTable::with_capacity(wanted.iter().map(Range::len).sum()),
         clustered: true,
         ..SpanColumns::default()
     };
-    let base = traces.first[wanted.start as usize];
-    let rows = (traces.first[wanted.end as usize] - base) as usize;
     out.trace.reserve_exact(rows);
     out.previous.reserve_exact(rows);
-    for at in wanted.start as usize..wanted.end as usize {
-        let (first, end) = (traces.first[at] - base, traces.first[at + 1] - base);
+    let mut end = 0;
+    for at in wanted
+        .iter()
+        .flat_map(|it| it.start as usize..it.end as usize)
+    {
+        let first = end;
+        end += traces.first[at + 1] - traces.first[at];
         let trace = enter(&mut out.traces, traces, at, first, end);
         out.trace.resize(end as usize, trace);
         if first < end {

@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ParquetRecordBatchReaderBuilder, RowSelection, RowSelector};
+use parquet::arrow::arrow_reader::{
+    ParquetRecordBatchReaderBuilder, RowSelection, RowSelectionPolicy,
+};
 use takt_model::SpanId;
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Sparse};
 
@@ -28,16 +30,24 @@ impl Opened {
         rows: Option<Range<u32>>,
         bytes: &Fetched,
     ) -> Result<SpanColumns, Error> {
-        let (rows, traces) = self.window(group, rows)?;
+        let rows = self.window(group, rows)?.0;
+        self.decode_each(group, projection, std::slice::from_ref(&rows), bytes)
+    }
+
+    /// The same of several ranges of rows, which ascend. `bytes` need be those of the pages that have any of them.
+    ///
+    /// # Errors
+    /// As [`decode`](Self::decode), and when the ranges do not ascend.
+    pub fn decode_each(
+        &self,
+        group: usize,
+        projection: &Projection,
+        each: &[Range<u32>],
+        bytes: &Fetched,
+    ) -> Result<SpanColumns, Error> {
         let by_row = self.has_parents_by_row(projection);
         let projection = &*self.widened(projection);
-        let mut out = columns::skeleton(&self.traces, traces);
-        out.resources = self.resources.clone();
-        out.scopes = self.scopes.clone();
-        if projection.has(&Column::Rest) {
-            let first = self.firsts[group].1;
-            out.ends_before = within(&self.ends_before, first + rows.start..first + rows.end);
-        }
+        let mut out = self.skeleton(group, projection, each)?;
         let damaged = |leaf: usize, page: &pages::Page, why| Error::Page {
             at: page.bytes.start,
             column: self.layout.leaves[leaf].name.clone(),
@@ -47,7 +57,7 @@ impl Opened {
         let mut leaves = Vec::new();
         let mut checked = Vec::new();
         let mut unpacker = Unpacker::new();
-        for (leaf, pages) in self.leaves(group, projection, &rows)? {
+        for (leaf, pages) in self.leaves(group, projection, each)? {
             for (seal, page) in pages {
                 let content = bytes.get(&page.bytes)?;
                 if crc32fast::hash(&content) != seal.crc {
@@ -67,7 +77,7 @@ impl Opened {
         if leaves.is_empty() {
             return Ok(out);
         }
-        let batch = self.batch(group, &leaves, &rows, Checked::new(self.meta.size, checked))?;
+        let batch = self.batch(group, &leaves, each, Checked::new(self.meta.size, checked))?;
         let target = columns::Target {
             out: &mut out,
             group,
@@ -85,34 +95,60 @@ impl Opened {
         Ok(out)
     }
 
+    /// What the index knows of the rows.
+    fn skeleton(
+        &self,
+        group: usize,
+        projection: &Projection,
+        each: &[Range<u32>],
+    ) -> Result<SpanColumns, Error> {
+        let (mut traces, mut ends_before) = (Vec::new(), Sparse::default());
+        let (mut passed, mut taken) = (0, 0);
+        for rows in each {
+            traces.push(self.window(group, Some(rows.clone()))?.1);
+            let Range { start, end } = *rows;
+            if start < std::mem::replace(&mut passed, end) {
+                return Err(Error::Rows { group, start, end });
+            }
+            if projection.has(&Column::Rest) {
+                let first = self.firsts[group].1;
+                let within = within(&self.ends_before, first + start..first + end);
+                within.for_each(|(row, nanos)| ends_before.push(taken + row, nanos));
+            }
+            taken += end - start;
+        }
+        let mut out = columns::skeleton(&self.traces, &traces, taken as usize);
+        out.resources = self.resources.clone();
+        out.scopes = self.scopes.clone();
+        out.ends_before = ends_before;
+        Ok(out)
+    }
+
     fn batch(
         &self,
         group: usize,
         leaves: &[usize],
-        rows: &Range<u32>,
+        each: &[Range<u32>],
         pages: Checked,
     ) -> Result<arrow_array::RecordBatch, Error> {
         let failed = |source| Error::DataDecode { group, source };
-        let all = self.groups[group].rows;
-        let (start, end) = (rows.start as usize, rows.end as usize);
-        let mut selectors = vec![RowSelector::select(end - start)];
-        if start > 0 {
-            selectors.insert(0, RowSelector::skip(start));
-        }
-        if end < all as usize {
-            selectors.push(RowSelector::skip(all as usize - end));
-        }
+        let ranges = each.iter().map(|it| it.start as usize..it.end as usize);
+        let selection =
+            RowSelection::from_consecutive_ranges(ranges, self.groups[group].rows as usize);
+        let count = selection.row_count();
         let mask = ProjectionMask::leaves(self.parquet.parquet_schema(), leaves.iter().copied());
         let mut reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(pages, self.parquet.clone())
                 .with_row_groups(vec![group])
                 .with_projection(mask)
-                .with_row_selection(RowSelection::from(selectors))
-                .with_batch_size(end - start)
+                .with_row_selection(selection)
+                // A mask would have it read the pages between the rows, which it is not given.
+                .with_row_selection_policy(RowSelectionPolicy::Selectors)
+                .with_batch_size(count)
                 .build()
                 .map_err(failed)?;
         match reader.next() {
-            Some(Ok(batch)) if batch.num_rows() == end - start => Ok(batch),
+            Some(Ok(batch)) if batch.num_rows() == count => Ok(batch),
             Some(Err(error)) => Err(failed(error.into())),
             Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it says")),
         }
@@ -120,14 +156,7 @@ impl Opened {
 }
 
 /// What some rows have, counted from the first of them.
-fn within(all: &Sparse<u64>, rows: Range<u32>) -> Sparse<u64> {
+fn within(all: &Sparse<u64>, rows: Range<u32>) -> impl Iterator<Item = (u32, u64)> {
     let place = |row| all.rows.partition_point(|known| *known < row);
-    let places = place(rows.start)..place(rows.end);
-    Sparse {
-        rows: all.rows[places.clone()]
-            .iter()
-            .map(|row| row - rows.start)
-            .collect(),
-        values: all.values[places].to_vec(),
-    }
+    (place(rows.start)..place(rows.end)).map(move |at| (all.rows[at] - rows.start, all.values[at]))
 }

@@ -23,7 +23,11 @@ impl Opened {
         rows: Option<Range<u32>>,
     ) -> Result<Vec<Range<u64>>, Error> {
         let (rows, _) = self.window(group, rows)?;
-        let leaves = self.leaves(group, &self.widened(projection), &rows)?;
+        let leaves = self.leaves(
+            group,
+            &self.widened(projection),
+            std::slice::from_ref(&rows),
+        )?;
         let pages = leaves.into_iter().flat_map(|(_, pages)| pages);
         Ok(pages::joined(pages.map(|(_, page)| page.bytes).collect()))
     }
@@ -56,11 +60,11 @@ impl Opened {
         &self,
         group: usize,
         projection: &Projection,
-        rows: &Range<u32>,
+        rows: &[Range<u32>],
     ) -> Result<Vec<(usize, Pages)>, Error> {
-        let mut leaves = Vec::new();
+        let (mut leaves, is_empty) = (Vec::new(), rows.iter().all(Range::is_empty));
         for (at, leaf) in self.layout.leaves.iter().enumerate() {
-            if rows.is_empty() || !needed(leaf.what, projection, &self.catalogue) {
+            if is_empty || !needed(leaf.what, projection, &self.catalogue) {
                 continue;
             }
             let pages = self.pages(group, at, rows)?;
@@ -71,15 +75,16 @@ impl Opened {
         Ok(leaves)
     }
 
-    /// The pages of a column that hold some of the rows, with their checksums.
-    fn pages(&self, group: usize, leaf: usize, rows: &Range<u32>) -> Result<Pages, Error> {
+    /// The pages of a column that hold some of the rows, which ascend, with their checksums.
+    fn pages(&self, group: usize, leaf: usize, rows: &[Range<u32>]) -> Result<Pages, Error> {
         let seals = self.groups[group].pages[leaf].iter().copied();
         let pages = pages::of(self.parquet.metadata(), self.meta.tail().start, group, leaf)?;
         if seals.len() != pages.len() {
             return Err(Error::Footer("pages and checksums differ in number"));
         }
         let wanted = |(_, page): &(Seal, pages::Page)| {
-            page.rows.start < rows.end && rows.start < page.rows.end
+            let next = rows.partition_point(|it| it.end <= page.rows.start);
+            rows.get(next).is_some_and(|it| it.start < page.rows.end)
         };
         Ok(seals.zip(pages).filter(wanted).collect())
     }

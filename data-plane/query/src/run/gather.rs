@@ -23,7 +23,7 @@ use crate::work::{Lease, QueryContext, in_order};
 /// How many traces are put together at once.
 pub(super) const BATCH: usize = 512;
 
-/// So many traces of a row group are read one by one; of more, the whole group is read.
+/// So many traces of a row group are read one by one, and stay at hand for whatever others are asked with them.
 const ONE_BY_ONE: usize = 4;
 
 /// So many places are read at once: each may wait for a bucket, and have a row group in memory.
@@ -101,7 +101,9 @@ pub(super) async fn copied(
     blocks: &[BlockId],
     context: &QueryContext,
 ) -> Result<Vec<Split>, Failure> {
-    let (comparable, mut copied) = splits.unclear(blocks);
+    let (mut comparable, mut copied) = splits.unclear(blocks);
+    // So that a batch is of few blocks.
+    comparable.sort_unstable_by(|one, other| one.1.cmp(&other.1));
     for batch in comparable.chunks(BATCH) {
         let parts = parts(
             frontend,
@@ -230,12 +232,15 @@ pub(crate) async fn stored(
         if each.len() <= ONE_BY_ONE {
             let each: Vec<_> = each
                 .into_iter()
-                .map(|rows| read(group, Some(rows)))
+                .map(|rows| read(group, vec![rows]))
                 .collect();
             let each = try_join_all(each).await?;
             fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
         } else {
-            let columns = read(group, None).await?;
+            let columns = match frontend.store().at_hand(&opened, group, projection).await {
+                Some(columns) => columns,
+                None => read(group, opened.index().map_or_else(Vec::new, |_| each)).await?,
+            };
             fragments.push(reorder::select(&columns, &ordinals(&columns, traces)));
         }
     }

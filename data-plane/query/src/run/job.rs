@@ -451,7 +451,7 @@ pub(crate) async fn load(
     let turn = frontend.workers().turn(context);
     let columns = frontend
         .store()
-        .columns(opened, group, projection, None, turn)
+        .columns(opened, group, projection, Vec::new(), turn)
         .await?;
     let bytes = columns.memory();
     lease.hold(bytes)?;
