@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use takt_testkit::{Client, Corpus, Replay, Sender, eventually, free_ports, spans_by_trace};
 
 use super::cluster::finds;
@@ -44,17 +44,26 @@ usage_report: {{ reporting_enabled: false }}
             .current_dir(dir)
             .stderr(File::create(dir.join("log"))?)
             .spawn()?;
-        let tempo = Self {
+        let mut tempo = Self {
             process,
             dir: dir.to_owned(),
             http,
             otlp,
         };
+        let client = tempo.client();
         let ready = eventually(SOON, || async {
-            ensure!(tempo.client().get("/ready").await?.status == 200);
+            ensure!(client.get("/ready").await?.status == 200);
             Ok(())
         });
-        ready.await.with_context(|| tempo.log())?;
+        let ended = eventually(2 * SOON, || {
+            let status = tempo.process.try_wait();
+            async { status?.context("it runs") }
+        });
+        let started = tokio::select! {
+            ready = ready => ready,
+            status = ended => Err(anyhow!("Tempo has ended: {status:?}")),
+        };
+        started.with_context(|| tempo.log())?;
         Ok(tempo)
     }
 

@@ -7,7 +7,7 @@ processors:
       - { name: share, type: probabilistic, probabilistic: { sampling_percentage: 7.5 } }
       - { name: spans, type: span_count, span_count: { min_spans: 30, max_spans: 40 } }
       - { name: text, type: string_attribute, string_attribute: { key: service.name, values: [payment] } }
-      - { name: pattern, type: string_attribute, string_attribute: { key: http.route, values: [".*cart.*"], enabled_regex_matching: true } }
+      - { name: pattern, type: string_attribute, string_attribute: { key: http.route, values: ["products.*id"], enabled_regex_matching: true } }
       - { name: inverted, type: string_attribute, string_attribute: { key: service.name, values: [auth], invert_match: true } }
       - { name: number, type: numeric_attribute, numeric_attribute: { key: http.status_code, min_value: 400, max_value: 499 } }
       - { name: ottl, type: ottl_condition, ottl_condition: { error_mode: ignore, spanevent: ['name == "exception"'] } }
