@@ -101,13 +101,16 @@ impl Partial {
     /// Drops the groups beyond the bounds.
     pub(super) fn cut(&mut self) {
         if let Some(most) = self.bounds.groups_per_head {
-            let head = |at: usize| self.groups[at].key.first().and_then(Option::as_ref);
-            // They are sorted, so a group is beyond if the one so many before it has its head.
-            let is_within =
-                |at: usize| at < most || order_of_values(head(at - most), head(at)).is_ne();
+            let mut seen = (None::<Value>, 0);
             let before = self.groups.len();
-            let mut are_within = Vec::from_iter((0..before).map(is_within)).into_iter();
-            self.groups.retain(|_| are_within.next() == Some(true));
+            self.groups.retain(|group| {
+                let head = group.key.first().cloned().flatten();
+                if order_of_values(seen.0.as_ref(), head.as_ref()).is_ne() {
+                    seen = (head, 0);
+                }
+                seen.1 += 1;
+                seen.1 <= most
+            });
             self.groups_cut |= self.groups.len() < before;
         }
         if self.groups.len() > self.bounds.groups {
@@ -186,18 +189,12 @@ fn add<T: Copy>(
     theirs: Vec<(u32, T)>,
     mut combine: impl FnMut(&mut T, T),
 ) {
-    // A source has few of the steps, so the others are not gone through.
-    let Some(((first, _), (last, _))) = theirs.first().zip(theirs.last()) else {
-        return;
-    };
-    let within = mine.partition_point(|it| it.0 < *first)..mine.partition_point(|it| it.0 <= *last);
-    let both = merged(
-        mine[within.clone()].to_vec(),
+    *mine = merged(
+        std::mem::take(mine),
         theirs,
         |a, b| a.0.cmp(&b.0),
         |a, b| combine(&mut a.1, b.1),
     );
-    mine.splice(within, both);
 }
 
 /// Two sorted lists as one, with equal elements combined.
