@@ -15,29 +15,7 @@ use crate::spansets::{Spansets, Values};
 use crate::value::{Val, arithmetic, as_number, compare, of_static};
 
 /// A number of each spanset; none where it has no value.
-pub(crate) enum Numbers {
-    /// A sixth of the bytes, and most spansets are only counted. 0 is none.
-    Counts(Vec<u32>),
-    Any(Vec<Option<Val<'static>>>),
-}
-
-impl Numbers {
-    #[inline]
-    pub(crate) fn of(&self, set: u32) -> Option<Val<'static>> {
-        match self {
-            Self::Counts(counts) => Some(counts[set as usize])
-                .filter(|it| *it > 0)
-                .map(|it| Val::Int(it.into())),
-            Self::Any(numbers) => numbers[set as usize],
-        }
-    }
-}
-
-impl FromIterator<Option<Val<'static>>> for Numbers {
-    fn from_iter<I: IntoIterator<Item = Option<Val<'static>>>>(numbers: I) -> Self {
-        Self::Any(numbers.into_iter().collect())
-    }
-}
+type Numbers = Vec<Option<Val<'static>>>;
 
 /// Counts below this are compared once, not once for each spanset.
 const FEW: i64 = 64;
@@ -84,7 +62,7 @@ impl Side {
     fn of(&self, set: u32) -> Option<Val<'static>> {
         match self {
             Self::Same(value) => *value,
-            Self::Each(numbers) => numbers.of(set),
+            Self::Each(numbers) => numbers[set as usize],
         }
     }
 }
@@ -126,11 +104,12 @@ fn aggregated(
     search.guard.hold_many::<[Option<Val<'_>>; 2]>(sets.count)?;
     match aggregate {
         Aggregate::Count => {
-            let mut counts = vec![0; sets.count];
+            let mut counts = vec![0_i64; sets.count];
             search.guard.each(sets.rows.iter(), |row| {
                 counts[sets.set_of[row as usize] as usize] += 1;
             })?;
-            Ok(Numbers::Counts(counts))
+            let counted = |count: i64| (count > 0).then_some(Val::Int(count));
+            Ok(counts.into_iter().map(counted).collect())
         }
         Aggregate::Max(expr) => largest(search, expr, sets, BinaryOp::Gt),
         Aggregate::Min(expr) => largest(search, expr, sets, BinaryOp::Lt),
@@ -152,7 +131,7 @@ fn largest(
     sets: &Spansets<'_>,
     more: BinaryOp,
 ) -> Result<Numbers, Stopped> {
-    let mut best = vec![None; sets.count];
+    let mut best: Numbers = vec![None; sets.count];
     each_number(search, expr, sets, |set, number| {
         let best = &mut best[set as usize];
         let is_better = |known: Val<'_>| {
@@ -163,7 +142,7 @@ fn largest(
             *best = Some(number);
         }
     })?;
-    Ok(Numbers::Any(best))
+    Ok(best)
 }
 
 /// Of equal numbers of different types, the lowest stands; and 0 before -0.

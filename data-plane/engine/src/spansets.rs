@@ -7,9 +7,8 @@ use takt_trace::{SpanColumns, Value};
 
 use crate::bitmap::Bitmap;
 use crate::find::{Same, Search};
-use crate::fold::Numbers;
 use crate::guard::Stopped;
-use crate::value::shown;
+use crate::value::{Val, shown};
 
 /// Spansets by number. Until something splits them, each trace has one, and its number is the trace's ordinal.
 #[derive(Clone)]
@@ -38,7 +37,7 @@ pub(crate) struct Attribute {
 #[derive(Clone)]
 pub(crate) enum Values {
     /// By number of the spanset.
-    Numbers(Rc<Numbers>),
+    Numbers(Rc<Vec<Option<Val<'static>>>>),
     /// A code for each number of a spanset, and a value for each code.
     Coded { codes: Vec<u32>, values: Vec<Value> },
 }
@@ -107,7 +106,7 @@ impl Attribute {
     /// What it says of one spanset.
     pub(crate) fn of_set(&self, set: u32) -> Option<Value> {
         match &self.of {
-            Values::Numbers(numbers) => numbers.of(set).map(shown),
+            Values::Numbers(numbers) => numbers[set as usize].map(shown),
             Values::Coded { codes, values } => Some(values[codes[set as usize] as usize].clone()),
         }
     }
@@ -116,7 +115,7 @@ impl Attribute {
     pub(crate) fn inherited(&self, parents: &[u32]) -> Self {
         let of = match &self.of {
             Values::Numbers(numbers) => Values::Numbers(Rc::new(
-                parents.iter().map(|set| numbers.of(*set)).collect(),
+                parents.iter().map(|set| numbers[*set as usize]).collect(),
             )),
             Values::Coded { codes, values } => Values::Coded {
                 codes: parents.iter().map(|set| codes[*set as usize]).collect(),
