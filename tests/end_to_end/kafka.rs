@@ -1,18 +1,14 @@
 //! Roles apart over a real broker. What they do under faults is `make cluster-test`.
 
+mod foreign_topic;
+
 use std::path::Path;
 use std::slice;
 use std::time::Duration;
 
 use anyhow::ensure;
 use opentelemetry_proto::tonic::trace::v1::Span;
-use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
-use rdkafka::client::DefaultClientContext;
-use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
-use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
-use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use reqwest::Method;
-use takt_kit::{Clock as _, SystemClock};
 use takt_testkit::{
     Broker, CacheServer, Deployment, Replay, Server, Stored, eventually, spans_by_trace,
 };
@@ -39,15 +35,6 @@ const APART: [(&str, &str); 9] = [
     ("scheduler", "backend-scheduler"),
     ("worker", "backend-worker"),
 ];
-
-/// Of `tempopb`, as the wire contract has it.
-#[derive(Clone, PartialEq, prost::Message)]
-struct PushBytesRequest {
-    #[prost(bytes = "vec", repeated, tag = "2")]
-    traces: Vec<Vec<u8>>,
-    #[prost(bytes = "vec", repeated, tag = "3")]
-    ids: Vec<Vec<u8>>,
-}
 
 /// Questions wait for Kafka as long as a busy machine may take.
 pub(super) fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployment {
@@ -170,230 +157,6 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
     let (bytes, used) = (bytes.sum(), used(&control));
     let used = ["received_bytes", "received_spans"].map(|it| used.get(it).copied());
     assert_eq!(used, [Some(bytes), Some(spans)]);
-}
-
-/// Other clients of the topic `tempo`, which has eight partitions, and of the group of Tempo's block builders.
-struct Others {
-    config: ClientConfig,
-    admin: AdminClient<DefaultClientContext>,
-    producer: FutureProducer,
-    consumer: BaseConsumer,
-}
-
-impl Others {
-    async fn of(broker: &Broker) -> Self {
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", broker.address());
-        let admin: AdminClient<_> = config.create().expect("a client");
-        let topic = NewTopic::new("tempo", 8, TopicReplication::Fixed(1));
-        let made = admin.create_topics([&topic], &AdminOptions::new()).await;
-        made.expect("the topic is made");
-        let producer = config.create().expect("a client");
-        config
-            .set("group.id", "block-builder")
-            .set("enable.auto.commit", "false");
-        let consumer = config.create().expect("a client");
-        Self {
-            config,
-            admin,
-            producer,
-            consumer,
-        }
-    }
-
-    async fn write(&self, partition: i32, key: &str, request: &[u8]) {
-        let (traces, ids) = (vec![request.to_vec()], vec![vec![1; 16]]);
-        let value = prost::Message::encode_to_vec(&PushBytesRequest { traces, ids });
-        self.write_raw(partition, key, &value).await;
-    }
-
-    /// As if it were an hour ago.
-    async fn write_raw(&self, partition: i32, key: &str, value: &[u8]) {
-        let record = FutureRecord::to("tempo")
-            .timestamp((SystemClock.now().as_secs().cast_signed() - 3600) * 1000)
-            .partition(partition)
-            .key(key)
-            .payload(value);
-        self.producer
-            .send(record, SOON)
-            .await
-            .expect("it is written");
-    }
-
-    fn at(partition: i32, offset: Offset) -> TopicPartitionList {
-        let mut list = TopicPartitionList::new();
-        list.add_partition_offset("tempo", partition, offset)
-            .expect("an offset");
-        list
-    }
-
-    /// The first record of partition 0 has an entry for each trace of a request, with its id.
-    fn reads(&self, request: &[u8]) {
-        self.consumer
-            .assign(&Self::at(0, Offset::Beginning))
-            .expect("it is assigned");
-        let written = self
-            .consumer
-            .poll(SOON)
-            .expect("in time")
-            .expect("a record");
-        assert_eq!(written.key(), Some(&b"single-tenant"[..]));
-        let written: PushBytesRequest =
-            prost::Message::decode(written.payload().expect("a value")).expect("Tempo's");
-        assert_eq!(written.traces.len(), written.ids.len());
-        let mut expected = spans_by_trace(request).expect("OTLP");
-        for (trace, id) in written.traces.iter().zip(&written.ids) {
-            let id = u128::from_be_bytes(id[..].try_into().expect("sixteen bytes"));
-            let found = Vec::from_iter(spans_by_trace(trace).expect("OTLP"));
-            assert_eq!(
-                (found.len(), u128::from_str_radix(&found[0].0, 16)),
-                (1, Ok(id))
-            );
-            assert_eq!(expected.remove(&found[0].0), Some(found[0].1));
-        }
-        assert!(expected.is_empty());
-    }
-
-    /// Leaves a transaction open in partition 0, with a record that is none.
-    async fn begin_transaction(&self) -> FutureProducer {
-        let mut config = self.config.clone();
-        let producer: FutureProducer = config
-            .set("transactional.id", "open")
-            .create()
-            .expect("a client");
-        producer
-            .init_transactions(SOON)
-            .expect("it has a coordinator");
-        producer.begin_transaction().expect("it begins");
-        let record = FutureRecord::to("tempo").partition(0).key("a").payload("");
-        producer.send(record, SOON).await.expect("it is written");
-        producer
-    }
-
-    /// Waits until Takt has made it anew.
-    async fn delete_topic(&self) {
-        let deleted = self
-            .admin
-            .delete_topics(&["tempo"], &AdminOptions::new())
-            .await;
-        deleted.expect("it is deleted");
-        let is_new = eventually(SOON, || async {
-            let fresh: BaseConsumer = self.config.create()?;
-            ensure!(fresh.fetch_watermarks("tempo", 0, Duration::from_secs(1))? == (0, 0));
-            Ok(())
-        });
-        is_new.await.expect("Takt makes it anew");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it_reads_and_may_be_made_anew()
- {
-    let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
-    let request = |index| corpus.request(index, Replay::default());
-    let spans = |requests: &[usize]| requests.iter().map(|it| corpus.spans_of(*it) as u64).sum();
-    let others = Others::of(&broker).await;
-    // In a partition that Takt's ring has not: one that Tempo has stored, two that are no records, and one to be found.
-    others.write(5, "single-tenant", &request(0)).await;
-    others.write_raw(5, "single-tenant", b"\xff").await;
-    others.write(5, "../a", &request(1)).await;
-    others.write(5, "single-tenant", &request(2)).await;
-    let stored = Others::at(5, Offset::Offset(1));
-    let committed = eventually(SOON, || async {
-        Ok(others.consumer.commit(&stored, CommitMode::Sync)?)
-    });
-    committed.await.expect("it is committed");
-
-    let mut deployment = deployment(&dir, &broker, "");
-    deployment.kafka =
-        ", topic: tempo, consumer_group: block-builder, tempo_records: true".to_owned();
-    let nodes = [
-        ("one", "control-plane, gateway, live-store"),
-        ("builder", "block-builder"),
-    ];
-    let [one, mut builder] = deployment.start(Some(1), nodes).await.expect("they start");
-    finds(&one, "", spans(&[2])).await;
-    reaches(&builder, "takt_kafka_unreadable_records", 2).await;
-    builder.kill().expect("it runs");
-    others.write(6, "single-tenant", &request(3)).await;
-    finds(&one, "", spans(&[2, 3])).await;
-    send(&one, &corpus, [4]).await;
-    others.reads(&request(4));
-
-    builder.run().await.expect("it starts again");
-    reaches(&builder, "takt_live_spans ", spans(&[2, 3, 4])).await;
-    builder.stop().await.expect("it writes what it has");
-    reaches(&one, "takt_live_spans ", 0).await;
-    finds(&one, "", spans(&[2, 3, 4])).await;
-    for (partition, end) in [(5, 4), (0, 1)] {
-        let committed = others
-            .consumer
-            .committed_offsets(Others::at(partition, Offset::Invalid), SOON);
-        let committed = committed.expect("an answer").elements()[0].offset();
-        assert_eq!(committed, Offset::Offset(end), "Tempo would go on there");
-    }
-
-    // It has passed the offset of the notes when a builder comes.
-    others.delete_topic().await;
-    for index in [5, 6] {
-        let sent = eventually(SOON, || async {
-            Ok(one.sender().await?.send(request(index)).await?)
-        });
-        sent.await.expect("it is taken");
-    }
-    builder.run().await.expect("it starts again");
-    finds(&one, "", spans(&[2, 3, 4, 5, 6])).await;
-
-    let _open = others.begin_transaction().await;
-    send(&one, &corpus, [7]).await;
-    let found = count(&one, "").await.expect("an answer");
-    assert_eq!(found, (spans(&[2, 3, 4, 5, 6, 7]), None), "at once");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_hour_of_lag_is_told_from_the_first_answer_on_and_nothing_is_too_old() {
-    let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
-    let others = Others::of(&broker).await;
-    for index in 0..corpus.len() {
-        let request = corpus.request(index, Replay::default());
-        others.write(0, "single-tenant", &request).await;
-    }
-    let mut deployment = deployment(&dir, &broker, "");
-    deployment.kafka = ", topic: tempo".to_owned();
-    deployment.more = deployment
-        .more
-        .replace("journal_wait: 10s", "journal_wait: 500ms");
-    // Until there is a builder, it has room for a part only.
-    deployment.ingest = format!("{AT_ONCE}, max_live_bytes: 4MiB");
-    let door = deployment
-        .spawn("door", "control-plane, query-frontend")
-        .expect("it starts");
-    let stays_pending = [
-        "ring",
-        "update",
-        "--ring=ingest",
-        "--min-wait-milliseconds=600000",
-    ];
-    let told = eventually(SOON, || async { door.tell(&stays_pending) });
-    told.await.expect("the control plane answers");
-    let _live = deployment.spawn("live", "live-store").expect("it starts");
-    let behind = eventually(SOON, || async {
-        let (found, why) = count(&door, "").await?;
-        let why = why.unwrap_or_else(|| panic!("{found} spans are taken for all"));
-        ensure!(found > 0 && why.contains("spans of the last 36"), "{why}");
-        Ok(())
-    });
-    behind.await.expect("it says by how many seconds");
-    let _builder = deployment
-        .spawn("builder", "block-builder")
-        .expect("it starts");
-    finds(&door, "", corpus.spans() as u64).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -606,7 +369,7 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
         found().await
     };
     tokio::select! {
-        () = grow => unreachable!(),
+        () = grow => panic!("the trace has stopped growing"),
         left = redact => assert_eq!(left.len(), 0),
     }
 }

@@ -19,7 +19,7 @@ use crate::rows::Key;
 pub struct Sampling {
     tail: Map<TenantId, Arc<Policies>>,
     head: Map<TenantId, Arc<Head>>,
-    /// Who has had policies, and now has none that decide: what was sampled before is still there.
+    /// Who has a set in which no policy decides here: what SDKs or earlier policies have sampled is still there.
     former: Map<TenantId, ()>,
 }
 

@@ -94,6 +94,7 @@ impl Backtest {
                         .entry(id)
                         .or_insert_with(|| self.policies.probes.begin(id));
                     probed.add(late, row);
+                    late.sampled_by = Threshold::ALWAYS;
                     self.heap += late.heap() - known;
                 } else {
                     probed.add(trace, row);

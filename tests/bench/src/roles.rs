@@ -117,7 +117,7 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// From their start until blocks have become fewer and no job is left.
+    /// From their start until they have done a job and none is left.
     async fn merge(&mut self) -> anyhow::Result<()> {
         let roles = ["backend-scheduler", "backend-worker"];
         let mut both = [self.start(roles[0]).await?, self.start(roles[1]).await?];
