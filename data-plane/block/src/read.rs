@@ -6,6 +6,7 @@ mod columns;
 mod decode;
 mod fetch;
 mod needs;
+mod times;
 mod unpack;
 
 use std::ops::Range;
@@ -15,12 +16,12 @@ use bytes::Bytes;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{TimeRange, TraceId};
-use takt_trace::{ResourceTable, ScopeTable, Sparse, TraceSummary};
+use takt_trace::{ResourceTable, ScopeTable, Sparse};
 use zstd::bulk::Decompressor;
 
 use crate::index::catalogue::Catalogue;
 use crate::index::groups::{self, Group};
-use crate::index::traces::Traces;
+use crate::index::traces::{Heads, Traces};
 use crate::index::values::Values;
 use crate::index::{Sealed, Section, tables};
 use crate::layout::Layout;
@@ -47,6 +48,7 @@ pub struct Opened {
     parquet: ArrowReaderMetadata,
     packed: Vec<Vec<bool>>,
     values: OnceLock<Values>,
+    heads: OnceLock<Heads>,
 }
 
 /// Where a trace is.
@@ -105,6 +107,7 @@ impl Opened {
             parquet,
             packed,
             values: OnceLock::new(),
+            heads: OnceLock::new(),
         })
     }
 
@@ -122,7 +125,7 @@ impl Opened {
     pub fn memory(&self) -> usize {
         let pages: usize = self.groups.iter().flat_map(|group| &group.pages).count();
         let schema = self.parquet.parquet_schema().num_columns();
-        self.traces.memory()
+        self.traces.memory(self.sealed.size(Section::Traces))
             + self.resources.attrs.memory()
             + self.scopes.attrs.memory()
             + self.ends_before.memory()
@@ -203,15 +206,6 @@ impl Opened {
             (Some(first), Some(next)) => first.0..next.0,
             _ => 0..0,
         }
-    }
-
-    /// What a search result shows of a trace, from the index alone.
-    ///
-    /// # Panics
-    /// When the block has no such trace.
-    #[must_use]
-    pub fn summary(&self, trace: u32) -> TraceSummary {
-        self.traces.summary(trace)
     }
 
     #[must_use]

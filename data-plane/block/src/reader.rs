@@ -14,6 +14,25 @@ pub enum Reader {
     Vparquet(Box<vparquet::Opened>),
 }
 
+/// Which rows of a group are read.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Rows {
+    All,
+    /// Those of whole traces, ascending. Of Tempo's formats, the traces between them are read, too.
+    Of(Vec<Range<u32>>),
+}
+
+impl Rows {
+    fn around(&self) -> Option<Range<u32>> {
+        match self {
+            Self::All => None,
+            Self::Of(each) => {
+                Some(each.first().map_or(0, |it| it.start)..each.last().map_or(0, |it| it.end))
+            }
+        }
+    }
+}
+
 /// The same call of either.
 macro_rules! either {
     ($reader:expr, $opened:ident => $call:expr) => {
@@ -125,9 +144,12 @@ impl Reader {
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &Rows,
     ) -> Result<Vec<Range<u64>>, Error> {
-        either!(self, opened => opened.ranges(group, projection, rows))
+        match (self, rows) {
+            (Self::Native(opened), Rows::Of(each)) => opened.ranges_each(group, projection, each),
+            _ => either!(self, opened => opened.ranges(group, projection, rows.around())),
+        }
     }
 
     /// The spans of a group, or of some of its rows. Only what the projection names may be looked at, and the ids and times of traces.
@@ -138,9 +160,14 @@ impl Reader {
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &Rows,
         bytes: &Fetched,
     ) -> Result<SpanColumns, Error> {
-        either!(self, opened => opened.decode(group, projection, rows, bytes))
+        match (self, rows) {
+            (Self::Native(opened), Rows::Of(each)) => {
+                opened.decode_each(group, projection, each, bytes)
+            }
+            _ => either!(self, opened => opened.decode(group, projection, rows.around(), bytes)),
+        }
     }
 }

@@ -36,7 +36,7 @@ fn every_version_is_read() {
         let spans = read(&opened, &block, &Projection::All);
         assert_eq!(flat(&spans), flat(&shop(TRACES)));
         assert_eq!(opened.traces(), usize::from(TRACES));
-        assert_eq!(opened.summary(0).root_service, "web");
+        assert_eq!(opened.summary(0).unwrap().root_service, "web");
     }
 }
 

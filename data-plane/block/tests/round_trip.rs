@@ -53,7 +53,7 @@ proptest! {
             let expected: Vec<_> = flat(&columns).into_iter().filter(|span| span.trace == id.0).collect();
             prop_assert_eq!(flat(&alone), expected);
             prop_assert_eq!(alone.traces.id.as_slice(), &[*id]);
-            prop_assert_eq!(opened.summary(found.trace), columns.summary(at));
+            prop_assert_eq!(opened.summary(found.trace).unwrap(), columns.summary(at));
             prop_assert_eq!(alone.summary(0), columns.summary(at));
         }
     }
@@ -145,7 +145,7 @@ fn row_groups_end_with_a_trace_and_are_read_one_by_one() {
         let traces = opened.group_traces(group);
         assert_eq!(spans.traces.len(), traces.len());
         for trace in traces {
-            let found = opened.find(opened.summary(trace).id).unwrap();
+            let found = opened.find(opened.summary(trace).unwrap().id).unwrap();
             assert_eq!((found.trace, found.group), (trace, group));
         }
         all.extend(flat(&spans));

@@ -56,6 +56,16 @@ impl Bitmap {
         self.words[row as usize / 64] |= 1 << (row % 64);
     }
 
+    pub(crate) fn insert_all(&mut self, rows: Range<usize>) {
+        debug_assert!(rows.end <= self.len, "rows are in range");
+        let mut at = rows.start;
+        while at < rows.end {
+            let count = (WORD - at % WORD).min(rows.end - at);
+            self.words[at / WORD] |= u64::MAX >> (WORD - count) << (at % WORD);
+            at += count;
+        }
+    }
+
     pub fn and(&mut self, other: &Self) {
         debug_assert_eq!(self.len, other.len);
         for (mine, theirs) in self.words.iter_mut().zip(&other.words) {
@@ -144,6 +154,26 @@ impl Bitmap {
         }
     }
 
+    /// The rows within `piece` (which starts at a multiple of 64) as stretches without a gap, ascending.
+    pub(crate) fn runs(&self, piece: Range<usize>) -> impl Iterator<Item = Range<usize>> + '_ {
+        let (words, mut at) = (&self.words[..piece.end.div_ceil(WORD)], piece.start);
+        // From where on there are rows, or with all bits flipped, none.
+        let next = move |from: usize, flipped: u64| {
+            let (mut at, mut mask) = (from / WORD, u64::MAX << (from % WORD));
+            loop {
+                match (words.get(at)? ^ flipped) & mask {
+                    0 => (at, mask) = (at + 1, u64::MAX),
+                    word => return Some(at * WORD + word.trailing_zeros() as usize),
+                }
+            }
+        };
+        std::iter::from_fn(move || {
+            let start = next(at, 0)?;
+            at = next(start, u64::MAX).unwrap_or(words.len() * WORD);
+            Some(start..at)
+        })
+    }
+
     /// The rows in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.words
@@ -230,6 +260,12 @@ mod tests {
             by_value.select_from(&bitmap(&rows), 0..200, &values, |value| value >= least);
             prop_assert_eq!(&by_number, &bitmap(&expected));
             prop_assert_eq!(&by_value, &by_number);
+            let all = bitmap(&rows);
+            let mut again = Bitmap::none(200);
+            all.runs(0..200).for_each(|run| again.insert_all(run));
+            prop_assert_eq!(&again, &all);
+            let runs = all.runs(0..128).chain(all.runs(128..200)).flatten();
+            prop_assert!(runs.eq(rows.iter().map(|row| *row as usize)));
         }
     }
 

@@ -1,11 +1,10 @@
 //! A planned filter to the rows that match it.
 
-use takt_model::UnixNano;
+use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
 
 use crate::bitmap::Bitmap;
 use crate::guard::{Guard, Scope, Stopped};
-use crate::leaf::indexes;
 use crate::plan::{Child, Node};
 use crate::row::{Reader, Spot};
 
@@ -29,13 +28,13 @@ impl<'a> Search<'a> {
     pub(crate) fn traces(&self, scope: &Scope<'_>) -> Result<Bitmap, Stopped> {
         self.guard.check()?;
         let traces = &self.columns.traces;
-        let mut inside = Bitmap::none(traces.len());
-        self.guard.each(indexes(traces.len()), |trace| {
-            let (start, end) = (traces.start[trace as usize], traces.end[trace as usize]);
-            if scope.window.overlaps(UnixNano(start), UnixNano(end)) {
-                inside.insert(trace);
-            }
-        })?;
+        let mut inside = Bitmap::all(traces.len());
+        if scope.window != TimeRange::ALL {
+            inside = self.guard.filter(&inside, |trace| {
+                let (start, end) = (traces.start[trace as usize], traces.end[trace as usize]);
+                scope.window.overlaps(UnixNano(start), UnixNano(end))
+            })?;
+        }
         if let Some(skip) = scope.skip {
             inside.subtract(skip);
         }
@@ -44,7 +43,16 @@ impl<'a> Search<'a> {
 
     /// The rows of those traces.
     pub(crate) fn candidates(&self, scope: &Scope<'_>) -> Result<Bitmap, Stopped> {
-        self.gather(&self.columns.trace, &self.traces(scope)?)
+        let (traces, table) = (self.traces(scope)?, &self.columns.traces);
+        if !self.columns.clustered || traces.is_full() {
+            return self.gather(&self.columns.trace, &traces);
+        }
+        let mut rows = self.none();
+        let end = |trace: usize| table.last_row[trace].wrapping_add(1) as usize;
+        self.guard.runs(&traces, |run| {
+            rows.insert_all(end(run.start) - table.spans[run.start] as usize..end(run.end - 1));
+        })?;
+        Ok(rows)
     }
 
     /// The rows among `candidates` for which `node` holds.

@@ -11,14 +11,11 @@ use crate::find::Search;
 use crate::guard::Stopped;
 use crate::leaf::indexes;
 use crate::metrics;
-use crate::spansets::{Spansets, Values};
+use crate::spansets::{Numbers, Spansets, Values, counted};
 use crate::value::{Val, arithmetic, as_number, compare, of_static};
 
-/// A number of each spanset; none where it has no value.
-type Numbers = Vec<Option<Val<'static>>>;
-
 /// Counts below this are compared once, not once for each spanset.
-const FEW: i64 = 64;
+const FEW: u32 = 64;
 
 /// Keeps the spansets for which the comparison holds, and notes what was counted.
 pub(crate) fn keep(
@@ -33,19 +30,22 @@ pub(crate) fn keep(
         left.zip(right)
             .is_some_and(|(left, right)| compare(filter.op, left, right))
     };
-    let of_few: Vec<bool> = match right {
-        Side::Same(right) => (0..FEW)
-            .map(|count| holds(Some(Val::Int(count)), right))
-            .collect(),
-        Side::Each(_) => Vec::new(),
+    let all = Bitmap::all(sets.count);
+    let passing = match (left.counts(), &right) {
+        (Some(counts), Side::Same(right)) => {
+            let holds = |count| holds(counted(count), *right);
+            let of_few: Vec<bool> = (0..FEW).map(holds).collect();
+            search.guard.select(&all, counts, |count| {
+                of_few
+                    .get(count as usize)
+                    .copied()
+                    .unwrap_or_else(|| holds(count))
+            })?
+        }
+        _ => search
+            .guard
+            .filter(&all, |set| holds(left.of(set), right.of(set)))?,
     };
-    let passing = search.guard.filter(&Bitmap::all(sets.count), |set| {
-        let known = match left.of(set) {
-            Some(Val::Int(count)) => usize::try_from(count).ok().and_then(|at| of_few.get(at)),
-            _ => None,
-        };
-        known.map_or_else(|| holds(left.of(set), right.of(set)), |holds| *holds)
-    })?;
     sets.rows = sets.among(&sets.rows, &passing, search)?;
     for (key, numbers) in seen {
         sets.note(&key, Values::Numbers(numbers));
@@ -62,7 +62,17 @@ impl Side {
     fn of(&self, set: u32) -> Option<Val<'static>> {
         match self {
             Self::Same(value) => *value,
-            Self::Each(numbers) => numbers[set as usize],
+            Self::Each(numbers) => numbers.of(set),
+        }
+    }
+
+    fn counts(&self) -> Option<&[u32]> {
+        match self {
+            Self::Each(numbers) => match &**numbers {
+                Numbers::Counts(counts) => Some(counts),
+                Numbers::Any(_) => None,
+            },
+            Self::Same(_) => None,
         }
     }
 }
@@ -88,7 +98,9 @@ fn side(
                 (Side::Same(_), Side::Same(_)) => Side::Same(value(0)),
                 _ => {
                     search.guard.hold_many::<Option<Val<'_>>>(sets.count)?;
-                    Side::Each(Rc::new(indexes(sets.count).map(value).collect()))
+                    Side::Each(Rc::new(Numbers::Any(
+                        indexes(sets.count).map(value).collect(),
+                    )))
                 }
             }
         }
@@ -104,22 +116,24 @@ fn aggregated(
     search.guard.hold_many::<[Option<Val<'_>>; 2]>(sets.count)?;
     match aggregate {
         Aggregate::Count => {
-            let mut counts = vec![0_i64; sets.count];
-            search.guard.each(sets.rows.iter(), |row| {
-                counts[sets.set_of[row as usize] as usize] += 1;
+            let mut counts = vec![0; sets.count];
+            search.guard.runs(&sets.rows, |run| {
+                let counts = &mut counts[..];
+                sets.set_of[run]
+                    .iter()
+                    .for_each(|set| counts[*set as usize] += 1);
             })?;
-            let counted = |count: i64| (count > 0).then_some(Val::Int(count));
-            Ok(counts.into_iter().map(counted).collect())
+            Ok(Numbers::Counts(counts))
         }
         Aggregate::Max(expr) => largest(search, expr, sets, BinaryOp::Gt),
         Aggregate::Min(expr) => largest(search, expr, sets, BinaryOp::Lt),
         Aggregate::Sum(expr) => {
             let sums = sums(search, expr, sets)?;
-            Ok(sums.iter().map(Sum::total).collect())
+            Ok(Numbers::Any(sums.iter().map(Sum::total).collect()))
         }
         Aggregate::Avg(expr) => {
             let sums = sums(search, expr, sets)?;
-            Ok(sums.iter().map(Sum::average).collect())
+            Ok(Numbers::Any(sums.iter().map(Sum::average).collect()))
         }
     }
 }
@@ -131,7 +145,7 @@ fn largest(
     sets: &Spansets<'_>,
     more: BinaryOp,
 ) -> Result<Numbers, Stopped> {
-    let mut best: Numbers = vec![None; sets.count];
+    let mut best: Vec<Option<Val<'static>>> = vec![None; sets.count];
     each_number(search, expr, sets, |set, number| {
         let best = &mut best[set as usize];
         let is_better = |known: Val<'_>| {
@@ -142,7 +156,7 @@ fn largest(
             *best = Some(number);
         }
     })?;
-    Ok(best)
+    Ok(Numbers::Any(best))
 }
 
 /// Of equal numbers of different types, the lowest stands; and 0 before -0.

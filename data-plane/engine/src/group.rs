@@ -25,29 +25,28 @@ pub(crate) fn by<'a>(
     let guard = &search.guard;
     guard.hold_many::<u32>(search.columns.len())?;
     guard.hold_many::<(u32, u32)>(coded.values.len())?;
-    let mut set_of = vec![0; search.columns.len()];
-    // For each code, the last spanset it was met in and the new spanset it stands for there.
-    let mut met = vec![(u32::MAX, 0); coded.values.len()];
-    // Each row writes the next spanset, which stays if the row has begun it: whether one does cannot be foreseen.
     let most = sets.rows.count() + 1;
-    guard.hold_many::<[u32; 2]>(most)?;
-    let (mut parents, mut codes, mut next) = (vec![0; most], vec![0; most], 0_u32);
-    let (parent_of, code_of) = (&*sets.set_of, &*coded.codes);
-    let visit = |row: u32| {
-        let (parent, code) = (parent_of[row as usize], code_of[row as usize]);
-        (parents[next as usize], codes[next as usize]) = (parent, code);
-        let met = &mut met[code as usize];
-        let is_new = met.0 != parent;
-        *met = (parent, select_unpredictable(is_new, next, met.1));
-        next += u32::from(is_new);
-        set_of[row as usize] = met.1;
+    guard.hold_many::<[u32; 4]>(most)?;
+    let mut split = Split {
+        set_of: vec![0; search.columns.len()],
+        met: vec![(u32::MAX, 0); coded.values.len()],
+        made: vec![(0, 0); most],
+        count: 0,
     };
+    let (parents, codes) = (&*sets.set_of, &*coded.codes);
     match rows {
-        None => guard.each(sets.rows.iter(), visit)?,
-        Some(rows) => guard.each(rows.into_iter(), visit)?,
+        None => guard.runs(&sets.rows, |run| split.take(run, parents, codes))?,
+        Some(rows) => guard.pieces(rows.len(), |piece| {
+            split.take(rows[piece].iter().map(|row| *row as usize), parents, codes);
+        })?,
     }
-    parents.truncate(next as usize);
-    codes.truncate(next as usize);
+    let Split {
+        set_of,
+        made,
+        count,
+        ..
+    } = split;
+    let (parents, codes): (Vec<u32>, Vec<u32>) = made[..count as usize].iter().copied().unzip();
     let inherited = sets
         .attributes
         .iter()
@@ -63,6 +62,34 @@ pub(crate) fn by<'a>(
     let values = coded.values;
     split.note(&format!("by({expr})"), Values::Coded { codes, values });
     Ok(split)
+}
+
+/// New spansets, while rows come in the order of the old ones.
+struct Split {
+    set_of: Vec<u32>,
+    /// For each code, the last old spanset it was met in and the new one it stands for there.
+    met: Vec<(u32, u32)>,
+    /// The old spanset and the code of each new one.
+    made: Vec<(u32, u32)>,
+    count: u32,
+}
+
+impl Split {
+    fn take(&mut self, rows: impl Iterator<Item = usize>, parents: &[u32], codes: &[u32]) {
+        let (set_of, met, made) = (&mut self.set_of[..], &mut self.met[..], &mut self.made[..]);
+        let mut next = self.count;
+        for row in rows {
+            let (parent, code) = (parents[row], codes[row]);
+            // Each row writes the next spanset, which stays if the row has begun it: whether one does cannot be foreseen.
+            made[next as usize] = (parent, code);
+            let met = &mut met[code as usize];
+            let is_new = met.0 != parent;
+            let set = select_unpredictable(is_new, next, met.1);
+            (*met, set_of[row]) = ((parent, set), set);
+            next += u32::from(is_new);
+        }
+        self.count = next;
+    }
 }
 
 /// The rows spanset by spanset; none if they stand so already.
@@ -143,8 +170,8 @@ fn small<'a>(
     for number in 0..=u8::MAX {
         code_of.push(interned.code(Some(of(number))));
     }
-    codes(search, rows, interned, |row| {
-        code_of[usize::from(column[row as usize])]
+    codes(search, rows, interned, column, |number| {
+        code_of[usize::from(number)]
     })
 }
 
@@ -159,8 +186,8 @@ fn referred<'a>(
     let code_of: Vec<u32> = indexes(entries)
         .map(|entry| interned.code(column.and_then(|c| c.get(entry)).map(Val::from)))
         .collect();
-    codes(search, rows, interned, |row| {
-        code_of[references[row as usize] as usize]
+    codes(search, rows, interned, references, |entry| {
+        code_of[entry as usize]
     })
 }
 
@@ -191,16 +218,19 @@ fn by_row<'a>(search: &Search<'a>, expr: &Expr, sets: &Spansets<'a>) -> Result<C
     })
 }
 
-fn codes<'a>(
+fn codes<'a, T: Copy>(
     search: &Search<'a>,
     rows: &Bitmap,
     interned: Interned,
-    code_of: impl Fn(u32) -> u32,
+    column: &[T],
+    code_of: impl Fn(T) -> u32,
 ) -> Result<Coded<'a>, Stopped> {
     search.guard.hold_many::<u32>(rows.len())?;
     let mut codes = vec![0; rows.len()];
-    search.guard.each(rows.iter(), |row| {
-        codes[row as usize] = code_of(row);
+    search.guard.runs(rows, |run| {
+        for (code, value) in codes[run.clone()].iter_mut().zip(&column[run]) {
+            *code = code_of(*value);
+        }
     })?;
     Ok(Coded {
         codes: Cow::Owned(codes),

@@ -151,6 +151,19 @@ impl<'a> Guard<'a> {
         Ok(())
     }
 
+    /// Calls `visit` with stretches of rows, for loops over slices.
+    pub(crate) fn runs(
+        &self,
+        rows: &Bitmap,
+        mut visit: impl FnMut(Range<usize>),
+    ) -> Result<(), Stopped> {
+        self.pieces(rows.len(), |piece| {
+            for run in rows.runs(piece) {
+                visit(run);
+            }
+        })
+    }
+
     /// The rows among `rows` that `keep` wants.
     pub(crate) fn filter(
         &self,

@@ -63,7 +63,7 @@ impl SearchPlan {
         }
     }
 
-    /// What [`matches_any`] reads.
+    /// What [`best_traces`] reads.
     #[must_use]
     pub fn predicate_columns(&self) -> Projection {
         self.predicate_columns.clone()
@@ -99,18 +99,39 @@ impl SearchPlan {
     }
 }
 
-/// Whether any trace matches.
+/// The traces that [`search`] would answer with, by their ordinals.
 ///
 /// # Errors
 /// When the scope says no.
-pub fn matches_any(
+pub fn best_traces(
     columns: &SpanColumns,
     plan: &SearchPlan,
     scope: &Scope<'_>,
-) -> Result<bool, Stopped> {
+    options: &SearchOptions,
+) -> Result<Vec<u32>, Stopped> {
     let search = Search::new(columns, scope);
-    let rows = plan.rows(&search, search.candidates(scope)?)?;
-    Ok(!rows.is_empty())
+    best(
+        &search,
+        &plan.rows(&search, search.candidates(scope)?)?,
+        options,
+    )
+}
+
+/// Of the traces that have any of `rows`.
+fn best(search: &Search<'_>, rows: &Bitmap, options: &SearchOptions) -> Result<Vec<u32>, Stopped> {
+    let columns = search.columns;
+    let whole = Spansets::of_traces(columns, Bitmap::none(0));
+    let mut traces: Vec<u32> = whole.with_any(rows, search)?.iter().collect();
+    if let Some((key, last)) = options.after {
+        let (table, order) = (&columns.traces, options.order);
+        let last = place_of_key(order, key, last);
+        traces.retain(|trace| {
+            let at = *trace as usize;
+            place(order, table.start[at], table.end[at], table.id[at]) > last
+        });
+    }
+    cut(columns, &mut traces, options.limit, options.order);
+    Ok(traces)
 }
 
 /// The best traces that match, each with its spansets. A span that came twice (same id, kind and times
@@ -126,17 +147,7 @@ pub fn search(
 ) -> Result<Vec<TraceHit>, Stopped> {
     let search = Search::new(columns, scope);
     let sets = plan.run(&search, search.candidates(scope)?)?;
-    let whole = Spansets::of_traces(columns, Bitmap::none(0));
-    let mut traces: Vec<u32> = whole.with_any(&sets.rows, &search)?.iter().collect();
-    if let Some((key, last)) = options.after {
-        let (table, order) = (&columns.traces, options.order);
-        let last = place_of_key(order, key, last);
-        traces.retain(|trace| {
-            let at = *trace as usize;
-            place(order, table.start[at], table.end[at], table.id[at]) > last
-        });
-    }
-    cut(columns, &mut traces, options.limit, options.order);
+    let traces = best(&search, &sets.rows, options)?;
     let answer = Answer {
         search: &search,
         plan,

@@ -36,10 +36,32 @@ pub(crate) struct Attribute {
 
 #[derive(Clone)]
 pub(crate) enum Values {
-    /// By number of the spanset.
-    Numbers(Rc<Vec<Option<Val<'static>>>>),
+    Numbers(Rc<Numbers>),
     /// A code for each number of a spanset, and a value for each code.
-    Coded { codes: Vec<u32>, values: Vec<Value> },
+    Coded {
+        codes: Vec<u32>,
+        values: Vec<Value>,
+    },
+}
+
+/// A number of each spanset, by the number of that.
+pub(crate) enum Numbers {
+    /// 0 where there is none.
+    Counts(Vec<u32>),
+    Any(Vec<Option<Val<'static>>>),
+}
+
+impl Numbers {
+    pub(crate) fn of(&self, set: u32) -> Option<Val<'static>> {
+        match self {
+            Self::Counts(counts) => counted(counts[set as usize]),
+            Self::Any(numbers) => numbers[set as usize],
+        }
+    }
+}
+
+pub(crate) fn counted(count: u32) -> Option<Val<'static>> {
+    (count > 0).then_some(Val::Int(count.into()))
 }
 
 impl<'a> Spansets<'a> {
@@ -106,7 +128,7 @@ impl Attribute {
     /// What it says of one spanset.
     pub(crate) fn of_set(&self, set: u32) -> Option<Value> {
         match &self.of {
-            Values::Numbers(numbers) => numbers[set as usize].map(shown),
+            Values::Numbers(numbers) => numbers.of(set).map(shown),
             Values::Coded { codes, values } => Some(values[codes[set as usize] as usize].clone()),
         }
     }
@@ -114,9 +136,9 @@ impl Attribute {
     /// The same for new spansets, each of which was part of one of `parents`.
     pub(crate) fn inherited(&self, parents: &[u32]) -> Self {
         let of = match &self.of {
-            Values::Numbers(numbers) => Values::Numbers(Rc::new(
-                parents.iter().map(|set| numbers[*set as usize]).collect(),
-            )),
+            Values::Numbers(numbers) => Values::Numbers(Rc::new(Numbers::Any(
+                parents.iter().map(|set| numbers.of(*set)).collect(),
+            ))),
             Values::Coded { codes, values } => Values::Coded {
                 codes: parents.iter().map(|set| codes[*set as usize]).collect(),
                 values: values.clone(),

@@ -169,7 +169,7 @@ struct Work {
 /// The most that one write takes: more would make those who come first wait for those who come last.
 const GROUP_BYTES: usize = 8 << 20;
 /// A body from here on is written from where it lies.
-const LARGE_BYTES: usize = 1 << 20;
+const LARGE_BYTES: usize = 128 << 10;
 
 enum Next {
     Group(Vec<Item>),

@@ -400,7 +400,7 @@ impl MetricsRun {
         let Sum::All(Found::Metrics(partials)) = &mut self.run.sum else {
             return Ok(Default::default());
         };
-        let partials = std::mem::take(partials);
+        let mut partials = std::mem::take(partials);
         self.held = None;
         let (question, asked) = (Arc::clone(self.run.question()), self.asked.clone());
         let (start, step) = (self.request.aligned().start.0, self.request.step);
@@ -408,6 +408,7 @@ impl MetricsRun {
             let Question::Metrics(metrics) = &*question else {
                 return Err(Failure::Internal("series are asked of a search".to_owned()));
             };
+            partials.iter_mut().for_each(Partial::settle);
             let mut series = with_scope(TimeRange::ALL, None, context, |scope| {
                 evaluate(&metrics.expr, &metrics.plans, &partials, scope)
             })?;

@@ -236,7 +236,16 @@ async fn stored(
     let (mut parts, mut cost) = (Vec::new(), Cost::default());
     for group in 0..opened.groups() {
         let (mut held, all) = (context.lease(), &Projection::All);
-        let columns = load(frontend, &opened, group, all, context, &mut held, &mut cost).await?;
+        let columns = load(
+            frontend,
+            &opened,
+            (group, takt_block::Rows::All),
+            all,
+            context,
+            &mut held,
+            &mut cost,
+        )
+        .await?;
         let rules = Arc::clone(rules);
         let work = move |context: &QueryContext| part(&columns, &rules, None, context);
         parts.push(frontend.workers().run(context, work).await?);

@@ -262,15 +262,16 @@ impl Frontend {
         let Some(place) = opened.find(id) else {
             return Ok(None);
         };
+        let part = takt_block::Rows::Of(vec![place.rows]);
         let bytes_read: u64 = opened
-            .ranges(place.group, projection, Some(place.rows.clone()))?
+            .ranges(place.group, projection, &part)?
             .iter()
             .map(|range| range.end - range.start)
             .sum();
         let mut held = context.lease();
         let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
         held.hold(room.saturating_mul(EXPANSION))?;
-        let (part, turn) = (vec![place.rows], self.workers().turn(context));
+        let turn = self.workers().turn(context);
         let columns = self
             .store()
             .columns(&opened, place.group, projection, part, turn)

@@ -41,6 +41,14 @@ impl Frontend {
             .trace_indexes()
             .of(tenants, needed.iter().chain(&others));
         let (to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
+        let lacking: u64 = {
+            let (table, all) = (index.read(), needed.iter().chain(&others));
+            let told = all.filter(|meta| meta.takt.filter.is_some() && !table.has(meta.block));
+            told.fold(0, |sum, meta| meta.traces.max(1).saturating_add(sum))
+        };
+        if lacking == 0 && to_open.is_empty() {
+            return Ok((index, is_complete));
+        }
         let filters = to_open.into_iter().map(|meta| async move {
             let opened = self.store().opened(&meta).await.map_err(Failure::from);
             let Some(opened) = context.given(meta.block, opened)? else {
@@ -60,6 +68,7 @@ impl Frontend {
         is_complete &= early.iter().all(Option::is_some);
         let (entered, most) = (Arc::clone(&index), self.trace_indexes().most_bytes);
         let enter = move |context: &QueryContext| {
+            entered.expect(lacking, most);
             let known = needed.iter().chain(&others).filter_map(|meta| {
                 let filter = meta.takt.filter.as_ref()?;
                 Some((meta.block, filter))
@@ -187,6 +196,17 @@ pub(crate) struct TraceIndex(RwLock<Table>);
 impl TraceIndex {
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Table> {
         self.0.read()
+    }
+
+    /// Makes room in a new one for so many traces, as far as it [has room](has_room) then: growing by and by takes as long as entering them.
+    fn expect(&self, traces: u64, most_bytes: usize) {
+        /// In a table that has just grown.
+        const BYTES_OF_A_TRACE: usize = 24;
+        let traces = usize::try_from(traces).unwrap_or(usize::MAX);
+        let first = &mut self.0.write().first;
+        if first.is_empty() {
+            *first = HashTable::with_capacity(traces.min(most_bytes / 2 / BYTES_OF_A_TRACE));
+        }
     }
 
     /// Enters the traces of a block.

@@ -21,6 +21,7 @@ use takt_kit::shares::{Refused, Share, Shares};
 use takt_meter::Dimension;
 use takt_model::{BlockId, TenantId};
 use takt_store::Unreadable;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::bill::Bill;
@@ -119,7 +120,11 @@ struct Query {
     cpu: AtomicU64,
     /// Who pays for that; nobody here if who asks does.
     bill: Option<Bill>,
+    ahead: Semaphore,
 }
+
+/// So many row groups a query reads beyond one for each of its jobs. Each may wait for a bucket, and takes memory.
+const GROUPS_AHEAD: usize = 3;
 
 /// Comes with the last piece, also of a query that nobody waited for.
 impl Drop for Query {
@@ -144,6 +149,12 @@ impl QueryContext {
     /// What its pieces have taken of processors so far, in nanoseconds.
     pub(crate) fn cpu_nanoseconds(&self) -> u64 {
         self.query.cpu.load(Ordering::Relaxed)
+    }
+
+    /// Rights to read a row group while one before it is under way, as many of those wanted as are free.
+    pub(crate) fn read_ahead(&self, wanted: usize) -> Vec<SemaphorePermit<'_>> {
+        let free = std::iter::from_fn(|| self.query.ahead.try_acquire().ok());
+        free.take(wanted).collect()
     }
 
     /// Memory for one piece of the query.
@@ -208,6 +219,7 @@ impl RunningQuery {
             waits: AtomicBool::new(true),
             missing: Mutex::default(),
             kept: Mutex::default(),
+            ahead: Semaphore::new(GROUPS_AHEAD),
         };
         Self(QueryContext {
             query: Arc::new(query),

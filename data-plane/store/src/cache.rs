@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
-use std::ops::Range;
 use std::sync::Arc;
 
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
-use takt_block::Reader;
+use takt_block::{Reader, Rows};
 use takt_model::BlockId;
 use takt_trace::{Column, SpanColumns};
 
 use crate::Error;
 
-/// Block, row group, its rows unless they are all, and columns.
-type ColumnsKey = (BlockId, usize, Vec<Range<u32>>, BTreeSet<Column>);
+/// Block, row group, rows and columns.
+type ColumnsKey = (BlockId, usize, Rows, BTreeSet<Column>);
 
 /// What an entry takes beside its values, its key included: of a single trace, that is most of it.
 const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
@@ -38,7 +37,11 @@ impl Caches {
             .eviction_policy(EvictionPolicy::lru())
             .max_capacity(bytes - bytes / 4)
             .weigher(|(_, _, rows, _): &ColumnsKey, columns: &Arc<SpanColumns>| {
-                weight(ENTRY_BYTES + size_of_val(&rows[..]) + columns.memory())
+                let rows = match rows {
+                    Rows::All => 0,
+                    Rows::Of(each) => size_of_val(&each[..]),
+                };
+                weight(ENTRY_BYTES + rows + columns.memory())
             })
             .build();
         Self { opened, columns }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
-use takt_block::{Fetched, Meta, Opened, Reader};
+use takt_block::{Fetched, Meta, Opened, Reader, Rows};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 
@@ -83,7 +83,7 @@ impl Store {
         group: usize,
     ) -> Result<Arc<SpanColumns>, Error> {
         let all = &Projection::All;
-        self.read_columns(opened, group, all, Vec::new(), std::future::ready(|| ()))
+        self.read_columns(opened, group, all, Rows::All, std::future::ready(|| ()))
             .await
     }
 
@@ -186,8 +186,7 @@ impl Store {
         Ok(ranges.pop().unwrap_or_default())
     }
 
-    /// Spans of a row group, or of ascending ranges of its `rows` (of whole traces; in Tempo's formats, one range at most).
-    /// Columns that were named are kept in memory for the
+    /// Spans of a row group, or of some of its `rows`. Columns that were named are kept in memory for the
     /// next query; all columns are read anew. Decoding takes a processor: it begins when `turn` comes,
     /// calls what that is on the thread that works, and drops what it returns when it is done.
     ///
@@ -198,7 +197,7 @@ impl Store {
         opened: &Arc<Reader>,
         group: usize,
         projection: &Projection,
-        rows: Vec<Range<u32>>,
+        rows: Rows,
         turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
     ) -> Result<Arc<SpanColumns>, Error> {
         let read = self.read_columns(opened, group, projection, rows.clone(), turn);
@@ -221,7 +220,7 @@ impl Store {
         match projection {
             Projection::All => None,
             Projection::Only(columns) => {
-                let key = (opened.meta().block, group, Vec::new(), columns.clone());
+                let key = (opened.meta().block, group, Rows::All, columns.clone());
                 self.caches.columns_at_hand(&key).await
             }
         }
@@ -232,19 +231,13 @@ impl Store {
         opened: &Arc<Reader>,
         group: usize,
         projection: &Projection,
-        rows: Vec<Range<u32>>,
+        rows: Rows,
         turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
     ) -> Result<Arc<SpanColumns>, Error> {
         let meta = opened.meta();
         let block = meta.block;
         let broken = |source| Error::Block { block, source };
-        let all = rows
-            .first()
-            .zip(rows.last())
-            .map(|(first, last)| first.start..last.end);
-        let ranges = opened
-            .ranges(group, projection, all.clone())
-            .map_err(broken)?;
+        let ranges = opened.ranges(group, projection, &rows).map_err(broken)?;
         let bytes = self.data(meta, ranges.clone()).await?;
         self.metrics.read(bytes.iter().map(Bytes::len).sum());
         let fetched = Fetched::new(&ranges, bytes);
@@ -252,10 +245,7 @@ impl Store {
         let begin = turn.await;
         let decoded = takt_kit::spawn_blocking(move || {
             let _working = begin();
-            match opened.index().filter(|_| rows.len() > 1) {
-                Some(native) => native.decode_each(group, &projection, &rows, &fetched),
-                None => opened.decode(group, &projection, all, &fetched),
-            }
+            opened.decode(group, &projection, &rows, &fetched)
         });
         decoded.await?.map(Arc::new).map_err(broken)
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use takt_block::{Encoded, Spec};
+use takt_block::{Encoded, Rows, Spec};
 use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
 use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
@@ -62,7 +62,7 @@ async fn suite(store: Store) {
             &opened,
             found.group,
             &Projection::All,
-            vec![found.rows.clone()],
+            Rows::Of(vec![found.rows.clone()]),
             ready(|| ()),
         )
         .await
@@ -72,16 +72,8 @@ async fn suite(store: Store) {
         (1, "span 2")
     );
     let names = Projection::only([Column::Name]);
-    for (rows, spans) in [(None, 3), (Some(found.rows), 1)] {
-        let read = || {
-            store.columns(
-                &opened,
-                0,
-                &names,
-                Vec::from_iter(rows.clone()),
-                ready(|| ()),
-            )
-        };
+    for (rows, spans) in [(Rows::All, 3), (Rows::Of(vec![found.rows]), 1)] {
+        let read = || store.columns(&opened, 0, &names, rows.clone(), ready(|| ()));
         let (columns, again) = (read().await.unwrap(), read().await.unwrap());
         assert_eq!(columns.len(), spans);
         assert!(Arc::ptr_eq(&columns, &again), "kept in memory");

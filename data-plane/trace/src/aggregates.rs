@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 use takt_model::{SpanId, TraceId};
 
 use crate::attrs::ValueRef;
-use crate::{Dict, NO_ROW, SpanColumns};
+use crate::{Dict, SpanColumns};
 
 /// In nanoseconds.
 pub const MINUTE: u64 = 60_000_000_000;
@@ -186,14 +186,9 @@ fn services(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
 
 fn push(columns: &mut SpanColumns, key: &Key, span: Example) {
     let (traces, at) = (&mut columns.traces, span.trace as usize);
-    let row = u32::try_from(columns.trace.len()).unwrap_or(NO_ROW);
-    columns
-        .previous
-        .push(std::mem::replace(&mut traces.last_row[at], row));
-    traces.spans[at] += 1;
     traces.start[at] = traces.start[at].min(span.start);
     traces.end[at] = traces.end[at].max(span.start.saturating_add(span.duration));
-    columns.trace.push(span.trace);
+    columns.push_row(span.trace);
     columns.span_id.push(span.span);
     columns.parent_id.push(SpanId([u8::from(!key.is_root); 8]));
     columns.start.push(span.start);

@@ -175,15 +175,14 @@ impl KeyColumn {
         true
     }
 
-    /// Adds a text to `row` if it is the same as the one added last, which spares looking it up.
-    pub(crate) fn push_again(&mut self, row: u32, text: &[u8]) -> bool {
-        let Some(last) = self.string.values.last().copied() else {
-            return false;
-        };
-        if self.strings.get(last) != text || self.ends_with(row) {
-            return false;
+    /// Adds a text to `row` if the column knows it, and so that it is UTF-8. It often is the one added last.
+    pub(crate) fn push_known(&mut self, row: u32, text: &[u8]) -> bool {
+        let last = self.string.values.last().copied();
+        let last = last.filter(|last| self.strings.get(*last) == text);
+        match last.or_else(|| self.strings.find(text)) {
+            Some(code) if !self.ends_with(row) => self.string.push(row, code),
+            _ => return false,
         }
-        self.string.push(row, last);
         true
     }
 

@@ -2,7 +2,7 @@
 //! made durable, so that what was accepted decodes; the decoder holds against it what it stores as bytes.
 
 use crate::cost::{Cost, EVENT as EVENT_COST, LINK as LINK_COST, NESTED};
-use crate::wire::{Field, Fields, MAX_DEPTH, Malformed};
+use crate::wire::{Field, Fields, MAX_DEPTH, Malformed, plain_pair, plain_text};
 
 /// The fields of a message, by number. A field beyond the end is unknown and free.
 pub(crate) type Layout = [Is];
@@ -80,6 +80,7 @@ pub(crate) fn field(
     one(number, value, layout, MAX_DEPTH, cost)
 }
 
+#[inline(never)]
 fn walk(message: &[u8], layout: &Layout, levels: usize, cost: &mut Cost) -> Result<(), Malformed> {
     let mut fields = Fields::new(message);
     while let Some((number, value)) = fields.next()? {
@@ -88,7 +89,25 @@ fn walk(message: &[u8], layout: &Layout, levels: usize, cost: &mut Cost) -> Resu
     Ok(())
 }
 
+#[inline]
 fn attribute(message: &[u8], table: u8, levels: usize, cost: &mut Cost) -> Result<(), Malformed> {
+    let Some((key, value)) = plain_pair(message) else {
+        return any_attribute(message, table, levels, cost);
+    };
+    if plain_text(value).is_none() {
+        walk(value, &VALUE, levels, cost)?;
+    }
+    cost.attribute(table, key);
+    Ok(())
+}
+
+#[inline(never)]
+fn any_attribute(
+    message: &[u8],
+    table: u8,
+    levels: usize,
+    cost: &mut Cost,
+) -> Result<(), Malformed> {
     let mut key: &[u8] = &[];
     let mut fields = Fields::new(message);
     while let Some((number, value)) = fields.next()? {
@@ -101,7 +120,11 @@ fn attribute(message: &[u8], table: u8, levels: usize, cost: &mut Cost) -> Resul
     Ok(())
 }
 
-#[inline]
+#[expect(
+    clippy::inline_always,
+    reason = "a call costs more than most fields do"
+)]
+#[inline(always)]
 fn one(
     number: u32,
     value: Field<'_>,

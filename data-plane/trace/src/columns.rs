@@ -2,6 +2,8 @@
 
 pub(crate) mod memory;
 
+use std::sync::OnceLock;
+
 use hashbrown::HashTable;
 use takt_model::{SpanId, TraceId};
 
@@ -43,6 +45,7 @@ pub struct SpanColumns {
     /// Trace ordinal of each row, an index into `traces`.
     pub trace: Vec<u32>,
     /// The previous row of the same trace, or [`NO_ROW`]; together with `traces.last_row` the list of a trace's rows.
+    /// It may be empty where they are [contiguous](Self::clustered).
     pub previous: Vec<u32>,
     pub span_id: Vec<SpanId>,
     /// All zero when the span names no parent.
@@ -150,7 +153,8 @@ pub struct TraceTable {
     pub root: Vec<u32>,
     /// Bytes of OTLP the trace's spans took on the wire, as counted against `max_bytes_per_trace`.
     pub bytes: Vec<u64>,
-    by_id: HashTable<u32>,
+    /// Made when somebody first looks for a trace; until then the other fields may be filled directly.
+    by_id: OnceLock<HashTable<u32>>,
 }
 
 /// The head of a trace, as a search result shows it.
@@ -212,7 +216,7 @@ impl TraceTable {
             spans: Vec::with_capacity(traces),
             root: Vec::with_capacity(traces),
             bytes: Vec::with_capacity(traces),
-            by_id: HashTable::with_capacity(traces),
+            by_id: OnceLock::new(),
         }
     }
 
@@ -229,11 +233,9 @@ impl TraceTable {
     /// The ordinal of a trace.
     #[must_use]
     pub fn find(&self, id: TraceId) -> Option<u32> {
-        self.by_id
-            .find(dict::hash(&id.0), |ordinal| {
-                self.id[*ordinal as usize] == id
-            })
-            .copied()
+        let by_id = self.by_id.get_or_init(|| by_id(&self.id));
+        let is_it = |ordinal: &u32| self.id[*ordinal as usize] == id;
+        by_id.find(dict::hash(&id.0), is_it).copied()
     }
 
     /// The ordinal of a trace, entered with no spans if it is new.
@@ -250,11 +252,9 @@ impl TraceTable {
         self.spans.push(0);
         self.root.push(NO_ROW);
         self.bytes.push(0);
-        let ids = &self.id;
-        self.by_id
-            .insert_unique(dict::hash(&id.0), ordinal, |ordinal| {
-                dict::hash(&ids[*ordinal as usize].0)
-            });
+        if let Some(by_id) = self.by_id.get_mut() {
+            by_id.insert_unique(dict::hash(&id.0), ordinal, hasher(&self.id));
+        }
         ordinal
     }
 
@@ -262,6 +262,20 @@ impl TraceTable {
     pub fn memory(&self) -> usize {
         self.held()
     }
+}
+
+/// The places of some traces, to be found by the [hash](dict::hash) of an id.
+#[must_use]
+pub fn by_id(ids: &[TraceId]) -> HashTable<u32> {
+    let mut table = HashTable::with_capacity(ids.len());
+    for (ordinal, id) in (0..).zip(ids) {
+        table.insert_unique(dict::hash(&id.0), ordinal, hasher(ids));
+    }
+    table
+}
+
+fn hasher(ids: &[TraceId]) -> impl Fn(&u32) -> u64 {
+    |ordinal| dict::hash(&ids[*ordinal as usize].0)
 }
 
 impl Held for TraceTable {
@@ -278,7 +292,7 @@ impl Held for TraceTable {
         } = self;
         let times = start.held() + end.held();
         let numbers = last_row.held() + spans.held() + root.held() + bytes.held();
-        id.held() + times + numbers + by_id.allocation_size()
+        id.held() + times + numbers + dict::table_bytes(by_id, id.len())
     }
 
     fn trim(&mut self) {
@@ -299,7 +313,9 @@ impl Held for TraceTable {
         for numbers in [last_row, spans, root] {
             numbers.trim();
         }
-        by_id.shrink_to_fit(|ordinal| dict::hash(&id[*ordinal as usize].0));
+        if let Some(by_id) = by_id.get_mut() {
+            by_id.shrink_to_fit(hasher(id));
+        }
     }
 }
 
@@ -327,11 +343,36 @@ impl SpanColumns {
     }
 
     /// The rows of a trace, latest first.
+    #[inline]
     pub fn rows_of(&self, trace: u32) -> impl Iterator<Item = u32> + '_ {
-        let next = |row: u32| (row != NO_ROW).then_some(row);
-        std::iter::successors(next(self.traces.last_row[trace as usize]), move |row| {
-            next(self.previous[*row as usize])
-        })
+        let (traces, at) = (&self.traces, trace as usize);
+        let before = |row: &u32| {
+            let previous = self.previous.get(*row as usize).copied();
+            previous.or_else(|| row.checked_sub(1))
+        };
+        std::iter::successors(Some(traces.last_row[at]), before).take(traces.spans[at] as usize)
+    }
+
+    /// Begins the next row, as the last one of a trace.
+    #[inline]
+    pub(crate) fn push_row(&mut self, trace: u32) {
+        let row = u32::try_from(self.len()).expect("rows are u32 by construction");
+        if self.previous.is_empty() && row > 0 {
+            self.link_rows();
+        }
+        let at = trace as usize;
+        let before = std::mem::replace(&mut self.traces.last_row[at], row);
+        self.previous.push(before);
+        self.trace.push(trace);
+        self.traces.spans[at] += 1;
+    }
+
+    /// Fills in `previous` of contiguous rows.
+    #[cold]
+    fn link_rows(&mut self) {
+        let pairs = (0..).zip(self.trace.windows(2));
+        let later = pairs.map(|(row, pair)| if pair[0] == pair[1] { row } else { NO_ROW });
+        self.previous = std::iter::once(NO_ROW).chain(later).collect();
     }
 
     /// The end as it was sent, in nanoseconds since the Unix epoch; it may be before the start.

@@ -209,8 +209,7 @@ impl Decoder {
             }
         }
         if !schema_url.is_empty() {
-            let text = self.texts.whole(schema_url);
-            let code = table.schema_urls.intern(text.as_bytes());
+            let code = self.texts.code(&mut table.schema_urls, schema_url);
             table.schema_url.push(row, code);
         }
         let service = match table.attrs.get(row, "service.name") {
@@ -246,16 +245,12 @@ impl Decoder {
                 _ => {}
             }
         }
-        table
-            .name
-            .push(table.names.intern(self.texts.whole(name).as_bytes()));
+        table.name.push(self.texts.code(&mut table.names, name));
         table
             .version
-            .push(table.versions.intern(self.texts.whole(version).as_bytes()));
+            .push(self.texts.code(&mut table.versions, version));
         if !schema_url.is_empty() {
-            let code = table
-                .schema_urls
-                .intern(self.texts.whole(schema_url).as_bytes());
+            let code = self.texts.code(&mut table.schema_urls, schema_url);
             table.schema_url.push(row, code);
         }
         Ok(row)
@@ -318,12 +313,8 @@ impl Decoder {
         let duration = duration.min(i64::MAX.cast_unsigned());
         let end = head.start + duration;
         let trace = columns.traces.find_or_insert(trace_id);
-        let at = trace as usize;
-        let traces = &mut columns.traces;
-        columns.trace.push(trace);
-        columns.previous.push(traces.last_row[at]);
-        traces.last_row[at] = row;
-        traces.spans[at] += 1;
+        columns.push_row(trace);
+        let (traces, at) = (&mut columns.traces, trace as usize);
         traces.start[at] = traces.start[at].min(head.start);
         traces.end[at] = traces.end[at].max(end);
         traces.bytes[at] += bytes as u64;
@@ -341,21 +332,16 @@ impl Decoder {
             columns.ends_before.push(row, before);
             self.texts.counts.reversed_spans += usize::from(head.end < head.start);
         }
-        columns
-            .name
-            .push(columns.names.intern(self.texts.whole(head.name).as_bytes()));
+        let name = self.texts.code(&mut columns.names, head.name);
+        columns.name.push(name);
         columns.kind.push(head.kind);
         columns.status.push(head.status);
         if !head.message.is_empty() {
-            let code = columns
-                .messages
-                .intern(self.texts.whole(head.message).as_bytes());
+            let code = self.texts.code(&mut columns.messages, head.message);
             columns.status_message.push(row, code);
         }
         if !head.trace_state.is_empty() {
-            let code = columns
-                .trace_states
-                .intern(self.texts.whole(head.trace_state).as_bytes());
+            let code = self.texts.code(&mut columns.trace_states, head.trace_state);
             columns.trace_state.push(row, code);
         }
         columns.resource.push(resource);
@@ -391,9 +377,7 @@ impl Decoder {
         }
         events.span.push(span);
         events.time.push(time);
-        events
-            .name
-            .push(events.names.intern(self.texts.whole(name).as_bytes()));
+        events.name.push(self.texts.code(&mut events.names, name));
         Ok(())
     }
 
@@ -425,9 +409,7 @@ impl Decoder {
         links.trace_id.push(TraceId(padded(trace_id)));
         links.span_id.push(SpanId(padded(span_id)));
         if !trace_state.is_empty() {
-            let code = links
-                .trace_states
-                .intern(self.texts.whole(trace_state).as_bytes());
+            let code = self.texts.code(&mut links.trace_states, trace_state);
             links.trace_state.push(row, code);
         }
         Ok(())

@@ -21,8 +21,13 @@ pub struct Dict {
     table: OnceLock<HashTable<u32>>,
 }
 
-/// Bytes of a hash table for each entry, at least.
-const TABLE: usize = 6;
+/// What a table of so many entries takes. One that is not there may come.
+pub(crate) fn table_bytes(table: &OnceLock<HashTable<u32>>, entries: usize) -> usize {
+    /// For each entry, at least.
+    const BYTES: usize = 6;
+    let table = table.get();
+    table.map_or(BYTES * entries, HashTable::allocation_size)
+}
 
 /// Unknown outside of this process: who could tell where texts and ids go in a table would send them all to
 /// one place, and every look-up would pass them all. No answer depends on it.
@@ -148,11 +153,7 @@ impl Dict {
 impl Held for Dict {
     fn held(&self) -> usize {
         let Self { bytes, ends, table } = self;
-        // One that is not there may come.
-        let table = table
-            .get()
-            .map_or(TABLE * ends.len(), HashTable::allocation_size);
-        bytes.held() + ends.held() + table
+        bytes.held() + ends.held() + table_bytes(table, ends.len())
     }
 
     fn trim(&mut self) {

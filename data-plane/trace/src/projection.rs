@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 /// One column of [`crate::SpanColumns`], by name.
 ///
-/// Always present without asking: `traces`, `trace`, `previous`, the resource table and the scope table.
+/// Always present without asking: `traces`, `trace`, the resource table and the scope table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Column {
     SpanId,

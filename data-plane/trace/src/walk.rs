@@ -2,7 +2,7 @@
 //!
 //! Nothing is allocated. A walk ends where the bytes are malformed; what was [scanned](crate::scan) is not.
 
-use crate::wire::{Field, Fields, Malformed, header};
+use crate::wire::{Field, Fields, Malformed, header, plain_pair};
 
 /// The encoded `ResourceSpans` of a request.
 pub fn batches(request: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -156,15 +156,7 @@ fn repeated(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
 #[must_use]
 #[inline]
 pub fn pair(message: &[u8]) -> (&[u8], &[u8]) {
-    // Nearly all are a key and then a value, each with a length of one byte.
-    if let [0x0a, length @ 0..0x80, rest @ ..] = message
-        && let Some((key, [0x12, length @ 0..0x80, value @ ..])) =
-            rest.split_at_checked((*length).into())
-        && value.len() == usize::from(*length)
-    {
-        return (key, value);
-    }
-    any_pair(message)
+    plain_pair(message).unwrap_or_else(|| any_pair(message))
 }
 
 #[cold]

@@ -194,6 +194,29 @@ pub(crate) fn header(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     Ok((head, url))
 }
 
+/// The key and the encoded value of a `KeyValue` that is as nearly all are: the one and then the other, each with a length of one byte.
+#[inline]
+pub(crate) fn plain_pair(message: &[u8]) -> Option<(&[u8], &[u8])> {
+    let [0x0a, length @ 0..0x80, rest @ ..] = message else {
+        return None;
+    };
+    match rest.split_at_checked((*length).into())? {
+        (key, [0x12, length @ 0..0x80, value @ ..]) if value.len() == usize::from(*length) => {
+            Some((key, value))
+        }
+        _ => None,
+    }
+}
+
+/// Likewise of an `AnyValue`: a short text, and nothing else.
+#[inline]
+pub(crate) fn plain_text(value: &[u8]) -> Option<&[u8]> {
+    match value {
+        [0x0a, length @ 0..0x80, text @ ..] if text.len() == usize::from(*length) => Some(text),
+        _ => None,
+    }
+}
+
 /// Appends a length-delimited field.
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     put_head(out, field, bytes.len());

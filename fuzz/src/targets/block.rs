@@ -109,6 +109,9 @@ fn everything(opened: &Opened, data: &Fetched) -> Result<usize, Error> {
             opened.values(scope, &key.name)?;
         }
     }
+    if opened.traces() > 0 {
+        opened.summary(0)?;
+    }
     if opened.aggregates_size() > 0 {
         let aggregates = opened.aggregates()?;
         std::hint::black_box((aggregates.counts(), aggregates.examples(opened.trace_ids())));

@@ -756,7 +756,7 @@ pub struct Segment {
     /// The block that it is being written to, 16 bytes; empty while it takes spans.
     #[prost(bytes = "vec", tag = "3")]
     pub block: ::prost::alloc::vec::Vec<u8>,
-    /// The numbers of its traces, as in the filter of a block's meta, ascending.
+    /// The numbers of its traces, as in the filter of a block's meta, in any order.
     #[prost(fixed64, repeated, tag = "4")]
     pub traces: ::prost::alloc::vec::Vec<u64>,
     /// Instead of those, where one trace is wanted.

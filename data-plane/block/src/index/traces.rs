@@ -4,6 +4,7 @@
 
 use hashbrown::HashTable;
 use takt_model::TraceId;
+use takt_trace::columns::by_id;
 use takt_trace::{Dict, NO_ROW, SpanColumns, Status, TraceSummary, dict};
 
 use super::tables::{put_dict, take_dict};
@@ -20,6 +21,15 @@ pub(crate) struct Traces {
     /// The root's place within its trace, or [`NO_ROW`].
     pub(crate) root: Vec<u32>,
     pub(crate) bytes: Vec<u64>,
+    by_id: HashTable<u32>,
+    /// Where the [`Heads`] begin in the section.
+    heads_at: usize,
+}
+
+/// What only results of searches need. It is the larger half of the section, and read when one does.
+#[derive(Debug)]
+pub(crate) struct Heads {
+    /// Counted from the start of the trace.
     root_start: Vec<u64>,
     root_service: Vec<u32>,
     root_name: Vec<u32>,
@@ -29,7 +39,6 @@ pub(crate) struct Traces {
     counts_at: Vec<u32>,
     /// (service, spans, errors).
     counts: Vec<(u32, u32, u32)>,
-    by_id: HashTable<u32>,
 }
 
 /// `columns` are clustered, so that trace `t` has the rows after those of trace `t - 1`.
@@ -132,10 +141,11 @@ fn put_counts(out: &mut Out, columns: &SpanColumns, firsts: &[u32]) {
 }
 
 impl Traces {
-    pub(crate) fn take(bytes: &[u8]) -> Result<Self, Error> {
-        let mut input = In::new("traces", bytes);
+    pub(crate) fn take(section: &[u8]) -> Result<Self, Error> {
+        let mut input = In::new("traces", section);
         let count = input.count(16)?;
-        let id = input.many(count, |input| input.array().map(TraceId))?;
+        let (ids, _) = input.raw(16 * count)?.as_chunks();
+        let id: Vec<TraceId> = ids.iter().copied().map(TraceId).collect();
         let first = sums(&mut input, count)?;
         let mut start = Vec::with_capacity(count);
         let mut before = 0_u64;
@@ -148,60 +158,60 @@ impl Traces {
             end.push(start.wrapping_add(input.number()?));
         }
         let root = take_roots(&mut input, &first)?;
-        let bytes = input.many(count, In::number)?;
-        let mut this = Self {
+        Ok(Self {
+            bytes: input.many(count, In::number)?,
+            heads_at: section.len() - input.left(),
             by_id: by_id(&id),
             id,
             first,
             start,
             end,
             root,
-            bytes,
-            root_start: Vec::with_capacity(count),
-            root_service: Vec::with_capacity(count),
-            root_name: Vec::with_capacity(count),
-            names: Dict::default(),
-            services: Dict::default(),
-            counts_at: Vec::new(),
-            counts: Vec::new(),
-        };
-        this.take_summaries(&mut input)?;
-        input.end()?;
-        Ok(this)
+        })
     }
 
-    fn take_summaries(&mut self, input: &mut In<'_>) -> Result<(), Error> {
+    /// The rest of the section of which these were taken.
+    pub(crate) fn heads(&self, section: &[u8]) -> Result<Heads, Error> {
+        let mut input = In::new("traces", section);
+        input.raw(self.heads_at)?;
         let roots = self.root.iter().filter(|root| **root != NO_ROW).count();
-        self.names = take_dict(input)?;
-        let names = input.codes(roots, self.names.len())?;
-        self.services = take_dict(input)?;
-        let services = input.codes(roots, self.services.len())?;
-        let mut each = names.into_iter().zip(services);
-        for (root, start) in self.root.iter().zip(&self.start) {
-            let (name, service, start) = match *root {
-                NO_ROW => (0, 0, 0),
-                _ => {
-                    let (name, service) = each.next().unwrap_or_default();
-                    (name, service, start.wrapping_add(input.number()?))
-                }
-            };
-            self.root_name.push(name);
-            self.root_service.push(service);
-            self.root_start.push(start);
-        }
-        self.counts_at = sums(input, self.id.len())?;
-        let total = self.counts_at.last().copied().unwrap_or(0) as usize;
-        self.counts = input.many(total, |input| match input.number32()? {
-            service if (service as usize) < self.services.len() => Ok((service, 0, 0)),
+        let names = take_dict(&mut input)?;
+        let root_name = self.spread(input.codes(roots, names.len())?);
+        let services = take_dict(&mut input)?;
+        let root_service = self.spread(input.codes(roots, services.len())?);
+        let root_start = self.spread(input.many(roots, In::number)?);
+        let counts_at = sums(&mut input, self.id.len())?;
+        let total = counts_at.last().copied().unwrap_or(0) as usize;
+        let mut counts = input.many(total, |input| match input.number32()? {
+            service if (service as usize) < services.len() => Ok((service, 0, 0)),
             _ => Err(input.damaged("a code is out of range")),
         })?;
-        for (_, spans, _) in &mut self.counts {
+        for (_, spans, _) in &mut counts {
             *spans = input.number32()?;
         }
-        for (_, _, errors) in &mut self.counts {
+        for (_, _, errors) in &mut counts {
             *errors = input.number32()?;
         }
-        Ok(())
+        input.end()?;
+        Ok(Heads {
+            root_start,
+            root_service,
+            root_name,
+            names,
+            services,
+            counts_at,
+            counts,
+        })
+    }
+
+    /// What the traces with a root have, by the numbers of all.
+    fn spread<T: Default>(&self, of_roots: Vec<T>) -> Vec<T> {
+        let mut of_roots = of_roots.into_iter();
+        let each = self.root.iter().map(|root| match *root {
+            NO_ROW => T::default(),
+            _ => of_roots.next().unwrap_or_default(),
+        });
+        each.collect()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -218,35 +228,33 @@ impl Traces {
             .copied()
     }
 
-    pub(crate) fn summary(&self, trace: u32) -> TraceSummary {
+    pub(crate) fn summary(&self, heads: &Heads, trace: u32) -> TraceSummary {
         let at = trace as usize;
         let known = self.root[at] != NO_ROW;
         let text = |dict: &Dict, code: u32| match known {
             true => dict.text(code).to_owned(),
             false => String::new(),
         };
-        let counts = self.counts_at[at] as usize..self.counts_at[at + 1] as usize;
-        let mut services: Vec<(String, u32, u32)> = self.counts[counts]
+        let counts = heads.counts_at[at] as usize..heads.counts_at[at + 1] as usize;
+        let mut services: Vec<(String, u32, u32)> = heads.counts[counts]
             .iter()
-            .map(|(code, spans, errors)| (self.services.text(*code).to_owned(), *spans, *errors))
+            .map(|(code, spans, errors)| (heads.services.text(*code).to_owned(), *spans, *errors))
             .collect();
         services.sort_unstable();
         TraceSummary {
             id: self.id[at],
             start: self.start[at],
             end: self.end[at],
-            root_service: text(&self.services, self.root_service[at]),
-            root_name: text(&self.names, self.root_name[at]),
-            root_start: known.then(|| self.root_start[at]),
+            root_service: text(&heads.services, heads.root_service[at]),
+            root_name: text(&heads.names, heads.root_name[at]),
+            root_start: known.then(|| self.start[at].wrapping_add(heads.root_start[at])),
             services,
         }
     }
 
-    pub(crate) fn memory(&self) -> usize {
-        self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 8 + 4 + 4 + 4 + 5)
-            + 12 * self.counts.len()
-            + self.names.memory()
-            + self.services.memory()
+    /// With the heads, in a section of so many bytes: a number takes a byte at least there, and four here.
+    pub(crate) fn memory(&self, section: usize) -> usize {
+        self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5) + 4 * section.saturating_sub(self.heads_at)
     }
 }
 
@@ -266,22 +274,12 @@ fn sums(input: &mut In<'_>, count: usize) -> Result<Vec<u32>, Error> {
 }
 
 fn take_roots(input: &mut In<'_>, first: &[u32]) -> Result<Vec<u32>, Error> {
-    first
-        .windows(2)
-        .map(|rows| match input.number32()? {
-            0 => Ok(NO_ROW),
-            root if root <= rows[1] - rows[0] => Ok(root - 1),
+    let mut spans = first.windows(2).map(|rows| rows[1] - rows[0]);
+    input.many(spans.len(), |input| {
+        match (input.number32()?, spans.next()) {
+            (0, _) => Ok(NO_ROW),
+            (root, Some(spans)) if root <= spans => Ok(root - 1),
             _ => Err(input.damaged("a root is outside its trace")),
-        })
-        .collect()
-}
-
-fn by_id(ids: &[TraceId]) -> HashTable<u32> {
-    let mut table = HashTable::with_capacity(ids.len());
-    for (trace, id) in (0_u32..).zip(ids) {
-        table.insert_unique(dict::hash(&id.0), trace, |trace| {
-            dict::hash(&ids[*trace as usize].0)
-        });
-    }
-    table
+        }
+    })
 }

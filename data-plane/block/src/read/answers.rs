@@ -1,5 +1,6 @@
-//! What the index answers alone: keys, their values, and which row groups cannot have one.
+//! What the index answers alone: keys, their values, which row groups cannot have one, and the heads of traces.
 
+use takt_trace::TraceSummary;
 use takt_trace::aggregates::Aggregates;
 use zstd::bulk::Decompressor;
 
@@ -56,6 +57,30 @@ impl Opened {
             .sealed
             .unpack(Section::Aggregates, &mut Decompressor::default())?;
         aggregates::take(&bytes, self.traces(), self.traces.rows().into())
+    }
+
+    /// What a search result shows of a trace. The first call reads that of all traces; see [`has_heads`](Self::has_heads).
+    ///
+    /// # Errors
+    /// When the index is damaged.
+    ///
+    /// # Panics
+    /// When the block has no such trace.
+    pub fn summary(&self, trace: u32) -> Result<TraceSummary, Error> {
+        if let Some(heads) = self.heads.get() {
+            return Ok(self.traces.summary(heads, trace));
+        }
+        let section = self
+            .sealed
+            .unpack(Section::Traces, &mut Decompressor::default())?;
+        let heads = self.traces.heads(&section)?;
+        Ok(self.traces.summary(self.heads.get_or_init(|| heads), trace))
+    }
+
+    /// Whether [`summary`](Self::summary) answers at once.
+    #[must_use]
+    pub fn has_heads(&self) -> bool {
+        self.heads.get().is_some()
     }
 
     fn all_values(&self) -> Result<&Values, Error> {

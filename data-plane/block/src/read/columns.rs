@@ -21,45 +21,33 @@ use crate::index::traces::Traces;
 use crate::layout::{Held, Layout, Leaf, What};
 use crate::{Error, text};
 
-/// What needs no column: the trace table, and the trace and previous row of each of so many rows.
+/// What needs no column: the trace table, and the trace of each of so many rows.
 pub(crate) fn skeleton(traces: &Traces, wanted: &[Range<u32>], rows: usize) -> SpanColumns {
-    let mut out = SpanColumns {
-        traces: TraceTable::with_capacity(wanted.iter().map(Range::len).sum()),
-        clustered: true,
-        ..SpanColumns::default()
-    };
-    out.trace.reserve_exact(rows);
-    out.previous.reserve_exact(rows);
-    let mut end = 0;
-    for at in wanted
-        .iter()
-        .flat_map(|it| it.start as usize..it.end as usize)
-    {
-        let first = end;
-        end += traces.first[at + 1] - traces.first[at];
-        let trace = enter(&mut out.traces, traces, at, first, end);
-        out.trace.resize(end as usize, trace);
-        if first < end {
-            out.previous.push(NO_ROW);
-            out.previous.extend(first..end - 1);
+    let mut table = TraceTable::with_capacity(wanted.iter().map(Range::len).sum());
+    let (mut trace, mut end) = (Vec::with_capacity(rows), 0);
+    for some in wanted.iter().map(|it| it.start as usize..it.end as usize) {
+        table.id.extend_from_slice(&traces.id[some.clone()]);
+        table.start.extend_from_slice(&traces.start[some.clone()]);
+        table.end.extend_from_slice(&traces.end[some.clone()]);
+        table.bytes.extend_from_slice(&traces.bytes[some.clone()]);
+        for at in some {
+            let (first, spans) = (end, traces.first[at + 1] - traces.first[at]);
+            end += spans;
+            let ordinal = u32::try_from(table.spans.len()).unwrap_or(NO_ROW);
+            trace.resize(end as usize, ordinal);
+            table.spans.push(spans);
+            table
+                .last_row
+                .push(if spans == 0 { NO_ROW } else { end - 1 });
+            table.root.push(first.saturating_add(traces.root[at]));
         }
     }
-    out
-}
-
-fn enter(table: &mut TraceTable, traces: &Traces, from: usize, first: u32, end: u32) -> u32 {
-    let trace = table.find_or_insert(traces.id[from]);
-    let at = trace as usize;
-    table.start[at] = traces.start[from];
-    table.end[at] = traces.end[from];
-    table.last_row[at] = if first == end { NO_ROW } else { end - 1 };
-    table.spans[at] = end - first;
-    table.root[at] = match traces.root[from] {
-        NO_ROW => NO_ROW,
-        root => first + root,
-    };
-    table.bytes[at] = traces.bytes[from];
-    trace
+    SpanColumns {
+        traces: table,
+        trace,
+        clustered: true,
+        ..SpanColumns::default()
+    }
 }
 
 /// Where a batch goes to.
@@ -98,7 +86,6 @@ impl Target<'_> {
             };
             self.leaf(leaf, array)?;
         }
-        split_durations(self.out);
         Ok(())
     }
 
@@ -273,8 +260,9 @@ fn child_rows(list: &ListArray) -> Vec<u32> {
 }
 
 /// Early blocks have 2^64 less the difference where a span ends before it starts.
-fn split_durations(out: &mut SpanColumns) {
-    if out.duration.iter().any(|nanos| nanos.cast_signed() < 0) {
+pub(super) fn split_durations(out: &mut SpanColumns) {
+    let bits = out.duration.iter().fold(0, |bits, nanos| bits | nanos);
+    if bits.cast_signed() < 0 {
         for (row, nanos) in (0..).zip(&mut out.duration) {
             if nanos.cast_signed() < 0 {
                 out.ends_before.push(row, nanos.wrapping_neg());

@@ -6,20 +6,23 @@ use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ParquetRecordBatchReaderBuilder, RowSelection, RowSelectionPolicy,
 };
+use parquet::basic::Encoding;
 use takt_model::SpanId;
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Sparse};
 
 use super::fetch::{Checked, Fetched};
-use super::unpack::Unpacker;
-use super::{Opened, columns};
-use crate::{Error, pages};
+use super::unpack::{Unpacker, content};
+use super::{Opened, columns, times};
+use crate::Error;
+use crate::index::catalogue::Scope;
+use crate::layout::{Held, Part, What};
 
 /// The parent of a span of which only [`Column::IsRoot`] was asked.
 const NO_ROOT: SpanId = SpanId([u8::MAX; 8]);
 
 impl Opened {
     /// Spans of a row group. Filled is what the projection names, and always: the traces, `trace`,
-    /// `previous`, and the tables of resources and scopes. `rows` must begin and end with a trace.
+    /// and the tables of resources and scopes. `rows` must begin and end with a trace.
     ///
     /// # Errors
     /// When bytes are missing or damaged, or `rows` cut a trace.
@@ -48,43 +51,48 @@ impl Opened {
         let by_row = self.has_parents_by_row(projection);
         let projection = &*self.widened(projection);
         let mut out = self.skeleton(group, projection, each)?;
-        let damaged = |leaf: usize, page: &pages::Page, why| Error::Page {
-            at: page.bytes.start,
-            column: self.layout.leaves[leaf].name.clone(),
-            group,
-            why,
-        };
-        let mut leaves = Vec::new();
-        let mut checked = Vec::new();
+        let (mut leaves, mut checked) = (Vec::new(), Vec::new());
         let mut unpacker = Unpacker::new();
         for (leaf, pages) in self.leaves(group, projection, each)? {
-            for (seal, page) in pages {
-                let content = bytes.get(&page.bytes)?;
-                if crc32fast::hash(&content) != seal.crc {
-                    return Err(damaged(
-                        leaf,
-                        &page,
-                        "the checksum of a page does not match",
-                    ));
-                }
-                let content = unpacker
-                    .unpack(content, self.packed[group][leaf])
-                    .ok_or_else(|| damaged(leaf, &page, "a page does not unpack"))?;
-                checked.push((page.bytes.start, content));
+            let (rows, own) = (out.len(), self.times(group, leaf));
+            let mut own = own.map(|part| (part.of_mut)(&mut out));
+            match &mut own {
+                Some(times) => times.reserve_exact(rows),
+                None => leaves.push(leaf),
             }
-            leaves.push(leaf);
+            for (seal, page) in pages {
+                let damaged = |why| Error::Page {
+                    at: page.bytes.start,
+                    column: self.layout.leaves[leaf].name.clone(),
+                    group,
+                    why,
+                };
+                let stored = bytes.get(&page.bytes)?;
+                if crc32fast::hash(&stored) != seal.crc {
+                    return Err(damaged("the checksum of a page does not match"));
+                }
+                let plain = unpacker.unpack(stored, self.packed[group][leaf]);
+                let plain = plain.ok_or_else(|| damaged("a page does not unpack"))?;
+                match &mut own {
+                    Some(own) => content(&plain)
+                        .filter(|_| !page.dictionary)
+                        .and_then(|content| times::take(content, &page.rows, each, own))
+                        .ok_or_else(|| damaged("a page has not a time for each row"))?,
+                    None => checked.push((page.bytes.start, plain)),
+                }
+            }
         }
-        if leaves.is_empty() {
-            return Ok(out);
+        if !leaves.is_empty() {
+            let batch = self.batch(group, &leaves, each, Checked::new(self.meta.size, checked))?;
+            let target = columns::Target {
+                out: &mut out,
+                group,
+                catalogue: &self.catalogue,
+                projection,
+            };
+            target.fill(&self.layout, &leaves, &batch)?;
         }
-        let batch = self.batch(group, &leaves, each, Checked::new(self.meta.size, checked))?;
-        let target = columns::Target {
-            out: &mut out,
-            group,
-            catalogue: &self.catalogue,
-            projection,
-        };
-        target.fill(&self.layout, &leaves, &batch)?;
+        columns::split_durations(&mut out);
         if by_row {
             for (row, parent) in out.parent.iter().enumerate() {
                 if *parent != NO_ROW {
@@ -93,6 +101,18 @@ impl Opened {
             }
         }
         Ok(out)
+    }
+
+    /// Where a column goes to, if it is one that [`times`] reads.
+    fn times(&self, group: usize, leaf: usize) -> Option<&'static Part<Vec<u64>>> {
+        let What::Fixed(Scope::Span, fixed) = self.layout.leaves[leaf].what else {
+            return None;
+        };
+        let mut encodings = self.parquet().row_group(group).column(leaf).encodings();
+        match &fixed.held {
+            Held::U64(part) if encodings.any(|it| it == Encoding::BYTE_STREAM_SPLIT) => Some(part),
+            _ => None,
+        }
     }
 
     /// What the index knows of the rows.

@@ -23,11 +23,18 @@ impl Opened {
         rows: Option<Range<u32>>,
     ) -> Result<Vec<Range<u64>>, Error> {
         let (rows, _) = self.window(group, rows)?;
-        let leaves = self.leaves(
-            group,
-            &self.widened(projection),
-            std::slice::from_ref(&rows),
-        )?;
+        self.ranges_each(group, projection, std::slice::from_ref(&rows))
+    }
+
+    /// The same for [`Opened::decode_each`].
+    pub(crate) fn ranges_each(
+        &self,
+        group: usize,
+        projection: &Projection,
+        each: &[Range<u32>],
+    ) -> Result<Vec<Range<u64>>, Error> {
+        self.groups.get(group).ok_or(Error::NoGroup(group))?;
+        let leaves = self.leaves(group, &self.widened(projection), each)?;
         let pages = leaves.into_iter().flat_map(|(_, pages)| pages);
         Ok(pages::joined(pages.map(|(_, page)| page.bytes).collect()))
     }

@@ -57,7 +57,7 @@ pub fn accumulate(
         rows,
         weights: plan.weighs().then(|| Weights::new(columns)),
     };
-    let mut examples = Examples::new(plan);
+    let mut examples = Examples::new(&run)?;
     run.fill(&mut |batch| examples.offer(batch, &run), &mut partial)?;
     examples.enter(&run, &mut partial)?;
     if plan.sample().is_some() || plan.weighs() {

@@ -15,78 +15,103 @@ use super::accumulate::Run;
 use super::batch::Batch;
 use super::codes::shown;
 use super::measure::number;
+use super::measured;
 use super::partial::{Candidate, Partial, order_of_keys, order_of_values};
 use super::told::TRACE_ID;
-use super::{MetricsPlan, measured};
 use crate::Stopped;
 use crate::value::Val;
+
+/// For each example, so many traces are looked at beforehand.
+const SPARE: u64 = 6;
+/// So many rows are passed over at once where all are in steps that are settled.
+const AT_ONCE: usize = 32;
 
 /// The examples among the spans that were offered.
 pub(super) struct Examples {
     /// None if no examples are wanted.
     slots: Vec<Slot>,
     steps: u32,
+    /// Steps whose examples are known.
+    settled: Range<u32>,
 }
 
 impl Examples {
-    pub(super) fn new(plan: &MetricsPlan) -> Self {
-        let (count, most) = plan.slots();
-        Self {
+    /// Looks at the traces with the lowest ranks. A slot that they fill is settled: no other trace has a chance there.
+    pub(super) fn new(run: &Run<'_>) -> Result<Self, Stopped> {
+        let ((count, most), clock) = (run.plan.slots(), run.plan.interval.clock());
+        let mut this = Self {
             slots: vec![Slot::new(most); if most == 0 { 0 } else { count }],
-            steps: plan.interval.clock().steps(),
+            steps: clock.steps(),
+            settled: 0..0,
+        };
+        let (columns, guard) = (run.search.columns, &run.search.guard);
+        let (wanted, traces) = (SPARE * (count * most) as u64, columns.traces.len() as u64);
+        // Otherwise the rows that match are looked at as soon.
+        if wanted == 0 || wanted > traces / 2 || (run.rows.count() as u64) < traces {
+            return Ok(this);
         }
+        let (highest, mut lowest) = (u64::MAX / traces * wanted, Vec::new());
+        guard.each((0..).zip(&columns.traces.id), |(trace, id)| {
+            let rank = aggregates::rank(*id);
+            lowest.extend((rank <= highest).then_some((rank, trace)));
+        })?;
+        guard.hold_many::<(u64, u32)>(lowest.capacity())?;
+        lowest.sort_unstable();
+        for (rank, trace) in lowest {
+            guard.each(
+                columns.rows_of(trace).filter(|row| run.rows.has(*row)),
+                |row| {
+                    let step = clock.step(columns.start[row as usize]);
+                    if step < this.steps {
+                        let slot = &mut this.slots[slot(step, this.steps, count) as usize];
+                        slot.offer(rank, trace, row, run);
+                    }
+                },
+            )?;
+        }
+        this.settled = this.longest_filled();
+        Ok(this)
     }
 
-    /// Soon only few traces have a chance in any slot that a batch touches, and only their rows are looked at.
-    pub(super) fn offer(&mut self, batch: &Batch, run: &Run<'_>) {
-        let (Some(first), Some(last), 1..) =
-            (batch.rows.first(), batch.rows.last(), self.slots.len())
-        else {
-            return;
-        };
-        let columns = run.search.columns;
-        let traces = columns.trace[*first as usize]..=columns.trace[*last as usize];
-        if !columns.clustered || traces.clone().count() > batch.rows.len() {
-            return self.offer_rows(batch, 0..batch.rows.len(), run);
+    /// The longest stretch of steps whose slots are full.
+    fn longest_filled(&self) -> Range<u32> {
+        let is_full = |slot: &Slot| slot.chosen.len() == slot.most;
+        let (mut longest, mut at) = (0..0, 0);
+        for slots in self
+            .slots
+            .chunk_by(|one, next| is_full(one) == is_full(next))
+        {
+            if is_full(&slots[0]) && slots.len() > longest.len() {
+                longest = at..at + slots.len();
+            }
+            at += slots.len();
         }
-        let highest = self.highest(&batch.steps);
-        for trace in traces {
-            let at = trace as usize;
-            if aggregates::rank(columns.traces.id[at]) <= highest {
-                let end = columns.traces.last_row[at].wrapping_add(1);
-                let place = |row: u32| batch.rows.partition_point(|known| *known < row);
-                self.offer_rows(
-                    batch,
-                    place(end - columns.traces.spans[at])..place(end),
-                    run,
-                );
+        let first_step = |slot: usize| {
+            let step = (slot as u64 * u64::from(self.steps)).div_ceil(self.slots.len() as u64);
+            u32::try_from(step).expect("not more than there are")
+        };
+        first_step(longest.start)..first_step(longest.end)
+    }
+
+    pub(super) fn offer(&mut self, batch: &Batch, run: &Run<'_>) {
+        if self.slots.is_empty() {
+            return;
+        }
+        let (first, length) = (self.settled.start, self.settled.end - self.settled.start);
+        let is_open = |step: &u32| step.wrapping_sub(first) >= length;
+        for (rows, steps) in batch.rows.chunks(AT_ONCE).zip(batch.steps.chunks(AT_ONCE)) {
+            // Without a branch, so that several are compared at once.
+            if steps.iter().fold(false, |any, step| any | is_open(step)) {
+                self.offer_rows(rows, steps, run);
             }
         }
     }
 
-    /// No rank above this has a chance in any of some steps.
-    fn highest(&self, steps: &[u32]) -> u64 {
-        // Signed, of which every processor compares several at once.
-        let steps = steps.iter().map(|step| step.cast_signed());
-        let (first, last) = steps.fold((i32::MAX, 0), |(first, last), step| {
-            (first.min(step), last.max(step))
-        });
-        let slot = |step: i32| {
-            slot(
-                step.cast_unsigned().min(self.steps - 1),
-                self.steps,
-                self.slots.len(),
-            ) as usize
-        };
-        let slots = self.slots[slot(first)..=slot(last)].iter();
-        slots.map(|slot| slot.highest).max().unwrap_or(u64::MAX)
-    }
-
-    fn offer_rows(&mut self, batch: &Batch, places: Range<usize>, run: &Run<'_>) {
+    fn offer_rows(&mut self, rows: &[u32], steps: &[u32], run: &Run<'_>) {
         let columns = run.search.columns;
         let (mut trace, mut rank, mut step, mut at) = (u32::MAX, 0, u32::MAX, 0);
-        for (row, its_step) in batch.rows[places.clone()].iter().zip(&batch.steps[places]) {
-            if *its_step >= self.steps {
+        for (row, its_step) in rows.iter().zip(steps) {
+            if *its_step >= self.steps || self.settled.contains(its_step) {
                 continue;
             }
             if columns.trace[*row as usize] != trace {
@@ -97,9 +122,7 @@ impl Examples {
                 step = *its_step;
                 at = slot(step, self.steps, self.slots.len()) as usize;
             }
-            if rank <= self.slots[at].highest {
-                self.slots[at].offer(rank, trace, *row, run);
-            }
+            self.slots[at].offer(rank, trace, *row, run);
         }
     }
 
@@ -191,7 +214,14 @@ impl Slot {
         }
     }
 
+    #[inline]
     fn offer(&mut self, rank: u64, trace: u32, row: u32, run: &Run<'_>) {
+        if rank <= self.highest {
+            self.consider(rank, trace, row, run);
+        }
+    }
+
+    fn consider(&mut self, rank: u64, trace: u32, row: u32, run: &Run<'_>) {
         let Some(value) = value(run, row) else {
             return;
         };

@@ -84,11 +84,25 @@ pub struct Candidate {
 impl Partial {
     /// Adds what other spans contribute.
     pub fn merge(&mut self, other: Self) {
+        self.append(other);
+        self.settle();
+    }
+
+    /// Puts cells in order again, each place once.
+    pub fn settle(&mut self) {
+        self.groups
+            .iter_mut()
+            .for_each(|group| group.cells.settle());
+    }
+
+    /// As [`merge`](Self::merge), but that cells must not be looked at until it is [settled](Self::settle). Merging many one by one
+    /// would copy the first as often as there are others; this takes time by what is added.
+    pub fn append(&mut self, other: Self) {
         self.groups = merged(
             std::mem::take(&mut self.groups),
             other.groups,
             |a, b| order_of_keys(&a.key, &b.key),
-            |a, b| a.cells.merge(b.cells),
+            |a, b| a.cells.append(b.cells),
         );
         self.groups_cut |= other.groups_cut;
         self.bounds = self.bounds.or(other.bounds);
@@ -104,9 +118,9 @@ impl Partial {
             let mut seen = (None::<Value>, 0);
             let before = self.groups.len();
             self.groups.retain(|group| {
-                let head = group.key.first().cloned().flatten();
-                if order_of_values(seen.0.as_ref(), head.as_ref()).is_ne() {
-                    seen = (head, 0);
+                let head = group.key.first().and_then(Option::as_ref);
+                if order_of_values(seen.0.as_ref(), head).is_ne() {
+                    seen = (head.cloned(), 0);
                 }
                 seen.1 += 1;
                 seen.1 <= most
@@ -155,20 +169,45 @@ impl Candidate {
 
 impl Cells {
     pub(super) fn is_empty(&self) -> bool {
+        self.size().0 == 0
+    }
+
+    /// How many there are, and for how many there is room.
+    fn size(&self) -> (usize, usize) {
         match self {
-            Self::Counts(cells) | Self::Least(cells) | Self::Greatest(cells) => cells.is_empty(),
-            Self::Means(cells) => cells.is_empty(),
+            Self::Counts(cells) | Self::Least(cells) | Self::Greatest(cells) => {
+                (cells.len(), cells.capacity())
+            }
+            Self::Means(cells) => (cells.len(), cells.capacity()),
         }
     }
 
     pub(super) fn merge(&mut self, other: Self) {
+        self.append(other);
+        self.settle();
+    }
+
+    fn settle(&mut self) {
+        match self {
+            Self::Counts(cells) => settle(cells, |a, b| *a += b),
+            Self::Least(cells) => settle(cells, |a, b| *a = a.min(b)),
+            Self::Greatest(cells) => settle(cells, |a, b| *a = a.max(b)),
+            Self::Means(cells) => settle(cells, Mean::add),
+        }
+    }
+
+    /// The same places may come again and again, so they are made one before there is more room for them.
+    fn append(&mut self, other: Self) {
+        let ((length, room), (more, _)) = (self.size(), other.size());
+        let is_full = length + more > room;
+        if is_full {
+            self.settle();
+        }
         match (self, other) {
-            (Self::Counts(mine), Self::Counts(theirs)) => add(mine, theirs, |a, b| *a += b),
-            (Self::Least(mine), Self::Least(theirs)) => add(mine, theirs, |a, b| *a = a.min(b)),
-            (Self::Greatest(mine), Self::Greatest(theirs)) => {
-                add(mine, theirs, |a, b| *a = a.max(b));
-            }
-            (Self::Means(mine), Self::Means(theirs)) => add(mine, theirs, |a, b| a.add(b)),
+            (Self::Counts(mine), Self::Counts(theirs))
+            | (Self::Least(mine), Self::Least(theirs))
+            | (Self::Greatest(mine), Self::Greatest(theirs)) => extend(mine, &theirs, is_full),
+            (Self::Means(mine), Self::Means(theirs)) => extend(mine, &theirs, is_full),
             (mine, theirs) => debug_assert!(
                 std::mem::discriminant(mine) == std::mem::discriminant(&theirs),
                 "partials of one plan have the same kind of cells"
@@ -184,17 +223,23 @@ impl Mean {
     }
 }
 
-fn add<T: Copy>(
-    mine: &mut Vec<(u32, T)>,
-    theirs: Vec<(u32, T)>,
-    mut combine: impl FnMut(&mut T, T),
-) {
-    *mine = merged(
-        std::mem::take(mine),
-        theirs,
-        |a, b| a.0.cmp(&b.0),
-        |a, b| combine(&mut a.1, b.1),
-    );
+fn extend<T: Copy>(mine: &mut Vec<T>, theirs: &[T], is_full: bool) {
+    if is_full {
+        mine.reserve_exact(mine.len() / 2 + theirs.len());
+    }
+    mine.extend_from_slice(theirs);
+}
+
+/// The sort is stable: numbers of one place are combined in the order in which they came, whenever that is done.
+fn settle<T: Copy>(cells: &mut Vec<(u32, T)>, combine: impl Fn(&mut T, T)) {
+    cells.sort_by_key(|(place, _)| *place);
+    cells.dedup_by(|next, first| {
+        let is_same = next.0 == first.0;
+        if is_same {
+            combine(&mut first.1, next.1);
+        }
+        is_same
+    });
 }
 
 /// Two sorted lists as one, with equal elements combined.

@@ -100,8 +100,7 @@ fn numbers<K: Kernel>(
 ) -> Result<Vec<(u64, K::Number)>, Stopped> {
     let steps = run.plan.interval.clock().steps();
     // One step more, for rows outside of the interval: no row needs a branch.
-    let width = u64::from(K::WIDTH);
-    let stride = (u64::from(steps) + 1) * width;
+    let stride = (u64::from(steps) + 1) * u64::from(K::WIDTH);
     let mut tally = Tally::<K::Number>::new();
     let mut asked = 0;
     each_batch(run, |batch| {
@@ -121,24 +120,13 @@ fn numbers<K: Kernel>(
             run.search.guard.hold_for_now(bytes)?;
             asked = bytes;
         }
-        let place = |at: usize, step: u32, group: u32| {
-            u64::from(group) * stride + u64::from(step) * width + u64::from(K::place(batch, at))
-        };
-        let rows = batch
-            .steps
-            .iter()
-            .copied()
-            .zip(batch.groups.iter().copied())
-            .enumerate();
-        if let Some(array) = tally.reserve(places) {
-            for (at, (step, group)) in rows {
-                let place = usize::try_from(place(at, step, group)).expect("a few million places");
-                K::add(&mut array[place], batch, at);
-            }
-        } else {
-            for (at, (step, group)) in rows {
-                if step < steps && K::has(batch, at) {
-                    K::add(tally.place(place(at, step, group)), batch, at);
+        match tally.reserve(places) {
+            Some(array) => add_all::<K>(array, batch, stride),
+            None => {
+                for (at, place) in places_of::<K>(batch, stride) {
+                    if batch.steps[at] < steps && K::has(batch, at) {
+                        K::add(tally.place(place), batch, at);
+                    }
                 }
             }
         }
@@ -148,6 +136,24 @@ fn numbers<K: Kernel>(
     let twice = tally.len() * 2 * size_of::<(u64, K::Number)>();
     run.search.guard.hold_for_now(asked + twice)?;
     Ok(tally.used())
+}
+
+/// Where each row of a batch counts, if a group has so many places.
+fn places_of<K: Kernel>(batch: &Batch, stride: u64) -> impl Iterator<Item = (usize, u64)> {
+    let rows = batch.steps.iter().zip(&batch.groups).enumerate();
+    rows.map(move |(at, (step, group))| {
+        let within = u64::from(*step) * u64::from(K::WIDTH) + u64::from(K::place(batch, at));
+        (at, u64::from(*group) * stride + within)
+    })
+}
+
+/// On its own, so that it has the registers: as a part of its caller it was a third slower in some builds.
+#[inline(never)]
+fn add_all<K: Kernel>(array: &mut [K::Number], batch: &Batch, stride: u64) {
+    for (at, place) in places_of::<K>(batch, stride) {
+        let place = usize::try_from(place).expect("a few million places");
+        K::add(&mut array[place], batch, at);
+    }
 }
 
 /// Numbers by place as groups with their keys, sorted.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use takt_engine::{
-    Best, NEWEST_FIRST, Scope, SearchOptions, SearchPlan, TraceHit, matches_any, search,
+    Best, NEWEST_FIRST, Scope, SearchOptions, SearchPlan, TraceHit, best_traces, search,
 };
 use takt_model::TimeRange;
 use takt_reference::{Found, Value};
@@ -63,7 +63,14 @@ pub(crate) fn ask(
         return Err("the best are not the first of all".to_owned());
     }
     let least = restrict(&sources.clustered, &plan.predicate_columns());
-    let any = matches_any(&least, &plan, &scope).map_err(|stopped| stopped.to_string())?;
+    let chosen = best_traces(&least, &plan, &scope, &few).map_err(|stopped| stopped.to_string())?;
+    let chosen = chosen.iter().map(|it| least.traces.id[*it as usize]);
+    if !chosen.eq(run(&sources.clustered, &few)?.iter().map(|hit| hit.trace)) {
+        return Err("the columns that decide choose other traces".to_owned());
+    }
+    let all =
+        best_traces(&least, &plan, &scope, &options).map_err(|stopped| stopped.to_string())?;
+    let any = !all.is_empty();
     if ordered && any == expected.is_empty() || any && plan.never_matches() {
         return Err(format!("whether anything matches is said to be {any}"));
     }

@@ -11,7 +11,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Sta
 use prost::Message as _;
 use takt_engine::{
     NEWEST_FIRST, Scope, SearchOptions, SearchPlan, SpanHit, TagSearch, TraceHit, Value,
-    find_by_tags, matches_any, search, whole_traces,
+    best_traces, find_by_tags, search, whole_traces,
 };
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
@@ -123,7 +123,8 @@ fn hits(columns: &SpanColumns, query: &str, window: TimeRange) -> Vec<TraceHit> 
     };
     let scope = Scope::new(window, &|| true);
     let hits = search(columns, &plan, &scope, &options).unwrap();
-    assert_eq!(matches_any(columns, &plan, &scope), Ok(!hits.is_empty()));
+    let best = best_traces(columns, &plan, &scope, &options).unwrap();
+    assert_eq!(best.len(), hits.len());
     hits
 }
 

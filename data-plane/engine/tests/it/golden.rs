@@ -12,7 +12,7 @@ use prost::Message as _;
 use serde_json::{Map, Value as Json, json};
 use takt_engine::{
     Best, Bounds, NEWEST_FIRST, Scope as Evaluation, SearchOptions, SearchPlan, SetHit, Stopped,
-    TagScope, TraceHit, Value, matches_any, search, tag_names, tag_values,
+    TagScope, TraceHit, Value, best_traces, search, tag_names, tag_values,
 };
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
@@ -270,7 +270,20 @@ fn the_order_of_traces_is_that_which_was_asked_for() {
 fn a_search_stops_when_it_is_told_to() {
     let filter = parse("{ span.db.statement =~ `.*x.*` || .a + 1 = 2 }").unwrap();
     let plan = SearchPlan::new(&Pipeline::of(filter));
-    let any = |keep_going| matches_any(&COLUMNS, &plan, &Evaluation::new(WINDOW, keep_going));
+    let options = SearchOptions {
+        limit: 1,
+        spans_per_set: 0,
+        order: NEWEST_FIRST,
+        after: None,
+    };
+    let any = |keep_going| {
+        best_traces(
+            &COLUMNS,
+            &plan,
+            &Evaluation::new(WINDOW, keep_going),
+            &options,
+        )
+    };
     assert_eq!(any(&|| false), Err(Stopped::Cancelled));
     let asked = std::cell::Cell::new(0);
     let keep_going = || {

@@ -295,8 +295,12 @@ fn merged(mut partials: Vec<Partial>, rng: &mut Rng) -> Partial {
     while partials.len() > 1 {
         let one = partials.swap_remove(rng.below(partials.len()));
         let at = rng.below(partials.len());
-        partials[at].merge(one);
+        partials[at].append(one);
+        if rng.below(4) == 0 {
+            partials[at].settle();
+        }
     }
+    partials[0].settle();
     partials.pop().unwrap()
 }
 

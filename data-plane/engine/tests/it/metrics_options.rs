@@ -551,18 +551,29 @@ fn spans_that_were_asked_about_their_own_steps_contribute_the_same_to_any_interv
 }
 
 #[test]
-fn a_block_has_the_examples_of_the_spans_as_they_came() {
+fn many_traces_have_the_examples_that_they_have_a_few_at_a_time() {
     let stored = takt_trace::reorder::cluster(&SHOP);
+    let all: Vec<u32> = (0..).take(SHOP.traces.len()).collect();
+    let few: Vec<_> = all
+        .chunks(100)
+        .map(|it| takt_trace::reorder::select(&SHOP, it))
+        .collect();
     for text in [
         "{ } | rate()",
         "{ kind = client } | histogram_over_time(duration)",
+        "{ name =~ `.*/cart.*` || kind = consumer || kind = producer } | rate()",
         "{ status = error } | rate()",
     ] {
         let plan = plan(&query(text), OPTIONS);
-        let [live, stored] = [&*SHOP, &stored].map(|columns| partial(columns, &plan).exemplars);
-        assert!(
-            live.len() > 20 && format!("{live:?}") == format!("{stored:?}"),
-            "{text}"
-        );
+        let mut expected = plan.empty();
+        few.iter().for_each(|it| expected.merge(partial(it, &plan)));
+        assert!(expected.exemplars.len() > 20, "{text}");
+        for columns in [&*SHOP, &stored] {
+            let found = partial(columns, &plan).exemplars;
+            assert!(
+                format!("{found:?}") == format!("{:?}", expected.exemplars),
+                "{text}"
+            );
+        }
     }
 }

@@ -9,7 +9,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use takt_engine::{
-    Bitmap, NEWEST_FIRST, Refusal, Scope, SearchOptions, SearchPlan, Stopped, Value, matches_any,
+    Bitmap, NEWEST_FIRST, Refusal, Scope, SearchOptions, SearchPlan, Stopped, Value, best_traces,
     search,
 };
 use takt_model::TimeRange;
@@ -156,7 +156,8 @@ fn answer(columns: &SpanColumns, pipeline: &Pipeline) -> Vec<String> {
     let plan = SearchPlan::new(pipeline);
     let scope = Scope::new(TimeRange::ALL, &|| true);
     let hits = search(columns, &plan, &scope, &ALL).unwrap();
-    assert_eq!(matches_any(columns, &plan, &scope), Ok(!hits.is_empty()));
+    let best = best_traces(columns, &plan, &scope, &ALL).unwrap();
+    assert_eq!(best.len(), hits.len());
     let name = |id: [u8; 8]| {
         let row = columns.span_id.iter().position(|known| known.0 == id);
         columns.names.text(columns.name[row.unwrap()]).to_owned()

@@ -35,7 +35,6 @@ pub(crate) struct Remote {
     session: Arc<Session>,
     segment: u32,
     pub(super) block: Option<BlockId>,
-    /// Ascending.
     pub(crate) traces: Arc<[Number]>,
 }
 
@@ -164,13 +163,14 @@ impl Remote {
         }
     }
 
-    /// The spans of some of its traces, which are in order.
+    /// The spans of some of its traces.
     pub(crate) async fn fetch(
         &self,
         frontend: &Frontend,
-        traces: Vec<Number>,
+        mut traces: Vec<Number>,
         context: &QueryContext,
     ) -> Result<SpanColumns, Failure> {
+        traces.sort_unstable();
         match self
             .ask(Ask::Fetch(proto::TraceNumbers { traces }), context)
             .await?
@@ -186,11 +186,14 @@ impl Remote {
         mut traces: Vec<Number>,
         context: &QueryContext,
     ) -> Result<Vec<TraceSummary>, Failure> {
-        traces.retain(|trace| self.traces.binary_search(trace).is_ok());
-        if traces.is_empty() {
+        traces.sort_unstable();
+        if !self
+            .traces
+            .iter()
+            .any(|trace| traces.binary_search(trace).is_ok())
+        {
             return Ok(Vec::new());
         }
-        traces.sort_unstable();
         match self
             .ask(Ask::Summarize(proto::TraceNumbers { traces }), context)
             .await?

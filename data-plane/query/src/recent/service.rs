@@ -106,8 +106,6 @@ impl LiveService {
                 }
                 None => {
                     message.traces = numbers(&segment);
-                    message.traces.sort_unstable();
-                    message.traces.dedup();
                     kept.push((tenants[at].clone(), segment));
                 }
             }

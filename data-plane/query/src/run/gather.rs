@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{Meta, TraceFilter};
+use takt_block::{Meta, Rows, TraceFilter};
 use takt_model::{BlockId, TimeRange};
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
@@ -232,16 +232,19 @@ pub(crate) async fn stored(
         if each.len() <= ONE_BY_ONE {
             let each: Vec<_> = each
                 .into_iter()
-                .map(|rows| read(group, vec![rows]))
+                .map(|rows| read(group, Rows::Of(vec![rows])))
                 .collect();
             let each = try_join_all(each).await?;
             fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
         } else {
-            let columns = match frontend.store().at_hand(&opened, group, projection).await {
-                Some(columns) => columns,
-                None => read(group, opened.index().map_or_else(Vec::new, |_| each)).await?,
-            };
-            fragments.push(reorder::select(&columns, &ordinals(&columns, traces)));
+            let select = |all: Arc<SpanColumns>| reorder::select(&all, &ordinals(&all, traces));
+            fragments.push(
+                match frontend.store().at_hand(&opened, group, projection).await {
+                    Some(all) => select(all),
+                    None if opened.index().is_none() => select(read(group, Rows::All).await?),
+                    None => Arc::unwrap_or_clone(read(group, Rows::Of(each)).await?),
+                },
+            );
         }
     }
     Ok((fragments, groups))

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use takt_block::{Meta, Reader, TraceFilter};
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::{Meta, Reader, Rows, TraceFilter};
 use takt_engine::metrics::accumulate_aggregates;
 use takt_engine::{
     self as engine, Bitmap, MetricsPlan, NEWEST_FIRST, Partial, Scope, SearchOptions, TraceHit,
@@ -15,10 +16,10 @@ use takt_trace::{Projection, SpanColumns};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend};
 use crate::prune;
-use crate::question::{self, Question};
+use crate::question::Question;
 use crate::tags::Listed;
 use crate::trace_index::Number;
-use crate::work::{Lease, QueryContext};
+use crate::work::{Lease, QueryContext, in_order};
 
 /// Memory a group is expected to take, for each byte that is fetched: pages are compressed.
 pub(crate) const EXPANSION: usize = 6;
@@ -73,13 +74,20 @@ impl Found {
         }
     }
 
+    /// Makes what was [added](Self::add) ready to be looked at.
+    pub(crate) fn settle(&mut self) {
+        if let Self::Metrics(partials) = self {
+            partials.iter_mut().for_each(Partial::settle);
+        }
+    }
+
     /// Joins what another piece found.
     pub(crate) fn add(&mut self, other: Self) {
         match (self, other) {
             (Self::Search(mine), Self::Search(theirs)) => mine.extend(theirs),
             (Self::Metrics(mine), Self::Metrics(theirs)) => {
                 for (mine, theirs) in mine.iter_mut().zip(theirs) {
-                    mine.merge(theirs);
+                    mine.append(theirs);
                 }
             }
             (Self::List(mine), Self::List(theirs)) => mine.merge(theirs),
@@ -133,37 +141,34 @@ pub(crate) fn ask(
             Question::List(list) => Found::List(list.ask(columns, scope.keep_going)?),
         })
     })?;
-    if let (Some(parts), Question::Search(search)) = (skip, question)
-        && question.names_parts()
-    {
-        found.add(matching_parts(search, columns, &parts, context)?);
+    if let Found::Search(hits) = &mut found {
+        hits.extend(matching_parts(question, columns, skip.as_ref(), context)?);
     }
     Ok(found)
 }
 
-/// Whichever of `parts` match, wherever in time: the window is for the whole trace.
+/// Whichever of `parts` match, if the question names such, wherever in time: the window is for the whole trace.
 fn matching_parts(
-    search: &question::Search,
+    question: &Question,
     columns: &SpanColumns,
-    parts: &Bitmap,
+    parts: Option<&Bitmap>,
     context: &QueryContext,
-) -> Result<Found, Failure> {
+) -> Result<Vec<TraceHit>, Failure> {
+    let (Question::Search(search), Some(parts), true) = (question, parts, question.names_parts())
+    else {
+        return Ok(Vec::new());
+    };
     let mut others = Bitmap::all(columns.traces.len());
     others.subtract(parts);
     let all = SearchOptions {
         limit: usize::MAX,
-        spans_per_set: 1,
         after: None,
         ..search.options
     };
-    let hits = with_scope(TimeRange::ALL, Some(&others), context, |scope| {
-        engine::search(columns, &search.plan, scope, &all)
+    let traces = with_scope(TimeRange::ALL, Some(&others), context, |scope| {
+        engine::best_traces(columns, &search.plan, scope, &all)
     })?;
-    let name = |hit| TraceHit {
-        sets: Vec::new(),
-        ..hit
-    };
-    Ok(Found::Search(hits.into_iter().map(name).collect()))
+    Ok(engine::whole_traces(columns, &traces, all.limit, all.order))
 }
 
 /// Runs a piece of the engine and says why it stopped, if it did.
@@ -239,11 +244,17 @@ impl Job {
             move |opened: &Reader, group| job.may_hold_some(opened, group)
         };
         let cost = &mut done.cost;
-        for group in groups_that_may(frontend, &opened, groups, context, cost, may).await? {
-            done.cost.groups += 1;
-            job.ask_group(frontend, &opened, group, context, &mut done)
-                .await?;
+        let groups = groups_that_may(frontend, &opened, groups, context, cost, may).await?;
+        let ahead = context.read_ahead(groups.len().saturating_sub(1));
+        let each = groups
+            .iter()
+            .map(|group| job.ask_group(frontend, &opened, *group, context).boxed());
+        let mut each = in_order(each.collect(), 1 + ahead.len());
+        while let Some(of_group) = each.try_next().await? {
+            done.found.add(of_group.found);
+            done.cost += of_group.cost;
         }
+        done.found.settle();
         Ok(done)
     }
 
@@ -332,62 +343,97 @@ impl Job {
         opened: &Arc<Reader>,
         group: usize,
         context: &QueryContext,
-        done: &mut Done,
-    ) -> Result<(), Failure> {
-        let shows = self.question.columns(opened.index());
-        let mut held = context.lease();
-        if let Question::Search(search) = &*self.question {
-            let decides = search.plan.predicate_columns();
-            // Asking twice pays only where it may spare reading.
-            if decides != shows
-                && frontend
-                    .store()
-                    .at_hand(opened, group, &shows)
-                    .await
-                    .is_none()
-            {
-                let cost = &mut done.cost;
-                let columns =
-                    load(frontend, opened, group, &decides, context, &mut held, cost).await?;
-                let job = Arc::clone(self);
-                let any = frontend
-                    .workers()
-                    .run(context, move |context| job.matches_any(&columns, context))
-                    .await?;
-                if !any {
-                    done.cost.count(opened, group);
-                    return Ok(());
-                }
+    ) -> Result<Done, Failure> {
+        let mut cost = Cost {
+            groups: 1,
+            ..Cost::default()
+        };
+        cost.count(opened, group);
+        let (shows, mut held) = (self.question.columns(opened.index()), context.lease());
+        let (mut rows, mut parts) = (Rows::All, Vec::new());
+        // Asking twice pays only where it may spare reading.
+        if let Question::Search(search) = &*self.question
+            && let decides = search.plan.predicate_columns()
+            && decides != shows
+            && frontend
+                .store()
+                .at_hand(opened, group, &shows)
+                .await
+                .is_none()
+        {
+            let all = (group, Rows::All);
+            let columns = load(
+                frontend, opened, all, &decides, context, &mut held, &mut cost,
+            )
+            .await?;
+            let job = Arc::clone(self);
+            let decide = move |context: &QueryContext| job.decide(&columns, context);
+            let (best, named) = frontend.workers().run(context, decide).await?;
+            if best.is_empty() {
+                return Ok(Done {
+                    found: Found::Search(named),
+                    cost,
+                });
+            }
+            if let Some(few) = rows_of_few(opened, group, best) {
+                (rows, parts) = (few, named);
             }
         }
-        let cost = &mut done.cost;
-        let columns = load(frontend, opened, group, &shows, context, &mut held, cost).await?;
+        let is_all = rows == Rows::All;
+        let columns = load(
+            frontend,
+            opened,
+            (group, rows),
+            &shows,
+            context,
+            &mut held,
+            &mut cost,
+        )
+        .await?;
         let job = Arc::clone(self);
-        let found = frontend
-            .workers()
-            .run(context, move |context| {
-                ask(&job.question, &columns, &job.skip, context)
-            })
-            .await?;
-        done.cost.count(opened, group);
-        done.found.add(found);
-        Ok(())
+        let show = move |context: &QueryContext| {
+            let skip = if is_all { &job.skip[..] } else { &[] };
+            ask(&job.question, &columns, skip, context)
+        };
+        let mut found = frontend.workers().run(context, show).await?;
+        if let Found::Search(hits) = &mut found {
+            hits.extend(parts);
+        }
+        Ok(Done { found, cost })
     }
 
-    /// Whether a search finds anything here, by the columns that decide alone.
-    fn matches_any(&self, columns: &SpanColumns, context: &QueryContext) -> Result<bool, Failure> {
+    /// The traces that a search finds here and the [parts](ask) that it names, by the columns that decide alone.
+    fn decide(
+        &self,
+        columns: &SpanColumns,
+        context: &QueryContext,
+    ) -> Result<(Vec<u32>, Vec<TraceHit>), Failure> {
         let Question::Search(search) = &*self.question else {
-            return Ok(true);
+            return Ok(Default::default());
         };
         let skip = skipped(columns, &self.skip);
-        let (window, skip) = match skip {
-            Some(_) if self.question.names_parts() => (TimeRange::ALL, None),
-            skip => (search.window, skip),
-        };
-        with_scope(window, skip.as_ref(), context, |scope| {
-            engine::matches_any(columns, &search.plan, scope)
-        })
+        let best = with_scope(search.window, skip.as_ref(), context, |scope| {
+            engine::best_traces(columns, &search.plan, scope, &search.options)
+        })?;
+        Ok((
+            best,
+            matching_parts(&self.question, columns, skip.as_ref(), context)?,
+        ))
     }
+}
+
+/// The rows of some traces of a group, by their ordinals there. None if the whole group is better read, which then serves other searches too.
+fn rows_of_few(opened: &Reader, group: usize, mut traces: Vec<u32>) -> Option<Rows> {
+    /// Few are up to one row in so many.
+    const PART: usize = 4;
+    let (index, first) = (opened.index()?, opened.group_traces(group).start);
+    traces.sort_unstable();
+    let each: Vec<_> = traces
+        .iter()
+        .map(|it| index.locate(first + it).rows)
+        .collect();
+    let rows: usize = each.iter().map(Range::len).sum();
+    (rows <= opened.group_spans(group) as usize / PART).then_some(Rows::Of(each))
 }
 
 impl Cost {
@@ -425,24 +471,26 @@ async fn groups_that_may(
     Ok(found)
 }
 
-/// A group's columns, with room for them taken first.
+/// Columns of some rows of a group, with room for them taken first.
 pub(crate) async fn load(
     frontend: &Frontend,
     opened: &Arc<Reader>,
-    group: usize,
+    (group, rows): (usize, Rows),
     projection: &Projection,
     context: &QueryContext,
     lease: &mut Lease,
     cost: &mut Cost,
 ) -> Result<Arc<SpanColumns>, Failure> {
-    if let Some(columns) = frontend.store().at_hand(opened, group, projection).await {
+    if rows == Rows::All
+        && let Some(columns) = frontend.store().at_hand(opened, group, projection).await
+    {
         let bytes = columns.memory();
         lease.hold(bytes)?;
         cost.bytes += bytes as u64;
         return Ok(columns);
     }
     let fetched: u64 = opened
-        .ranges(group, projection, None)?
+        .ranges(group, projection, &rows)?
         .iter()
         .map(|range| range.end - range.start)
         .sum();
@@ -451,7 +499,7 @@ pub(crate) async fn load(
     let turn = frontend.workers().turn(context);
     let columns = frontend
         .store()
-        .columns(opened, group, projection, Vec::new(), turn)
+        .columns(opened, group, projection, rows, turn)
         .await?;
     let bytes = columns.memory();
     lease.hold(bytes)?;

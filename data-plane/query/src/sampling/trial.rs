@@ -213,8 +213,13 @@ impl<'a> Piece<'a> {
         let projection = opened.index().map_or(&Projection::All, |_| projection);
         // None is read ahead: it could be given the worker that this waits for, while nobody polls it.
         for group in 0..opened.groups() {
-            let columns =
-                store.columns(opened, group, projection, Vec::new(), workers.turn(context));
+            let columns = store.columns(
+                opened,
+                group,
+                projection,
+                takt_block::Rows::All,
+                workers.turn(context),
+            );
             let columns = columns.await?;
             held.hold(trial.memory() + columns.memory())?;
             let add = move |context: &QueryContext| Ok(trial.with(&columns, context));

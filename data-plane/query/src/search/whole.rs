@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{Meta, Reader, TraceFilter};
+use takt_block::{Meta, Opened, Reader, TraceFilter};
 use takt_engine::TraceHit;
 use takt_model::{TimeRange, TraceId, UnixNano};
 use takt_trace::{Column, Projection, TraceSummary};
@@ -81,18 +81,18 @@ async fn in_block(
     context: &QueryContext,
 ) -> Result<Vec<TraceSummary>, Failure> {
     let opened = frontend.store().opened(meta).await?;
-    if opened.index().is_none() {
+    let Some(has_heads) = opened.index().map(Opened::has_heads) else {
         return from_spans(frontend, meta, &opened, &ids, context).await;
-    }
-    let look = move |ids: &[TraceId]| -> Vec<TraceSummary> {
+    };
+    let look = move |ids: &[TraceId]| -> Result<Vec<TraceSummary>, Failure> {
         let found = ids.iter().filter_map(|id| opened.find(*id));
         let known = found.filter_map(|place| Some(opened.index()?.summary(place.trace)));
-        known.collect()
+        Ok(known.collect::<Result<_, _>>()?)
     };
-    if ids.len() <= ON_THE_SPOT {
-        return Ok(look(&ids));
+    if has_heads && ids.len() <= ON_THE_SPOT {
+        return look(&ids);
     }
-    let work = move |_: &QueryContext| Ok(look(&ids));
+    let work = move |_: &QueryContext| look(&ids);
     frontend.workers().run(context, work).await
 }
 

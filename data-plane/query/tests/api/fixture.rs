@@ -37,6 +37,8 @@ use tonic::transport::server::TcpIncoming;
 use tower::ServiceExt as _;
 
 const WAIT: Duration = Duration::from_secs(10);
+/// So that the larger tests have blocks of several row groups.
+const GROUP_ROWS: u32 = 400;
 
 /// Where the spans of a test are when it asks.
 #[derive(Debug, Clone, Copy)]
@@ -427,7 +429,7 @@ impl Fixture {
         let segment = self.seal(tenant);
         let (block, tenant) = (segment.block().unwrap(), TenantId::new(tenant).unwrap());
         let spec = Spec::new(block, tenant.clone());
-        let encoded = takt_block::write(segment.columns(), &spec).unwrap();
+        let encoded = takt_block::write_groups(segment.columns(), &spec, GROUP_ROWS).unwrap();
         self.catalogue.store().put_block(&encoded).await.unwrap();
         self.catalogue.add(encoded.meta);
         self.live.release(&tenant, block);

@@ -278,6 +278,42 @@ async fn aggregates_answer_like_spans_and_count_no_copy_twice() {
 }
 
 #[tokio::test]
+async fn a_search_reads_what_it_shows_of_the_traces_that_it_shows() {
+    // Children come later; some of them, of traces that match and of others, only after their roots are in a block.
+    let requests = [(1, 1..=900), (2, 1..=880), (2, 881..=900)].map(|(id, traces)| {
+        let each = traces.map(|n: u64| {
+            let it = span(&format!("{n:x}"), id).at(6_000 + n, n);
+            let it = it.with("text", format!("{n:0200}").as_str());
+            match (id, n % 4) {
+                (1, _) => it,
+                (_, 0) => it.under(1).failed("no"),
+                _ => it.under(1),
+            }
+        });
+        each.collect::<Vec<_>>()
+    });
+    for query in [
+        "{ status = error } | select(span.text)",
+        "{ } > { status = error } | select(span.text)",
+    ] {
+        let path = format!(
+            "/api/search?start=3000&end=9000&limit=10&q={}",
+            escaped(query)
+        );
+        let live = placed(&requests, &[Send(0), Send(1), Send(2)]).await;
+        let stored = placed(&requests, &[Send(0), Send(1), Store, Send(2), Store]).await;
+        let (expected, found) = (live.get(&path).await.json(), stored.get(&path).await.json());
+        assert_eq!(found["traces"].as_array().map(Vec::len), Some(10));
+        assert_eq!(found["traces"], expected["traces"]);
+        let bytes = found["metrics"]["inspectedBytes"].as_str();
+        let bytes: u64 = bytes.expect("it is told").parse().expect("a number");
+        assert!(bytes < 900 * 200, "the texts alone are more than {bytes}");
+        live.close().await;
+        stored.close().await;
+    }
+}
+
+#[tokio::test]
 async fn a_span_from_the_future_stands_where_it_arrived() {
     let now = SystemClock.now().0 / 1_000_000_000;
     let requests = [

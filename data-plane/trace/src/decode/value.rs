@@ -6,7 +6,11 @@ use crate::attrs::{AttrTable, KeyColumn, ValueRef};
 use crate::check::{self, VALUE};
 use crate::cost::{Cost, KEY};
 use crate::decode::Appended;
-use crate::wire::{Field, Fields, Malformed, put_bytes, put_fixed64, put_message, put_number};
+use crate::dict::Dict;
+use crate::wire::{
+    Field, Fields, Malformed, plain_pair, plain_text, put_bytes, put_fixed64, put_message,
+    put_number,
+};
 
 /// How many bad places a request may have that each become U+FFFD, which is longer than what it stands
 /// for. Behind them, bad bytes are left out.
@@ -79,8 +83,14 @@ impl Texts {
         self.max_bytes == 0 || text.len() <= self.max_bytes
     }
 
+    /// The code of a [whole](Self::whole) text. One that a dictionary has was checked when it came there.
+    pub(super) fn code(&mut self, dict: &mut Dict, bytes: &[u8]) -> u32 {
+        let known = dict.find(bytes);
+        known.unwrap_or_else(|| dict.intern(self.whole(bytes).as_bytes()))
+    }
+
     /// A text that is no attribute: repaired if it is not UTF-8, never cut.
-    pub(super) fn whole<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
+    fn whole<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
         match std::str::from_utf8(bytes) {
             Ok(text) => Cow::Borrowed(text),
             Err(_) => Cow::Owned(self.repaired(bytes)),
@@ -130,15 +140,7 @@ pub(super) fn attribute(
     message: &[u8],
     texts: &mut Texts,
 ) -> Result<(), Malformed> {
-    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
-    let mut fields = Fields::new(message);
-    while let Some((number, field)) = fields.next()? {
-        match number {
-            1 => key = field.bytes(number)?,
-            2 => value = field.bytes(number)?,
-            _ => {}
-        }
-    }
+    let (key, value) = plain_pair(message).map_or_else(|| any_pair(message), Ok)?;
     let parsed = any_value(value)?;
     let mut whole = Vec::new();
     if matches!(parsed, Parsed::Other) {
@@ -150,7 +152,7 @@ pub(super) fn attribute(
         return Ok(());
     };
     let fresh = match parsed {
-        Parsed::String(bytes) if texts.fits(bytes) && column.push_again(row, bytes) => true,
+        Parsed::String(bytes) if texts.fits(bytes) && column.push_known(row, bytes) => true,
         Parsed::String(bytes) => {
             let text = texts.bounded(bytes);
             column.push(row, ValueRef::String(&text))
@@ -164,6 +166,20 @@ pub(super) fn attribute(
     Ok(())
 }
 
+#[cold]
+fn any_pair(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
+    let mut fields = Fields::new(message);
+    while let Some((number, field)) = fields.next()? {
+        match number {
+            1 => key = field.bytes(number)?,
+            2 => value = field.bytes(number)?,
+            _ => {}
+        }
+    }
+    Ok((key, value))
+}
+
 enum Parsed<'a> {
     String(&'a [u8]),
     Int(i64),
@@ -173,6 +189,9 @@ enum Parsed<'a> {
 }
 
 fn any_value(message: &[u8]) -> Result<Parsed<'_>, Malformed> {
+    if let Some(text) = plain_text(message) {
+        return Ok(Parsed::String(text));
+    }
     let mut parsed = Parsed::Other;
     let mut fields = Fields::new(message);
     while let Some((number, field)) = fields.next()? {

@@ -275,12 +275,7 @@ fn traces(to: &mut SpanColumns, from: &SpanColumns, base: u32) {
             trace
         })
         .collect();
-    for (old, trace) in (0..).zip(&from.trace) {
-        let trace = renumbered[*trace as usize];
-        let at = trace as usize;
-        to.trace.push(trace);
-        to.previous.push(to.traces.last_row[at]);
-        to.traces.last_row[at] = base + old;
-        to.traces.spans[at] += 1;
+    for trace in &from.trace {
+        to.push_row(renumbered[*trace as usize]);
     }
 }

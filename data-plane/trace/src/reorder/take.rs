@@ -182,19 +182,20 @@ fn renumbered(references: &[u32], rows: &[u32], used: &[u32]) -> Vec<u32> {
 fn traces(to: &mut SpanColumns, from: &SpanColumns, rows: &[u32]) {
     to.trace.reserve_exact(rows.len());
     to.previous.reserve_exact(rows.len());
+    let mut renumbered = vec![NO_ROW; from.traces.len()];
     for (new, old) in (0..).zip(rows) {
         let old_trace = from.trace[*old as usize] as usize;
-        let trace = to.traces.find_or_insert(from.traces.id[old_trace]);
-        let at = trace as usize;
-        to.trace.push(trace);
-        to.previous.push(to.traces.last_row[at]);
-        to.traces.last_row[at] = new;
-        to.traces.spans[at] += 1;
-        to.traces.start[at] = from.traces.start[old_trace];
-        to.traces.end[at] = from.traces.end[old_trace];
-        to.traces.bytes[at] = from.traces.bytes[old_trace];
+        let trace = &mut renumbered[old_trace];
+        if *trace == NO_ROW {
+            *trace = to.traces.find_or_insert(from.traces.id[old_trace]);
+            let at = *trace as usize;
+            to.traces.start[at] = from.traces.start[old_trace];
+            to.traces.end[at] = from.traces.end[old_trace];
+            to.traces.bytes[at] = from.traces.bytes[old_trace];
+        }
+        to.push_row(*trace);
         if from.traces.root[old_trace] == *old {
-            to.traces.root[at] = new;
+            to.traces.root[*trace as usize] = new;
         }
     }
 }

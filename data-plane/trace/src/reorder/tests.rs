@@ -226,6 +226,15 @@ proptest! {
             let rows: Vec<u32> = clustered.rows_of(found).collect();
             prop_assert!(rows.windows(2).all(|pair| pair[0] == pair[1] + 1), "contiguous");
         }
+        // As a block hands them out, and then with more rows of the same traces.
+        let (mut unlinked, mut linked) = (SpanColumns { previous: Vec::new(), ..clustered.clone() }, clustered);
+        for _ in 0..2 {
+            for trace in (0..).take(linked.traces.len()) {
+                prop_assert!(unlinked.rows_of(trace).eq(linked.rows_of(trace)));
+            }
+            append(&mut unlinked, &all);
+            append(&mut linked, &all);
+        }
         let (some, rest): (Vec<u32>, Vec<u32>) = (0..u32::try_from(all.traces.len()).unwrap()).partition(|trace| trace % 2 == 0);
         let mut both = spans_of(&select(&all, &some));
         both.extend(spans_of(&select(&all, &rest)));

@@ -237,10 +237,13 @@ impl World {
                 let opened = catalogue.store().opened(meta).await?;
                 for group in 0..opened.groups() {
                     let ids = Projection::only([Column::SpanId]);
-                    let spans =
-                        catalogue
-                            .store()
-                            .columns(&opened, group, &ids, Vec::new(), ready(|| ()));
+                    let spans = catalogue.store().columns(
+                        &opened,
+                        group,
+                        &ids,
+                        takt_block::Rows::All,
+                        ready(|| ()),
+                    );
                     for id in &spans.await?.span_id {
                         *found.entry(u64::from_be_bytes(id.0)).or_default() += 1;
                     }

@@ -1,0 +1,75 @@
+//! Start times and durations, which nearly every question reads, straight from their pages (ADR 75).
+//!
+//! They are in Parquet's `BYTE_STREAM_SPLIT`: the first bytes of all values of a page, then the second ones, and so on.
+
+use std::ops::Range;
+
+const WIDTH: usize = size_of::<u64>();
+
+/// Appends those of `wanted`, which ascend, that a page with some `rows` has. None if it has not as many values as rows.
+pub(super) fn take(
+    content: &[u8],
+    rows: &Range<u32>,
+    wanted: &[Range<u32>],
+    out: &mut Vec<u64>,
+) -> Option<()> {
+    (content.len() == WIDTH * rows.len()).then_some(())?;
+    let first = wanted.partition_point(|it| it.end <= rows.start);
+    for some in wanted[first..].iter().take_while(|it| it.start < rows.end) {
+        let place = |row: u32| (row.clamp(rows.start, rows.end) - rows.start) as usize;
+        let stream = |byte| &content[byte * rows.len()..][place(some.start)..place(some.end)];
+        join(std::array::from_fn(stream), out);
+    }
+    Some(())
+}
+
+fn join(streams: [&[u8]; WIDTH], out: &mut Vec<u64>) {
+    let count = streams[0].len();
+    let eights = streams.map(|stream| &stream.as_chunks::<WIDTH>().0[..count / WIDTH]);
+    for at in 0..count / WIDTH {
+        let words = eights.map(|stream| u64::from_le_bytes(stream[at]));
+        out.extend_from_slice(&transposed(words));
+    }
+    let rest = count / WIDTH * WIDTH..count;
+    out.extend(rest.map(|at| u64::from_le_bytes(streams.map(|stream| stream[at]))));
+}
+
+/// Eight times eight bytes, mirrored at the diagonal: quarters change places, then their quarters, then bytes (Hacker's Delight, 7-3).
+#[inline]
+fn transposed(mut words: [u64; WIDTH]) -> [u64; WIDTH] {
+    let mut swap = |upper: [usize; 4], apart: usize, mask: u64| {
+        for at in upper {
+            let differing = (words[at] >> (8 * apart) ^ words[at + apart]) & mask;
+            words[at + apart] ^= differing;
+            words[at] ^= differing << (8 * apart);
+        }
+    };
+    swap([0, 1, 2, 3], 4, 0x0000_0000_ffff_ffff);
+    swap([0, 1, 4, 5], 2, 0x0000_ffff_0000_ffff);
+    swap([0, 2, 4, 6], 1, 0x00ff_00ff_00ff_00ff);
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn any_rows_of_a_page_come_back(
+            values in prop::collection::vec(any::<u64>(), 30),
+            bounds in prop::collection::btree_set(0_u32..50, 0..8),
+        ) {
+            let content: Vec<u8> = (0..WIDTH).flat_map(|byte| values.iter().map(move |it| it.to_le_bytes()[byte])).collect();
+            let bounds: Vec<u32> = bounds.into_iter().collect();
+            let wanted: Vec<_> = bounds.chunks_exact(2).map(|it| it[0]..it[1]).collect();
+            let mut out = Vec::new();
+            prop_assert!(take(&content, &(10..40), &wanted, &mut out).is_some());
+            let expected = (10..).zip(values).filter(|(row, _)| wanted.iter().any(|it| it.contains(row)));
+            prop_assert_eq!(&out, &expected.map(|(_, value)| value).collect::<Vec<_>>());
+            prop_assert!(take(&content, &(10..41), &wanted, &mut out).is_none());
+        }
+    }
+}
