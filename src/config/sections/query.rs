@@ -57,7 +57,7 @@ pub(super) fn read(
             max_query_expression_size_bytes: expression.as_usize(),
             max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Queries of one tenant that may be under way; further ones are refused with 429."),
             max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Alternatives the `q` of a tags query may expand to; a larger one matches everything."),
-            concurrent_blocks: fields.value("concurrent_blocks", "8", "Blocks one query reads at once; more hide the latency of an object store, fewer save memory."),
+            concurrent_blocks: fields.value("concurrent_blocks", "8", "Blocks one query reads at once, a row group of each and up to three further ones; more hide the latency of an object store, fewer save memory."),
             workers: fields.value_or(
                 "workers",
                 fields.surroundings().processors,

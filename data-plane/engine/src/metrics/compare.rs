@@ -64,9 +64,10 @@ pub(super) fn fill(run: &Run<'_>, compare: &Compare, partial: &mut Partial) -> R
         .map(|key| (Field::attribute(Scope::Resource, key), &resources));
     let of_scopes = keys(&columns.scopes.attrs)
         .map(|key| (Field::attribute(Scope::Instrumentation, key), &scopes));
+    let mut fields = Vec::new();
     for (field, shares) in intrinsics.into_iter().chain(of_resources).chain(of_scopes) {
         let codes = Codes::new(&field, run)?;
-        spans.count(&field, &codes, shares.coded(&codes), partial)?;
+        fields.push(spans.count(&field, &codes, shares.coded(&codes), partial)?);
     }
     for (key, column) in columns.attrs.iter() {
         let (codes, others) = Codes::sparse(column);
@@ -75,15 +76,13 @@ pub(super) fn fill(run: &Run<'_>, compare: &Compare, partial: &mut Partial) -> R
             .iter()
             .map(|(row, code)| (row, code + 1))
             .chain(others);
-        spans.count(
-            &Field::attribute(Scope::Span, key),
-            &codes,
-            spans.among(coded),
-            partial,
-        )?;
+        let field = Field::attribute(Scope::Span, key);
+        fields.push(spans.count(&field, &codes, spans.among(coded), partial)?);
     }
-    partial.groups.sort_by(|a, b| order_of_keys(&a.key, &b.key));
-    partial.cut();
+    // The groups of each are in order already, and may be as many as there are spans.
+    fields.retain(|groups| !groups.is_empty());
+    fields.sort_by(|a, b| order_of_keys(&a[0].key, &b[0].key));
+    partial.groups = fields.into_iter().flatten().collect();
     Ok(())
 }
 

@@ -122,7 +122,9 @@ impl Dispatch {
         let encoded = || wire::response(done.clone(), 0).encode_to_vec().into();
         let shared = frontend.store().shared();
         shared.put(key.shared(&job.meta), encoded);
-        self.found.insert(key, Arc::new(done.clone())).await;
+        if done.found.memory() < frontend.settings().job_cache_bytes {
+            self.found.insert(key, Arc::new(done.clone())).await;
+        }
         Ok(done)
     }
 

@@ -107,14 +107,14 @@ impl<'a> Spans<'a> {
         found.collect()
     }
 
-    /// Enters the counts of the smallest values of a field, and those of all its values.
+    /// The counts of all values of a field together, then those of each of the smallest, as many as `partial` may have.
     pub(super) fn count(
         &self,
         field: &Field,
         codes: &Codes<'_>,
         coded: Vec<Coded>,
         partial: &mut Partial,
-    ) -> Result<(), Stopped> {
+    ) -> Result<Vec<Group>, Stopped> {
         let beside = codes.memory() + 2 * size_of::<u32>() * codes.count() as usize;
         self.guard.hold_for_now(beside)?;
         // Code 0 is for spans without a value.
@@ -145,7 +145,7 @@ impl<'a> Spans<'a> {
             beside,
         )?;
         if sums.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         partial.groups_cut |= seen > most;
         let totals = self.sums(
@@ -157,6 +157,7 @@ impl<'a> Spans<'a> {
         let values =
             values.filter_map(|sums| Some((codes.value(*kept.get(sums[0].0 as usize)?), sums)));
         let name = Some(Value::String(field.to_string()));
+        let mut groups = Vec::with_capacity(kept.len() + 1);
         for (value, sums) in [(None, &totals[..])].into_iter().chain(values) {
             let cells = sums
                 .iter()
@@ -166,9 +167,9 @@ impl<'a> Spans<'a> {
                 cells: Cells::Counts(cells.collect()),
             };
             self.guard.hold(group.memory())?;
-            partial.groups.push(group);
+            groups.push(group);
         }
-        Ok(())
+        Ok(groups)
     }
 
     /// The weights of each code below `codes` and place, in their order. The caller holds so many bytes `beside` for now.
