@@ -177,6 +177,11 @@ struct Outcome {
 }
 
 impl Selected {
+    fn bytes(&self) -> u64 {
+        let sizes = self.metas.iter().map(|meta| meta.size);
+        sizes.fold(0, u64::saturating_add)
+    }
+
     /// Does something to each block, with a bar of their bytes on a terminal. One that fails is named, and stops no other.
     async fn each(
         &self,
@@ -185,13 +190,7 @@ impl Selected {
         let template = "{wide_bar} {binary_bytes} of {binary_total_bytes}, {eta} left";
         let style =
             ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
-        let bar = ProgressBar::new(
-            self.metas
-                .iter()
-                .map(|meta| meta.size)
-                .fold(0, u64::saturating_add),
-        )
-        .with_style(style);
+        let bar = ProgressBar::new(self.bytes()).with_style(style);
         bar.enable_steady_tick(Duration::from_millis(250));
         let mut outcome = self.unread();
         for meta in &self.metas {

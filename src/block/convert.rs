@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use indicatif::{BinaryBytes, ProgressBar};
 use takt_block::Meta;
 use takt_compact::{RewriteError, Wanted, replace_in_parts};
-use takt_kit::SystemClock;
-use takt_model::{BlockFormat, ByteSize};
+use takt_kit::{Clock as _, SystemClock};
+use takt_model::{BlockFormat, ByteSize, Limits};
 use takt_store::Catalogue;
 
 use super::{Selection, counted};
@@ -23,6 +23,9 @@ pub(super) struct Args {
     /// Blocks that Tempo wrote are replaced, too, as with `storage.adopt_tempo_blocks`. No Tempo may merge blocks meanwhile.
     #[arg(long)]
     pub(super) adopt: bool,
+    /// With `--adopt`, also those older than the default retention: the tenants have a `compaction.block_retention` that suits them.
+    #[arg(long, requires = "adopt")]
+    retention_is_set: bool,
     /// A block is cut into as many as it takes to convert it within about so much; none is cut finer than 16 MB or 130,000 spans.
     #[arg(long, value_name = "BYTES", default_value = "1GiB")]
     memory: ByteSize,
@@ -38,6 +41,24 @@ fn format() -> impl TypedValueParser<Value = BlockFormat> {
     })
 }
 
+/// What is converted is Takt's, and a server deletes it with its tenant's retention. That is not known here, but its default is.
+fn would_outlast_retention(metas: &[Arc<Meta>]) -> Result<()> {
+    let retention = Limits::default().block_retention;
+    let oldest = SystemClock.now().minus(retention);
+    let old = metas
+        .iter()
+        .filter(|meta| meta.is_foreign() && meta.end < oldest)
+        .count();
+    ensure!(
+        old == 0,
+        "nothing was converted: a server would delete {} of Tempo's then, unless `compaction.block_retention` is more than \
+         the default of {} days. Set that first (docs/tempo-blocks.md), and add `--retention-is-set`",
+        counted(old),
+        retention.as_secs() / (24 * 3600)
+    );
+    Ok(())
+}
+
 pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let (store, to) = (catalogue.store(), args.to.name());
     let mut selected = args.selection.find(catalogue).await?;
@@ -51,14 +72,11 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
             counted(foreign)
         );
     }
+    if !args.retention_is_set {
+        would_outlast_retention(&selected.metas)?;
+    }
     if args.dry_run {
-        let bytes = BinaryBytes(
-            selected
-                .metas
-                .iter()
-                .map(|meta| meta.size)
-                .fold(0, u64::saturating_add),
-        );
+        let bytes = BinaryBytes(selected.bytes());
         println!(
             "{} of {bytes} would become {to}",
             counted(selected.metas.len())

@@ -90,10 +90,16 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         }
         let partial = path.with_extension(format!("{}.partial", std::process::id()));
         let mut out = create(&partial)?;
-        format.begin(&mut out)?;
-        write(store, meta, format, &mut out, bar).await?;
-        out.into_inner()?.sync_all()?;
-        Ok(std::fs::rename(partial, path)?)
+        let written = async {
+            format.begin(&mut out)?;
+            write(store, meta, format, &mut out, bar).await?;
+            out.into_inner()?.sync_all()?;
+            Ok(std::fs::rename(&partial, path)?)
+        };
+        // What is told is why it was not written, also if it cannot be removed.
+        written
+            .await
+            .inspect_err(|_| drop(std::fs::remove_file(&partial)))
     };
     let outcome = selected.each(export).await;
     println!(

@@ -143,7 +143,8 @@ impl Metrics {
         }
         self.queries().iter().all(|query| {
             let function = match &query.function {
-                Function::Compare(compare) => filter_is_span_local(&compare.selection),
+                // It tells of each span what its root is, and how many children it has.
+                Function::Compare(_) => false,
                 Function::MinOverTime(field)
                 | Function::MaxOverTime(field)
                 | Function::AvgOverTime(field)
@@ -166,12 +167,6 @@ impl Metrics {
         };
         let mut queries = self.queries().into_iter();
         queries.any(|query| query.pipeline.stages.iter().any(names))
-    }
-
-    /// Whether `compare()` is in it, which tells of each span what its trace is, too.
-    pub(crate) fn compares(&self) -> bool {
-        let is = |query: &&MetricsQuery| matches!(query.function, Function::Compare(_));
-        self.queries().iter().any(is)
     }
 
     fn queries(&self) -> Vec<&MetricsQuery> {

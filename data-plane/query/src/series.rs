@@ -236,10 +236,8 @@ impl Frontend {
         let condition = self.condition(tenants);
         // A sample is told with how many spans it is of, and those are counted first.
         // Bounds go by the weights of spans that do not match, too.
-        let is_plain = options.sample.is_none()
-            && options.bound.is_none()
-            && !metrics.compares()
-            && !metrics.names_children();
+        let is_plain =
+            options.sample.is_none() && options.bound.is_none() && !metrics.names_children();
         let condition = condition.filter(|_| is_plain && metrics.is_span_local());
         let Some(condition) = condition else {
             return Ok((self.clone(), Question::Metrics(metrics), None));

@@ -151,10 +151,14 @@ impl QueryContext {
         self.query.cpu.load(Ordering::Relaxed)
     }
 
-    /// Rights to read a row group while one before it is under way, as many of those wanted as are free.
-    pub(crate) fn read_ahead(&self, wanted: usize) -> Vec<SemaphorePermit<'_>> {
+    /// Rights to read a row group of so many bytes while one before it is under way: as many of those wanted as are free, and only
+    /// of memory that is plenty. No query is to be refused for what it need not have done.
+    pub(crate) fn read_ahead(&self, wanted: usize, bytes: usize) -> Vec<SemaphorePermit<'_>> {
+        /// What is made of columns may take more than they do.
+        const PLENTY: usize = 8;
+        let fit = self.query.memory.spare() / PLENTY / bytes.max(1);
         let free = std::iter::from_fn(|| self.query.ahead.try_acquire().ok());
-        free.take(wanted).collect()
+        free.take(wanted.min(fit)).collect()
     }
 
     /// Memory for one piece of the query.

@@ -28,7 +28,7 @@ struct Arguments {
     #[arg(long)]
     takt: PathBuf,
     /// The requests to replay.
-    #[arg(long, default_value = "tests/golden/shop-3k/shop-3k.otlp.zst")]
+    #[arg(long, default_value = CORPUS)]
     corpus: PathBuf,
     /// How many spans at least; the corpus is sent over and over with fresh ids.
     #[arg(long, default_value_t = SPANS)]
@@ -37,7 +37,7 @@ struct Arguments {
     #[arg(long, default_value_t = SCAN_SPANS)]
     scan_spans: usize,
     /// Requests under way at once.
-    #[arg(long, default_value_t = 8)]
+    #[arg(long, default_value_t = CONCURRENCY)]
     concurrency: usize,
     /// In which format Takt writes blocks.
     #[arg(long, default_value = "native")]
@@ -71,6 +71,8 @@ struct Arguments {
     roles: Option<PathBuf>,
 }
 
+const CORPUS: &str = "tests/golden/shop-3k/shop-3k.otlp.zst";
+const CONCURRENCY: usize = 8;
 const SPANS: usize = 1_000_000;
 const SCAN_SPANS: usize = 10_000_000;
 
@@ -123,7 +125,8 @@ async fn main() -> anyhow::Result<()> {
     }
     let now = Ratios::of(&own, reference);
     let is_usual = (arguments.spans, arguments.scan_spans, &*arguments.format)
-        == (SPANS, SCAN_SPANS, "native");
+        == (SPANS, SCAN_SPANS, "native")
+        && (&*arguments.corpus, arguments.concurrency) == (CORPUS.as_ref(), CONCURRENCY);
     let committed = (is_usual && !arguments.record).then(|| Ratios::read(&arguments.figures));
     let committed = committed.transpose()?;
     println!(

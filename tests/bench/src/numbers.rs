@@ -26,14 +26,12 @@ impl Numbers {
             cost: seen.as_ref().map(|(_, cost)| *cost),
             shown: seen.map_or_else(|| "not seen".to_owned(), |(shown, _)| shown),
         };
-        let latency =
-            |times: &[Duration]| Some((percentiles(times), Cost::Time(percentile(times, 50)?)));
         let work = self.cpu_seconds.map(|seconds| seconds / millions);
         let work = work.map(|it| (format!("{it:.1}"), Cost::Time(Duration::from_secs_f64(it))));
         let rate = format!("{:.0}", millions * 1e6 / sent.elapsed.as_secs_f64());
         let peak = self.peak_bytes.map(|bytes| ratio(bytes, 1_000_000));
         let stored = self.stored.map(|stored| ratio(stored.bytes, stored.spans));
-        vec![
+        let mut figures = vec![
             figure(
                 "processor seconds per million spans, acceptance to block",
                 "≤ 4",
@@ -45,11 +43,6 @@ impl Numbers {
                 Some((rate, Cost::Time(sent.elapsed.div_f64(millions)))),
             ),
             figure(
-                "acknowledged within, median / p99",
-                "",
-                latency(&sent.acknowledged),
-            ),
-            figure(
                 "peak memory",
                 "≤ 100 MB + 100 for each million live spans",
                 peak.map(|it| (format!("{it:.0} MB"), Cost::Bytes(it))),
@@ -59,22 +52,26 @@ impl Numbers {
                 "≤ 36",
                 stored.map(|it| (format!("{it:.1}"), Cost::Bytes(it))),
             ),
-            figure(
-                "trace by id, median / p99",
-                "≤ 2 / 5 ms",
-                latency(&self.asked.trace_by_id),
-            ),
-            figure(
-                "selective search, median / p99",
-                "≤ 5 / 25 ms",
-                latency(&self.asked.search),
-            ),
-            figure(
+        ];
+        let asked = &self.asked;
+        for (what, times, marks) in [
+            ("acknowledged at that rate", &sent.acknowledged, ["", ""]),
+            ("trace by id", &asked.trace_by_id, ["≤ 2 ms", "≤ 5 ms"]),
+            ("selective search", &asked.search, ["≤ 5 ms", "≤ 25 ms"]),
+            (
                 "the same as the first question after a start",
-                "p99 ≤ 25 ms",
-                latency(&self.asked.cold_search),
+                &asked.cold_search,
+                ["", "≤ 25 ms"],
             ),
-        ]
+        ] {
+            for ((name, percent), mark) in [("median", 50), ("p99", 99)].into_iter().zip(marks) {
+                let seen = percentile(times, percent);
+                let seen =
+                    seen.map(|it| (format!("{:.1} ms", it.as_secs_f64() * 1e3), Cost::Time(it)));
+                figures.push(figure(&format!("{what}, {name}"), mark, seen));
+            }
+        }
+        figures
     }
 }
 

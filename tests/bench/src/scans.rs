@@ -17,6 +17,8 @@ const ROUNDS: usize = 6;
 enum Mark {
     /// At least so many million spans a second.
     Scan(u32),
+    /// At most so many percent longer than the question before it.
+    More(u32),
     /// At most so many milliseconds.
     Within(u32),
     /// Likewise, of a day in steps of a minute, with exemplars: aggregates answer it in the blocks that have them.
@@ -37,7 +39,7 @@ const NO_MATCH: &str = "{ duration < 1ns && kind = server }";
 #[rustfmt::skip]
 const WARM: &[Question] = &[
     ("`rate()`", RANGE, RATE, Mark::Scan(150)),
-    ("`rate()` with 100 exemplars", RANGE, "{ } | rate() with (exemplars=100)", Mark::Scan(136)),
+    ("`rate()` with 100 exemplars", RANGE, "{ } | rate() with (exemplars=100)", Mark::More(10)),
     ("`rate()` by service", RANGE, BY_SERVICE, Mark::Scan(120)),
     ("p99 of duration by service", RANGE, QUANTILES, Mark::Scan(80)),
     ("`rate()` of roots", RANGE, "{ nestedSetParent < 0 } | rate()", Mark::Scan(150)),
@@ -82,14 +84,14 @@ pub(crate) async fn ask(
                 times[1..].sort_unstable();
                 times[ROUNDS / 2]
             });
-        figures.push(figure(question, median, spans));
+        figures.push(figure(question, median, spans, figures.last()));
     }
     for question in FIRST {
         let first = match target.restart().await? {
             true => time(&target.client(), question, &window).await?,
             false => Err("not seen".to_owned()),
         };
-        figures.push(figure(question, first, spans));
+        figures.push(figure(question, first, spans, None));
     }
     Ok(figures)
 }
@@ -126,17 +128,30 @@ async fn time(
 }
 
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
-fn figure((what, _, _, mark): &Question, time: Result<Duration, String>, spans: usize) -> Figure {
+fn figure(
+    (what, _, _, mark): &Question,
+    time: Result<Duration, String>,
+    spans: usize,
+    before: Option<&Figure>,
+) -> Figure {
     let millis = |time: &Duration| time.as_secs_f64() * 1e3;
     Figure {
         what: (*what).to_owned(),
         mark: match mark {
             Mark::Scan(millions) => format!("≥ {millions} M spans/s"),
+            Mark::More(percent) => format!("≤ +{percent} %"),
             Mark::Within(millis) | Mark::Dashboard(millis) => format!("≤ {millis} ms"),
         },
         shown: match (&time, mark) {
             (Err(refused), _) => refused.clone(),
             (Ok(time), Mark::Within(_) | Mark::Dashboard(_)) => format!("{:.1} ms", millis(time)),
+            (Ok(time), Mark::More(_)) => match before.and_then(|it| it.cost) {
+                Some(Cost::Time(before)) => {
+                    let more = 100.0 * (time.div_duration_f64(before) - 1.0);
+                    format!("{more:+.0} % ({:.0} ms)", millis(time))
+                }
+                _ => format!("{:.0} ms", millis(time)),
+            },
             (Ok(time), Mark::Scan(_)) => format!(
                 "{:.1} M spans/s ({:.0} ms)",
                 spans as f64 / millis(time) / 1e3,

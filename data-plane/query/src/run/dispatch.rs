@@ -8,7 +8,7 @@ use futures::future::{Either, select};
 use moka::future::Cache;
 use prost::Message as _;
 use takt_block::Meta;
-use takt_model::BlockId;
+use takt_model::{BlockFormat, BlockId, TimeRange};
 use takt_peers::Seat;
 use takt_store::shared::{self, Role};
 
@@ -286,11 +286,24 @@ impl Hedges {
 /// Under what a job's answer is kept: only that of a block that lies within the window whole does not
 /// depend on the window.
 fn key(job: &Job) -> Option<Key> {
+    let is_within = |window: TimeRange| {
+        let (start, end) = (job.meta.start, job.meta.end);
+        let mut times = job
+            .meta
+            .takt
+            .strays
+            .into_iter()
+            .chain([TimeRange { start, end }]);
+        times.all(|it| window.contains(it.start) && window.contains(it.end))
+    };
     let question = match &*job.question {
         Question::Search(search) => {
-            let window = search.window;
-            let inside = window.start <= job.meta.start && job.meta.end <= window.end;
-            inside.then(|| format!("{:?} {}", search.options, search.text))
+            is_within(search.window).then(|| format!("{:?} {}", search.options, search.text))
+        }
+        // A native block has an index for most, and its columns are kept for the others.
+        Question::List(list) if job.meta.block_format() != BlockFormat::Native => {
+            is_within(list.window)
+                .then(|| format!("{:?} {:?} {}", list.of, list.bounds, list.query))
         }
         Question::Tags(_) | Question::List(_) => None,
         Question::Metrics(metrics) => Some(format!(

@@ -245,7 +245,10 @@ impl Job {
         };
         let cost = &mut done.cost;
         let groups = groups_that_may(frontend, &opened, groups, context, cost, may).await?;
-        let ahead = context.read_ahead(groups.len().saturating_sub(1));
+        let unpacked = || job.meta.size.saturating_mul(EXPANSION as u64);
+        let bytes = job.meta.takt.memory.unwrap_or_else(unpacked) / opened.groups().max(1) as u64;
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let ahead = context.read_ahead(groups.len().saturating_sub(1), bytes);
         let each = groups
             .iter()
             .map(|group| job.ask_group(frontend, &opened, *group, context).boxed());

@@ -12,6 +12,7 @@ use crate::failure::Failure;
 #[derive(Debug, Clone)]
 pub(crate) struct Memory {
     own: Budget,
+    all: Shares,
     seat: Arc<Seat>,
 }
 
@@ -33,12 +34,19 @@ impl Memory {
     ) -> Self {
         Self {
             own: Budget::new(own_bytes),
+            all: all.clone(),
             seat: all.enter(tenant, credential),
         }
     }
 
     pub(crate) fn seat(&self) -> &Seat {
         &self.seat
+    }
+
+    /// What neither this query nor all together have taken yet.
+    pub(crate) fn spare(&self) -> usize {
+        let own = self.own.limit().saturating_sub(self.own.used());
+        own.min(self.all.limit().saturating_sub(self.all.used()))
     }
 
     pub(crate) fn lease(&self) -> Lease {

@@ -428,7 +428,14 @@ impl Fixture {
     pub(crate) async fn store_live(&self, tenant: &str) {
         let segment = self.seal(tenant);
         let (block, tenant) = (segment.block().unwrap(), TenantId::new(tenant).unwrap());
-        let spec = Spec::new(block, tenant.clone());
+        let now = SystemClock.now();
+        let spec = Spec {
+            arrived: Some(takt_model::TimeRange {
+                start: now,
+                end: now,
+            }),
+            ..Spec::new(block, tenant.clone())
+        };
         let encoded = takt_block::write_groups(segment.columns(), &spec, GROUP_ROWS).unwrap();
         self.catalogue.store().put_block(&encoded).await.unwrap();
         self.catalogue.add(encoded.meta);

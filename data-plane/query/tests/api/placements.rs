@@ -161,6 +161,7 @@ const OTHERS: &[&str] = &[
     "/api/traces/4",
     "/api/v2/traces/4?start=4000&end=5000",
     "/api/v2/traces/4?start=9000&end=9900",
+    "/api/metrics/query_range?q=%7B%7D%7Ccompare(%7Bstatus%3Derror%7D)&start=0&end=9000&step=3000",
     "/api/metrics/query_range?q=%7B%7D%7Crate()by(resource.service.name)&start=0&end=9000&step=300&exemplars=0",
 ];
 
@@ -311,6 +312,57 @@ async fn a_search_reads_what_it_shows_of_the_traces_that_it_shows() {
         live.close().await;
         stored.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_query_with_room_for_one_row_group_is_answered() {
+    let text = |n: u64| format!("{n:01000}");
+    let one = |n: u64| {
+        span(&format!("{n:x}"), 1)
+            .at(6_000, 1)
+            .with("text", text(n).as_str())
+    };
+    let fixture = Fixture::open(Settings {
+        query_memory_bytes: 800_000,
+        ..Settings::default()
+    });
+    fixture
+        .send("single-tenant", &(1..=2400).map(one).collect::<Vec<_>>())
+        .await;
+    fixture.store_live("single-tenant").await;
+    // The second finds the columns in memory, and so would take those of all groups at once.
+    for digit in [7, 8] {
+        let query = escaped(&format!(
+            r#"{{ span.text =~ ".*{digit}" }} | count_over_time()"#
+        ));
+        let answer = fixture
+            .get(&format!("/api/metrics/query?start=3000&end=9000&q={query}"))
+            .await;
+        assert_eq!(answer.json()["series"][0]["value"], 240.0);
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn what_was_found_in_one_window_does_not_hide_an_old_trace_in_a_wider_one() {
+    let now = SystemClock.now().as_secs();
+    let requests = [vec![
+        span("1", 1).at(now - 60, 5),
+        span("2", 1).at(now - 200_000, 5),
+    ]];
+    let fixture = placed(&requests, &[Send(0), Store]).await;
+    for (start, traces) in [(now - 600, 1), (now - 300_000, 2), (now - 600, 1)] {
+        let answer = fixture
+            .get(&format!("/api/search?q=%7B%7D&start={start}&end={now}"))
+            .await;
+        assert_eq!(
+            answer.json()["traces"].as_array().map(Vec::len),
+            Some(traces),
+            "{}",
+            answer.text()
+        );
+    }
+    fixture.close().await;
 }
 
 #[tokio::test]
