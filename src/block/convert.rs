@@ -42,7 +42,7 @@ fn format() -> impl TypedValueParser<Value = BlockFormat> {
 }
 
 /// What is converted is Takt's, and a server deletes it with its tenant's retention. That is not known here, but its default is.
-fn would_outlast_retention(metas: &[Arc<Meta>]) -> Result<()> {
+fn ensure_within_retention(metas: &[Arc<Meta>]) -> Result<()> {
     let retention = Limits::default().block_retention;
     let oldest = SystemClock.now().minus(retention);
     let old = metas
@@ -73,7 +73,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         );
     }
     if !args.retention_is_set {
-        would_outlast_retention(&selected.metas)?;
+        ensure_within_retention(&selected.metas)?;
     }
     if args.dry_run {
         let bytes = BinaryBytes(selected.bytes());

@@ -139,7 +139,7 @@ impl Reader {
     /// The bytes of `data.parquet` that [`Reader::decode`] needs, ascending, adjacent ones joined.
     ///
     /// # Errors
-    /// When there is no such group, or `rows` are not those of [located](Self::find) traces.
+    /// When there is no such group.
     pub fn ranges(
         &self,
         group: usize,
@@ -155,7 +155,7 @@ impl Reader {
     /// The spans of a group, or of some of its rows. Only what the projection names may be looked at, and the ids and times of traces.
     ///
     /// # Errors
-    /// As [`ranges`](Self::ranges), and when bytes are missing or damaged.
+    /// When there is no such group, `rows` are not those of [located](Self::find) traces, or bytes are missing or damaged.
     pub fn decode(
         &self,
         group: usize,

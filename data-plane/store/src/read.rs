@@ -41,6 +41,14 @@ impl Store {
         if !is_native {
             self.verify_blooms(&opened).await?;
         }
+        // Opening leaves the heads of traces unread.
+        let reader = Arc::clone(&opened);
+        let heads = move || {
+            let index = reader.index().filter(|it| it.traces() > 0);
+            index.map(|it| it.summary(0)).transpose()
+        };
+        let (block, heads) = (meta.block, takt_kit::spawn_blocking(heads).await?);
+        heads.map_err(|source| Error::Block { block, source })?;
         if meta.takt.crc.is_some() && self.crc(meta).await? == meta.takt.crc {
             return Ok(());
         }
@@ -48,7 +56,7 @@ impl Store {
         for group in 0..opened.groups() {
             self.group(&opened, group).await?;
         }
-        let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
+        let source = takt_block::Error::Checksum(DATA);
         meta.takt
             .crc
             .map_or(Ok(()), |_| Err(Error::Block { block, source }))

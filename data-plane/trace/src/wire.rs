@@ -182,16 +182,22 @@ impl<'a> Field<'a> {
 
 /// Field 1 (the resource or scope) and field 3 (its schema URL) of an envelope, wherever they stand in it.
 pub(crate) fn header(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
-    let (mut head, mut url): (&[u8], &[u8]) = (&[], &[]);
+    first_and(3, message)
+}
+
+/// Field 1 of a message and one other, both of bytes; of each the last counts.
+#[inline]
+pub(crate) fn first_and(other: u32, message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+    let mut found: (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields::new(message);
     while let Some((number, value)) = fields.next()? {
-        match number {
-            1 => head = value.bytes(number)?,
-            3 => url = value.bytes(number)?,
-            _ => {}
+        if number == 1 {
+            found.0 = value.bytes(number)?;
+        } else if number == other {
+            found.1 = value.bytes(number)?;
         }
     }
-    Ok((head, url))
+    Ok(found)
 }
 
 /// The key and the encoded value of a `KeyValue` that is as nearly all are: the one and then the other, each with a length of one byte.

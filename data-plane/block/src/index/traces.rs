@@ -26,7 +26,7 @@ pub(crate) struct Traces {
     heads_at: usize,
 }
 
-/// What only results of searches need. It is the larger half of the section, and read when one does.
+/// What only results of searches need. It is read when one does.
 #[derive(Debug)]
 pub(crate) struct Heads {
     /// Counted from the start of the trace.

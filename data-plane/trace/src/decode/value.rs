@@ -8,8 +8,8 @@ use crate::cost::{Cost, KEY};
 use crate::decode::Appended;
 use crate::dict::Dict;
 use crate::wire::{
-    Field, Fields, Malformed, plain_pair, plain_text, put_bytes, put_fixed64, put_message,
-    put_number,
+    Field, Fields, Malformed, first_and, plain_pair, plain_text, put_bytes, put_fixed64,
+    put_message, put_number,
 };
 
 /// How many bad places a request may have that each become U+FFFD, which is longer than what it stands
@@ -140,7 +140,7 @@ pub(super) fn attribute(
     message: &[u8],
     texts: &mut Texts,
 ) -> Result<(), Malformed> {
-    let (key, value) = plain_pair(message).map_or_else(|| any_pair(message), Ok)?;
+    let (key, value) = plain_pair(message).map_or_else(|| first_and(2, message), Ok)?;
     let parsed = any_value(value)?;
     let mut whole = Vec::new();
     if matches!(parsed, Parsed::Other) {
@@ -164,20 +164,6 @@ pub(super) fn attribute(
     };
     texts.counts.duplicate_attributes += usize::from(!fresh);
     Ok(())
-}
-
-#[cold]
-fn any_pair(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
-    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
-    let mut fields = Fields::new(message);
-    while let Some((number, field)) = fields.next()? {
-        match number {
-            1 => key = field.bytes(number)?,
-            2 => value = field.bytes(number)?,
-            _ => {}
-        }
-    }
-    Ok((key, value))
 }
 
 enum Parsed<'a> {
