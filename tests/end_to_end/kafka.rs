@@ -241,6 +241,28 @@ async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_request_fails_while_the_ring_and_its_topic_grow() {
+    let (dir, corpus) = (directory(), shop());
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let deployment = deployment(&dir, &broker, "");
+    let nodes = [("door", "control-plane, gateway, live-store")];
+    let [door] = deployment.start(Some(1), nodes).await.expect("it starts");
+    // A producer looks at its topic every five seconds by itself, and so may be lucky once.
+    for partitions in 1..=4 {
+        deployment.scale(&door, Some(partitions)).expect("it grows");
+        let settled = Deployment::settled(&door, partitions as usize, 1).await;
+        settled.expect("all partitions take spans");
+        send(&door, &corpus, 0..4).await;
+    }
+    let failures = door
+        .metric("tempo_distributor_produce_failures_total")
+        .await;
+    assert_eq!(failures.expect("it is in the metrics"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_all() {
     let (dir, corpus) = (directory(), shop());
     let Some(broker) = broker(&dir, "").await else {

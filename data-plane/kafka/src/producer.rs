@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -11,9 +12,9 @@ use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord, Producer a
 use takt_journal::{Append, AppendError, Topic};
 use takt_kit::{Budget, Reservation};
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use crate::client::{self, Client, Context, REQUESTS_PER_BROKER};
+use crate::client::{self, ANSWER_WITHIN, Client, Context, REQUESTS_PER_BROKER};
 use crate::record::{self, Encoded};
 use crate::{Kafka, Settings};
 
@@ -25,6 +26,8 @@ const BATCH_BYTES: usize = 900_000;
 const LONG_BYTES: usize = 1 << 20;
 /// A sampler writes its decision into each span that it keeps, so what it reads has to be so many times shorter than what it may write.
 const GROWTH: usize = 4;
+/// Until a broker is asked again that does not know a new partition yet.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 type Sender = Client<FutureProducer<Context>>;
 
@@ -35,6 +38,8 @@ pub(crate) struct Producer {
     queues: Mutex<BTreeMap<(Topic, u32), mpsc::Sender<Waiting>>>,
     /// Places for requests, by the broker's number.
     brokers: Mutex<BTreeMap<i32, Arc<Semaphore>>>,
+    /// How many partitions the sender knows of. Locked while it asks, so that one asks for all.
+    heard_of: tokio::sync::Mutex<BTreeMap<Topic, usize>>,
 }
 
 /// The records of one piece.
@@ -55,6 +60,7 @@ impl Producer {
             room: Budget::new(settings.max_buffered_bytes),
             queues: Mutex::default(),
             brokers: Mutex::default(),
+            heard_of: tokio::sync::Mutex::default(),
         }
     }
 
@@ -152,6 +158,26 @@ impl Kafka {
         Ok(queue)
     }
 
+    /// Has the sender learn of a partition that may be new. By itself it would look seconds later, and refuse records for it until then,
+    /// while the other pieces of their requests are written: again with each retry. What goes wrong here, the first record meets too.
+    async fn discover(&self, sender: &Sender, (topic, partition): (Topic, u32)) {
+        let mut heard_of = self.0.producer.heard_of.lock().await;
+        let count = heard_of.entry(topic).or_default();
+        while *count <= partition as usize {
+            let (sender, name) = (sender.clone(), self.name(topic));
+            let asked = takt_kit::blocking(move || {
+                let metadata = sender.client().fetch_metadata(Some(&name), ANSWER_WITHIN);
+                let topic = metadata.as_ref().ok()?.topics().first()?;
+                topic.error().is_none().then(|| topic.partitions().len())
+            });
+            match asked.await {
+                Some(now) if now <= partition as usize => sleep(ASK_AGAIN).await,
+                Some(now) => *count = now,
+                None => return,
+            }
+        }
+    }
+
     async fn write(
         &self,
         sender: &Sender,
@@ -159,6 +185,7 @@ impl Kafka {
         mut queue: mpsc::Receiver<Waiting>,
     ) {
         let name = self.name(topic);
+        let _too_late = timeout(ANSWER_WITHIN, self.discover(sender, (topic, partition))).await;
         while let Some(first) = queue.recv().await {
             let places = || Arc::new(Semaphore::new(REQUESTS_PER_BROKER));
             let leader = self.leader(topic, partition);
