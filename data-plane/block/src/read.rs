@@ -2,12 +2,14 @@
 
 mod answers;
 mod check;
+mod coded;
 mod columns;
 mod decode;
 mod fetch;
 mod needs;
 mod times;
 mod unpack;
+mod values;
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};

@@ -22,6 +22,7 @@ pub mod sampler;
 mod service;
 pub mod set_aside;
 mod spool;
+mod uncopied;
 
 pub use builder::BlockBuilder;
 pub use distributor::{Accepted, Distributor, RETRY_AFTER, Refused};

@@ -11,6 +11,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::{Request, Response, Status};
 
 use crate::distributor::homes::Refusal;
+use crate::uncopied::Uncopied;
 use crate::{Distributor, lanes};
 
 #[derive(Debug, Clone)]
@@ -24,11 +25,13 @@ pub struct IngestService {
 impl IngestService {
     /// The gRPC service.
     #[must_use]
-    pub fn server(self) -> IngestServiceServer<Self> {
+    pub fn server(self) -> Uncopied<IngestServiceServer<Self>> {
         let longest = self.distributor.lanes().max_request_bytes();
-        IngestServiceServer::new(self)
+        let longest = longest.saturating_add(1024);
+        let server = IngestServiceServer::new(self)
             .accept_compressed(CompressionEncoding::Zstd)
-            .max_decoding_message_size(longest.saturating_add(1024))
+            .max_decoding_message_size(longest);
+        Uncopied { server, longest }
     }
 }
 
@@ -38,7 +41,8 @@ impl ingest_service_server::IngestService for IngestService {
         &self,
         request: Request<wire::AppendRequest>,
     ) -> Result<Response<wire::AppendResponse>, Status> {
-        let wire::AppendRequest { tenant, spans } = request.into_inner();
+        let (_, mut uncopied, decoded) = request.into_parts();
+        let wire::AppendRequest { tenant, spans } = uncopied.remove().unwrap_or(decoded);
         let tenant = TenantId::new(&tenant);
         let tenant = tenant.map_err(|error| Status::invalid_argument(error.to_string()))?;
         if self.receiving.is_stopped() {

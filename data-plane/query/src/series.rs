@@ -506,10 +506,17 @@ fn error_of_weights(partials: &[Partial]) -> Option<String> {
 fn lacks(partial: &Partial) -> Vec<String> {
     let mut lacks = Vec::new();
     if partial.groups_cut {
-        lacks.push(format!(
-            "there are more groups than the {} that are counted, and some are left out: group by something with fewer values",
-            partial.bounds.groups
-        ));
+        lacks.push(match partial.bounds.groups_per_head {
+            // One of them has the totals.
+            Some(most) => format!(
+                "an attribute has more values than the {} that are compared, so its most frequent ones may be left out: compare fewer spans",
+                most - 1
+            ),
+            None => format!(
+                "there are more groups than the {} that are counted, and some are left out: group by something with fewer values",
+                partial.bounds.groups
+            ),
+        });
     }
     let sampling = partial.sampling;
     if sampling.skipped > 0 {

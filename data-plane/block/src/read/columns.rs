@@ -1,25 +1,21 @@
-//! Arrow arrays of a row group back to span columns.
+//! The columns of a row group back to span columns.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
 use arrow_array::cast::AsArray as _;
-use arrow_array::types::{
-    ArrowPrimitiveType, Float64Type, Int32Type, Int64Type, UInt8Type, UInt32Type, UInt64Type,
-};
-use arrow_array::{
-    Array, ArrayRef, FixedSizeBinaryArray, ListArray, PrimitiveArray, RecordBatch, StructArray,
-};
-use arrow_schema::DataType;
+use arrow_array::types::{Float64Type, Int64Type, UInt8Type, UInt32Type, UInt64Type};
+use arrow_array::{Array as _, ArrayRef, ListArray, RecordBatch};
 use serde_json::value::RawValue;
 use takt_model::{SpanId, TraceId};
 use takt_trace::{AttrTable, Dict, NO_ROW, Projection, SpanColumns, Sparse, TraceTable, Value};
 
 use super::needs::rare;
+use super::values::Values;
 use crate::index::catalogue::{Catalogue, Scope, Type};
 use crate::index::traces::Traces;
-use crate::layout::{Held, Layout, Leaf, What};
-use crate::{Error, text};
+use crate::layout::{Held, Leaf, What};
+use crate::text;
 
 /// What needs no column: the trace table, and the trace of each of so many rows.
 pub(crate) fn skeleton(traces: &Traces, wanted: &[Range<u32>], rows: usize) -> SpanColumns {
@@ -50,111 +46,78 @@ pub(crate) fn skeleton(traces: &Traces, wanted: &[Range<u32>], rows: usize) -> S
     }
 }
 
-/// Where a batch goes to.
-pub(crate) struct Target<'a> {
-    pub(crate) out: &'a mut SpanColumns,
-    pub(crate) group: usize,
-    pub(crate) catalogue: &'a Catalogue,
-    pub(crate) projection: &'a Projection,
+/// Where columns go to.
+pub(super) struct Target<'a> {
+    pub(super) out: &'a mut SpanColumns,
+    pub(super) catalogue: &'a Catalogue,
+    pub(super) projection: &'a Projection,
+}
+
+/// What is wrong with a column.
+type Why = &'static str;
+
+const NO_VALUE: Why = "a row names a value that is not there";
+
+/// The array of a leaf.
+pub(super) fn array<'a>(batch: &'a RecordBatch, leaf: &Leaf) -> Option<&'a ArrayRef> {
+    let Some(name) = leaf.list() else {
+        return batch.column_by_name(&leaf.name);
+    };
+    let children = list(batch, name)?.values().as_struct_opt()?;
+    children.column_by_name(&leaf.name)
 }
 
 impl Target<'_> {
-    pub(crate) fn fill(
-        mut self,
-        layout: &Layout,
-        leaves: &[usize],
-        batch: &RecordBatch,
-    ) -> Result<(), Error> {
-        let events = list(batch, "events").map(child_rows);
-        let links = list(batch, "links").map(child_rows);
-        if let Some(rows) = events {
-            self.out.events.span = rows;
-        }
-        if let Some(rows) = links {
-            self.out.links.span = rows;
-        }
-        for at in leaves {
-            let leaf = &layout.leaves[*at];
-            let array = match leaf.list() {
-                None => batch.column_by_name(&leaf.name),
-                Some(name) => list(batch, name)
-                    .and_then(|list| list.values().as_struct_opt())
-                    .and_then(|children: &StructArray| children.column_by_name(&leaf.name)),
-            };
-            let Some(array) = array else {
-                return Err(self.damaged(leaf, "it was not decoded"));
-            };
-            self.leaf(leaf, array)?;
-        }
-        Ok(())
+    /// Whose the events and links of a batch are.
+    pub(super) fn children(&mut self, batch: &RecordBatch) {
+        let rows = |name| list(batch, name).map(child_rows).unwrap_or_default();
+        (self.out.events.span, self.out.links.span) = (rows("events"), rows("links"));
     }
 
-    fn damaged(&self, leaf: &Leaf, why: &'static str) -> Error {
-        Error::Data {
-            column: leaf.name.clone(),
-            group: self.group,
-            why,
-        }
-    }
-
-    fn leaf(&mut self, leaf: &Leaf, array: &ArrayRef) -> Result<(), Error> {
+    /// Leaves come in the order of the file, which is that of the keys.
+    pub(super) fn leaf(&mut self, leaf: &Leaf, values: Values<'_>) -> Result<(), Why> {
         match leaf.what {
-            What::Fixed(_, fixed) => self.fixed(leaf, &fixed.held, array),
-            What::Attr(scope, key, kind) => self.attr(leaf, scope, key, kind, array),
-            What::Overflow(scope) => self.overflow(leaf, scope, array),
+            What::Fixed(_, fixed) => self.fixed(&fixed.held, values),
+            What::Attr(..) if values.is_empty() => Ok(()),
+            What::Attr(scope, key, kind) => self.attr(scope, key, kind, values),
+            What::Overflow(scope) => self.overflow(scope, values),
         }
     }
 
-    fn fixed(&mut self, leaf: &Leaf, held: &Held, array: &ArrayRef) -> Result<(), Error> {
+    fn fixed(&mut self, held: &Held, values: Values<'_>) -> Result<(), Why> {
+        let out = &mut *self.out;
+        let numbers = || values.numbers::<UInt32Type, _>(u32::from_le_bytes);
         match held {
             // The index says these.
             Held::OfTrace | Held::OfScope(..) => {}
-            Held::TraceIds(to) => *(to.of_mut)(self.out) = ids(array).map(TraceId).collect(),
-            Held::SpanIds(to) => *(to.of_mut)(self.out) = ids(array).map(SpanId).collect(),
-            Held::ParentIds => self.out.parent_id = ids(array).map(SpanId).collect(),
-            Held::ParentRows => self.parents(leaf, array)?,
-            Held::U8(to) => *(to.of_mut)(self.out) = dense::<UInt8Type>(array),
-            Held::U64(to) => *(to.of_mut)(self.out) = dense::<UInt64Type>(array),
+            Held::TraceIds(to) => *(to.of_mut)(out) = values.ids(TraceId).ok_or(NO_VALUE)?,
+            Held::SpanIds(to) => *(to.of_mut)(out) = values.ids(SpanId).ok_or(NO_VALUE)?,
+            Held::ParentIds => out.parent_id = values.ids(SpanId).ok_or(NO_VALUE)?,
+            Held::ParentRows => out.parent = parents(out, &sparse(values, numbers())?)?,
+            Held::U8(to) => {
+                let bytes = values.numbers::<UInt8Type, 4>(|bytes| bytes[0]);
+                *(to.of_mut)(out) = bytes.ok_or(NO_VALUE)?;
+            }
+            Held::U64(to) => {
+                let numbers = values.numbers::<UInt64Type, _>(u64::from_le_bytes);
+                *(to.of_mut)(out) = numbers.ok_or(NO_VALUE)?;
+            }
             Held::Rows(to, table) => {
-                let rows = dense::<UInt32Type>(array);
-                let length = (table.of)(self.out).len();
-                if rows.iter().any(|row| *row as usize >= length) {
-                    return Err(self.damaged(leaf, "a reference is outside its table"));
+                let rows = numbers().ok_or(NO_VALUE)?;
+                let most = rows.iter().copied().max();
+                if most.is_some_and(|most| most as usize >= (table.of)(out).len()) {
+                    return Err("a reference is outside its table");
                 }
-                *(to.of_mut)(self.out) = rows;
+                *(to.of_mut)(out) = rows;
             }
-            Held::Numbers(to) => *(to.of_mut)(self.out) = sparse::<UInt32Type>(array),
+            Held::Numbers(to) => *(to.of_mut)(out) = sparse(values, numbers())?,
             Held::Names(to, dict) => {
-                let (codes, names) = texts(array);
-                if codes.len() != array.len() {
-                    return Err(self.damaged(leaf, "a name is missing"));
-                }
-                *(to.of_mut)(self.out) = codes.values;
-                *(dict.of_mut)(self.out) = names;
+                let (codes, names) = values.texts().ok_or(NO_VALUE)?;
+                *(to.of_mut)(out) = codes;
+                *(dict.of_mut)(out) = names;
             }
-            Held::Texts(to, dict) => {
-                (*(to.of_mut)(self.out), *(dict.of_mut)(self.out)) = texts(array);
-            }
+            Held::Texts(to, dict) => (*(to.of_mut)(out), *(dict.of_mut)(out)) = texts(values)?,
         }
-        Ok(())
-    }
-
-    /// In-trace places to rows.
-    fn parents(&mut self, leaf: &Leaf, array: &ArrayRef) -> Result<(), Error> {
-        let places = array.as_primitive::<UInt32Type>();
-        let traces = &self.out.traces;
-        let mut parent = Vec::with_capacity(places.len());
-        for (place, trace) in places.iter().zip(&self.out.trace) {
-            let at = *trace as usize;
-            match place {
-                None => parent.push(NO_ROW),
-                Some(place) if place < traces.spans[at] => {
-                    parent.push(traces.last_row[at] + 1 - traces.spans[at] + place);
-                }
-                Some(_) => return Err(self.damaged(leaf, "a parent is outside its trace")),
-            }
-        }
-        self.out.parent = parent;
         Ok(())
     }
 
@@ -169,56 +132,45 @@ impl Target<'_> {
 
     fn attr(
         &mut self,
-        leaf: &Leaf,
         scope: Scope,
         key: usize,
         kind: Type,
-        array: &ArrayRef,
-    ) -> Result<(), Error> {
-        let catalogue = self.catalogue;
-        let name = &catalogue.of(scope)[key].name;
-        let messages = match kind {
-            Type::Other => match messages(array) {
-                Some(messages) => messages,
-                None => return Err(self.damaged(leaf, "a value is not OTLP/JSON")),
-            },
-            _ => Default::default(),
-        };
-        if array.null_count() == array.len() {
-            return Ok(());
-        }
+        values: Values<'_>,
+    ) -> Result<(), Why> {
+        let name = &self.catalogue.of(scope)[key].name;
         let Some(table) = self.table(scope) else {
             return Ok(());
         };
         let column = table.column_mut(name);
         match kind {
-            Type::String => (column.string, column.strings) = texts(array),
-            Type::Int => column.int = sparse::<Int64Type>(array),
-            Type::Float => column.float = sparse::<Float64Type>(array),
-            Type::Bool => column.bool = flags(array),
-            Type::Other => (column.other, column.others) = messages,
+            Type::String => (column.string, column.strings) = texts(values)?,
+            Type::Int => {
+                column.int = sparse(values, values.numbers::<Int64Type, _>(i64::from_le_bytes))?;
+            }
+            Type::Float => {
+                let numbers = values.numbers::<Float64Type, _>(f64::from_le_bytes);
+                column.float = sparse(values, numbers)?;
+            }
+            Type::Bool => column.bool = sparse(values, values.flags())?,
+            Type::Other => (column.other, column.others) = messages(values)?,
         }
         Ok(())
     }
 
     /// Rare keys: one object a row, of which only the named keys are taken.
-    fn overflow(&mut self, leaf: &Leaf, scope: Scope, array: &ArrayRef) -> Result<(), Error> {
-        let (codes, dict) = texts(array);
+    fn overflow(&mut self, scope: Scope, values: Values<'_>) -> Result<(), Why> {
+        let (codes, dict) = texts(values)?;
         let objects: Option<Vec<HashMap<String, &RawValue>>> = dict
             .iter()
             .map(|text| serde_json::from_slice(text).ok())
             .collect();
-        let Some(objects) = objects else {
-            return Err(self.damaged(leaf, "a row is not a JSON object"));
-        };
+        let objects = objects.ok_or("a row is not a JSON object")?;
         for key in rare(self.projection, self.catalogue, scope) {
             for (row, code) in codes.iter() {
                 let Some(json) = objects[code as usize].get(&key.name) else {
                     continue;
                 };
-                let Some(value) = text::to_value(json) else {
-                    return Err(self.damaged(leaf, "a value has no known form"));
-                };
+                let value = text::to_value(json).ok_or("a value has no known form")?;
                 if let Some(table) = self.table(scope) {
                     push(table.column_mut(&key.name), row, value);
                 }
@@ -226,6 +178,19 @@ impl Target<'_> {
         }
         Ok(())
     }
+}
+
+/// In-trace places to rows.
+fn parents(out: &SpanColumns, places: &Sparse<u32>) -> Result<Vec<u32>, Why> {
+    let (traces, mut parent) = (&out.traces, vec![NO_ROW; out.len()]);
+    for (row, place) in places.iter() {
+        let at = out.trace[row as usize] as usize;
+        if place >= traces.spans[at] {
+            return Err("a parent is outside its trace");
+        }
+        parent[row as usize] = traces.last_row[at] + 1 - traces.spans[at] + place;
+    }
+    Ok(parent)
 }
 
 /// Not `KeyColumn::push`: the other types of the key are in columns of their own and filled already.
@@ -272,92 +237,30 @@ pub(super) fn split_durations(out: &mut SpanColumns) {
     }
 }
 
-fn dense<T: ArrowPrimitiveType>(array: &ArrayRef) -> Vec<T::Native> {
-    array.as_primitive::<T>().values().to_vec()
+/// What was `made` of the values, with their rows.
+fn sparse<T>(values: Values<'_>, made: Option<Vec<T>>) -> Result<Sparse<T>, Why> {
+    Ok(Sparse {
+        values: made.ok_or(NO_VALUE)?,
+        rows: values.rows(),
+    })
 }
 
-/// Zeros where there is none.
-fn ids<const N: usize>(array: &ArrayRef) -> impl Iterator<Item = [u8; N]> + '_ {
-    let array: &FixedSizeBinaryArray = array.as_fixed_size_binary();
-    let some = |at: usize| array.value(at).try_into().unwrap_or([0; N]);
-    (0..array.len()).map(move |at| if array.is_null(at) { [0; N] } else { some(at) })
-}
-
-fn sparse<T: ArrowPrimitiveType>(array: &ArrayRef) -> Sparse<T::Native> {
-    let array: &PrimitiveArray<T> = array.as_primitive();
-    let rows = present(array);
-    let values = match array.null_count() {
-        0 => array.values().to_vec(),
-        _ => rows.iter().map(|row| array.value(*row as usize)).collect(),
-    };
-    Sparse { rows, values }
-}
-
-fn flags(array: &ArrayRef) -> Sparse<bool> {
-    let array = array.as_boolean();
-    let rows = present(array);
-    let values = rows.iter().map(|row| array.value(*row as usize)).collect();
-    Sparse { rows, values }
-}
-
-/// The rows that have a value.
-fn present(array: &dyn Array) -> Vec<u32> {
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "a row group has fewer than 2^32 rows"
-    )]
-    match array.nulls() {
-        Some(nulls) if nulls.null_count() > 0 => {
-            nulls.valid_indices().map(|row| row as u32).collect()
-        }
-        _ => (0..array.len() as u32).collect(),
-    }
-}
-
-/// Codes of the values that occur. A dictionary page holds those of the whole row group, each once.
-fn texts(array: &ArrayRef) -> (Sparse<u32>, Dict) {
-    let rows = present(array);
-    let mut dict = Dict::default();
-    let values = match array.data_type() {
-        DataType::Dictionary(..) => {
-            let array = array.as_dictionary::<Int32Type>();
-            let (keys, texts) = (array.keys().values(), array.values().as_string::<i32>());
-            let mut codes = vec![NO_ROW; texts.len()];
-            let code_of = |row: &u32| {
-                let key = keys[*row as usize];
-                let at = usize::try_from(key).unwrap_or(usize::MAX);
-                if codes[at] == NO_ROW {
-                    codes[at] = dict.push(texts.value(at).as_bytes());
-                }
-                codes[at]
-            };
-            rows.iter().map(code_of).collect()
-        }
-        _ => {
-            let texts = array.as_string_view();
-            rows.iter()
-                .map(|row| dict.intern(texts.value(*row as usize).as_bytes()))
-                .collect()
-        }
-    };
-    (Sparse { rows, values }, dict)
+fn texts(values: Values<'_>) -> Result<(Sparse<u32>, Dict), Why> {
+    let (codes, dict) = values.texts().ok_or(NO_VALUE)?;
+    Ok((sparse(values, Some(codes))?, dict))
 }
 
 /// OTLP/JSON back to messages.
-fn messages(array: &ArrayRef) -> Option<(Sparse<u32>, Dict)> {
-    let (codes, jsons) = texts(array);
+fn messages(values: Values<'_>) -> Result<(Sparse<u32>, Dict), Why> {
+    let (mut codes, jsons) = texts(values)?;
     let mut others = Dict::default();
-    let recoded: Vec<u32> = (0_u32..)
+    let recoded: Option<Vec<u32>> = (0_u32..)
         .zip(jsons.iter())
         .map(|(code, _)| Some(others.intern(&text::to_message(jsons.text(code))?)))
-        .collect::<Option<_>>()?;
-    let values = codes.values.iter();
-    let values = values.map(|code| recoded[*code as usize]).collect();
-    Some((
-        Sparse {
-            rows: codes.rows,
-            values,
-        },
-        others,
-    ))
+        .collect();
+    let recoded = recoded.ok_or("a value is not OTLP/JSON")?;
+    for code in &mut codes.values {
+        *code = recoded[*code as usize];
+    }
+    Ok((codes, others))
 }

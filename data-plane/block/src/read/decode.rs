@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use arrow_array::RecordBatch;
+use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ParquetRecordBatchReaderBuilder, RowSelection, RowSelectionPolicy,
@@ -10,12 +12,18 @@ use parquet::basic::Encoding;
 use takt_model::SpanId;
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Sparse};
 
+use super::coded::Coded;
+use super::columns::Target;
 use super::fetch::{Checked, Fetched};
+use super::needs::Pages;
 use super::unpack::{Unpacker, content};
+use super::values::Values;
 use super::{Opened, columns, times};
 use crate::Error;
-use crate::index::catalogue::Scope;
+use crate::index::catalogue::{Coding, Scope};
+use crate::index::groups::Seal;
 use crate::layout::{Held, Part, What};
+use crate::pages::Page;
 
 /// The parent of a span of which only [`Column::IsRoot`] was asked.
 const NO_ROOT: SpanId = SpanId([u8::MAX; 8]);
@@ -51,47 +59,19 @@ impl Opened {
         let by_row = self.has_parents_by_row(projection);
         let projection = &*self.widened(projection);
         let mut out = self.skeleton(group, projection, each)?;
-        let (mut leaves, mut checked) = (Vec::new(), Vec::new());
-        let mut unpacker = Unpacker::new();
-        for (leaf, pages) in self.leaves(group, projection, each)? {
-            let (rows, own) = (out.len(), self.times(group, leaf));
-            let mut own = own.map(|part| (part.of_mut)(&mut out));
-            match &mut own {
-                Some(times) => times.reserve_exact(rows),
-                None => leaves.push(leaf),
-            }
-            for (seal, page) in pages {
-                let damaged = |why| Error::Page {
-                    at: page.bytes.start,
-                    column: self.layout.leaves[leaf].name.clone(),
-                    group,
-                    why,
-                };
-                let stored = bytes.get(&page.bytes)?;
-                if crc32fast::hash(&stored) != seal.crc {
-                    return Err(damaged("the checksum of a page does not match"));
-                }
-                let plain = unpacker.unpack(stored, self.packed[group][leaf]);
-                let plain = plain.ok_or_else(|| damaged("a page does not unpack"))?;
-                match &mut own {
-                    Some(own) => content(&plain)
-                        .filter(|_| !page.dictionary)
-                        .and_then(|content| times::take(content, &page.rows, each, own))
-                        .ok_or_else(|| damaged("a page has not a time for each row"))?,
-                    None => checked.push((page.bytes.start, plain)),
-                }
-            }
-        }
-        if !leaves.is_empty() {
-            let batch = self.batch(group, &leaves, each, Checked::new(self.meta.size, checked))?;
-            let target = columns::Target {
-                out: &mut out,
-                group,
-                catalogue: &self.catalogue,
-                projection,
-            };
-            target.fill(&self.layout, &leaves, &batch)?;
-        }
+        let mut reading = Reading {
+            opened: self,
+            group,
+            each,
+            bytes,
+            unpacker: Unpacker::new(),
+        };
+        let target = Target {
+            out: &mut out,
+            catalogue: &self.catalogue,
+            projection,
+        };
+        reading.fill(&self.leaves(group, projection, each)?, target)?;
         columns::split_durations(&mut out);
         if by_row {
             for (row, parent) in out.parent.iter().enumerate() {
@@ -103,15 +83,18 @@ impl Opened {
         Ok(out)
     }
 
-    /// Where a column goes to, if it is one that [`times`] reads.
-    fn times(&self, group: usize, leaf: usize) -> Option<&'static Part<Vec<u64>>> {
-        let What::Fixed(Scope::Span, fixed) = self.layout.leaves[leaf].what else {
-            return None;
-        };
-        let mut encodings = self.parquet().row_group(group).column(leaf).encodings();
-        match &fixed.held {
-            Held::U64(part) if encodings.any(|it| it == Encoding::BYTE_STREAM_SPLIT) => Some(part),
-            _ => None,
+    fn decoder(&self, group: usize, at: usize) -> Decoder {
+        let leaf = &self.layout.leaves[at];
+        let mut encodings = self.parquet().row_group(group).column(at).encodings();
+        if let What::Fixed(Scope::Span, fixed) = leaf.what
+            && let Held::U64(part) = &fixed.held
+            && encodings.any(|it| it == Encoding::BYTE_STREAM_SPLIT)
+        {
+            return Decoder::Times(part);
+        }
+        match (self.catalogue.codings[at], leaf.list()) {
+            (Coding::Dictionary, None) => Decoder::Coded,
+            _ => Decoder::Parquet,
         }
     }
 
@@ -150,7 +133,7 @@ impl Opened {
         leaves: &[usize],
         each: &[Range<u32>],
         pages: Checked,
-    ) -> Result<arrow_array::RecordBatch, Error> {
+    ) -> Result<RecordBatch, Error> {
         let failed = |source| Error::DataDecode { group, source };
         let ranges = each.iter().map(|it| it.start as usize..it.end as usize);
         let selection =
@@ -171,6 +154,118 @@ impl Opened {
             Some(Ok(batch)) if batch.num_rows() == count => Ok(batch),
             Some(Err(error)) => Err(failed(error.into())),
             Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it says")),
+        }
+    }
+}
+
+/// Who makes values of the pages of a column.
+enum Decoder {
+    /// And where they go.
+    Times(&'static Part<Vec<u64>>),
+    Coded,
+    Parquet,
+}
+
+/// The pages of some rows of a group.
+struct Reading<'a> {
+    opened: &'a Opened,
+    group: usize,
+    each: &'a [Range<u32>],
+    bytes: &'a Fetched,
+    unpacker: Unpacker,
+}
+
+impl Reading<'_> {
+    fn fill(&mut self, leaves: &[(usize, Pages)], mut target: Target<'_>) -> Result<(), Error> {
+        let (opened, group, each) = (self.opened, self.group, self.each);
+        let (batch, mut coded) = (self.batch(leaves)?, Coded::default());
+        if let Some(batch) = &batch {
+            target.children(batch);
+        }
+        for (at, pages) in leaves {
+            let leaf = &opened.layout.leaves[*at];
+            let values = match opened.decoder(group, *at) {
+                Decoder::Times(part) => {
+                    let mut all = Vec::with_capacity(target.out.len());
+                    self.take(*at, pages, |page, content| {
+                        (!page.dictionary).then_some(())?;
+                        times::take(&content, &page.rows, each, &mut all)
+                    })?;
+                    *(part.of_mut)(target.out) = all;
+                    continue;
+                }
+                Decoder::Coded => {
+                    coded.begin(leaf.nullable);
+                    self.take(*at, pages, |page, content| match page.dictionary {
+                        true => coded.know(content),
+                        false => coded.take(&content, &page.rows, each),
+                    })?;
+                    Some(Values::Coded(&coded))
+                }
+                Decoder::Parquet => batch
+                    .as_ref()
+                    .and_then(|batch| columns::array(batch, leaf))
+                    .map(Values::Array),
+            };
+            let filled = values.ok_or("it was not decoded");
+            let filled = filled.and_then(|values| target.leaf(leaf, values));
+            filled.map_err(|why| Error::Data {
+                column: leaf.name.clone(),
+                group,
+                why,
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Those of the columns that the `parquet` crate decodes, if any.
+    fn batch(&mut self, leaves: &[(usize, Pages)]) -> Result<Option<RecordBatch>, Error> {
+        let (opened, mut its, mut checked) = (self.opened, Vec::new(), Vec::new());
+        for (at, pages) in leaves {
+            if matches!(opened.decoder(self.group, *at), Decoder::Parquet) {
+                its.push(*at);
+                for (seal, page) in pages {
+                    checked.push((page.bytes.start, self.unpacked(*at, *seal, page)?));
+                }
+            }
+        }
+        let checked = Checked::new(opened.meta.size, checked);
+        let batch = || opened.batch(self.group, &its, self.each, checked);
+        (!its.is_empty()).then(batch).transpose()
+    }
+
+    /// Gives the content of each page of a column to `take`, which says none if it is not what the page has to have.
+    fn take(
+        &mut self,
+        leaf: usize,
+        pages: &Pages,
+        mut take: impl FnMut(&Page, Bytes) -> Option<()>,
+    ) -> Result<(), Error> {
+        for (seal, page) in pages {
+            let content = content(&self.unpacked(leaf, *seal, page)?);
+            let taken = content.and_then(|content| take(page, content));
+            taken
+                .ok_or_else(|| self.damaged(leaf, page, "a page has not the rows that it says"))?;
+        }
+        Ok(())
+    }
+
+    fn unpacked(&mut self, leaf: usize, seal: Seal, page: &Page) -> Result<Bytes, Error> {
+        let stored = self.bytes.get(&page.bytes)?;
+        if crc32fast::hash(&stored) != seal.crc {
+            return Err(self.damaged(leaf, page, "the checksum of a page does not match"));
+        }
+        let is_packed = self.opened.packed[self.group][leaf];
+        let plain = self.unpacker.unpack(stored, is_packed);
+        plain.ok_or_else(|| self.damaged(leaf, page, "a page does not unpack"))
+    }
+
+    fn damaged(&self, leaf: usize, page: &Page, why: &'static str) -> Error {
+        Error::Page {
+            at: page.bytes.start,
+            column: self.opened.layout.leaves[leaf].name.clone(),
+            group: self.group,
+            why,
         }
     }
 }

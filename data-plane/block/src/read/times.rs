@@ -4,6 +4,8 @@
 
 use std::ops::Range;
 
+use super::coded::within;
+
 const WIDTH: usize = size_of::<u64>();
 
 /// Appends those of `wanted`, which ascend, that a page with some `rows` has. None if it has not as many values as rows.
@@ -14,10 +16,8 @@ pub(super) fn take(
     out: &mut Vec<u64>,
 ) -> Option<()> {
     (content.len() == WIDTH * rows.len()).then_some(())?;
-    let first = wanted.partition_point(|it| it.end <= rows.start);
-    for some in wanted[first..].iter().take_while(|it| it.start < rows.end) {
-        let place = |row: u32| (row.clamp(rows.start, rows.end) - rows.start) as usize;
-        let stream = |byte| &content[byte * rows.len()..][place(some.start)..place(some.end)];
+    for some in within(rows, wanted) {
+        let stream = |byte| &content[byte * rows.len()..][some.start as usize..some.end as usize];
         join(std::array::from_fn(stream), out);
     }
     Some(())

@@ -83,8 +83,8 @@ impl Unpacker {
 }
 
 /// What stands behind the header of a page that was unpacked.
-pub(crate) fn content(page: &[u8]) -> Option<&[u8]> {
-    page.get(page.len().checked_sub(sizes(page)?.0)?..)
+pub(crate) fn content(page: &Bytes) -> Option<Bytes> {
+    Some(page.slice(page.len().checked_sub(sizes(page)?.0)?..))
 }
 
 /// Unpacked and stored size of the content, from the page header: a Thrift struct in compact form whose

@@ -82,7 +82,8 @@ pub(super) fn fill(run: &Run<'_>, compare: &Compare, partial: &mut Partial) -> R
     // The groups of each are in order already, and may be as many as there are spans.
     fields.retain(|groups| !groups.is_empty());
     fields.sort_by(|a, b| order_of_keys(&a[0].key, &b[0].key));
-    partial.groups = fields.into_iter().flatten().collect();
+    partial.groups = Vec::with_capacity(fields.iter().map(Vec::len).sum());
+    partial.groups.extend(fields.into_iter().flatten());
     Ok(())
 }
 

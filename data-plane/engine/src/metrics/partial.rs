@@ -114,7 +114,8 @@ impl Partial {
 
     /// Drops the groups beyond the bounds.
     pub(super) fn cut(&mut self) {
-        if let Some(most) = self.bounds.groups_per_head {
+        let most = self.bounds.groups_per_head;
+        if let Some(most) = most.filter(|most| self.groups.len() > *most) {
             let mut seen = (None::<Value>, 0);
             let before = self.groups.len();
             self.groups.retain(|group| {

@@ -21,6 +21,7 @@ use tonic::Code;
 use tonic::codec::CompressionEncoding;
 
 use super::{Distributor, LONG_BYTES};
+use crate::uncopied;
 
 /// So many seats are tried for a trace; then it stays where it came in.
 const SEATS: usize = 2;
@@ -127,16 +128,18 @@ impl Distributor {
         tenant: &TenantId,
         spans: Bytes,
     ) -> Result<LeftOut, Refusal> {
-        let mut client = IngestServiceClient::new(peer.channel.clone());
-        if is_far {
-            client = client.send_compressed(CompressionEncoding::Zstd);
-        }
         self.metrics.handed_bytes.inc_by(spans.len() as u64);
-        let tenant = tenant.to_string();
-        match peer
-            .call(client.append(AppendRequest { tenant, spans }))
-            .await
-        {
+        let (tenant, channel) = (tenant.to_string(), peer.channel.clone());
+        let request = AppendRequest { tenant, spans };
+        let call = async {
+            if !is_far {
+                return uncopied::append(channel, request).await;
+            }
+            let client = IngestServiceClient::new(channel);
+            let mut client = client.send_compressed(CompressionEncoding::Zstd);
+            client.append(request).await
+        };
+        match peer.call(call).await {
             Ok(answer) if answer.get_ref().too_many_traces => Err(Refusal::TooManyTraces),
             Ok(answer) => {
                 let answer = answer.into_inner();

@@ -7,7 +7,6 @@ use super::SIDES;
 use crate::guard::Guard;
 use crate::metrics::accumulate::Run;
 use crate::metrics::batch::each_batch;
-use crate::metrics::cells::Tally;
 use crate::metrics::codes::Codes;
 use crate::metrics::partial::{Cells, Group, Partial};
 use crate::{Bitmap, Stopped};
@@ -25,7 +24,6 @@ pub(super) struct Spans<'a> {
 }
 
 /// Spans that have the same place and the values of one row, and what they weigh together.
-#[derive(Default)]
 pub(super) struct Shares {
     rows: Vec<u32>,
     places: Vec<u32>,
@@ -41,7 +39,8 @@ impl<'a> Spans<'a> {
         // Also for what is coded of one key at a time.
         guard.hold_many::<(u32, [u32; 2], f64, Coded)>(rows)?;
         let steps = run.plan.interval.clock().steps();
-        let (mut each, mut positions) = (Shares::default(), vec![NOWHERE; rows]);
+        let (mut each, mut positions) =
+            (Shares::with_capacity(run.rows.count()), vec![NOWHERE; rows]);
         let mut used = Bitmap::none((steps * SIDES) as usize);
         each_batch(run, |batch| {
             for (at, row) in batch
@@ -91,7 +90,7 @@ impl<'a> Spans<'a> {
                 });
         let sums = self.sums(entries, coded, size_of::<u32>() * entries)?;
         self.guard.hold_many::<Coded>(sums.len())?;
-        let mut shares = Shares::default();
+        let mut shares = Shares::with_capacity(sums.len());
         for (entry, place, weight) in sums {
             shares.push(rows[entry as usize], place, weight);
         }
@@ -99,12 +98,14 @@ impl<'a> Spans<'a> {
     }
 
     /// Those of some rows with their codes that are among these spans.
-    pub(super) fn among(&self, coded: impl Iterator<Item = (u32, u32)>) -> Vec<Coded> {
-        let found = coded.filter_map(|(row, code)| {
+    pub(super) fn among(
+        &self,
+        coded: impl Iterator<Item = (u32, u32)>,
+    ) -> impl Iterator<Item = Coded> {
+        coded.filter_map(|(row, code)| {
             let at = self.positions[row as usize] as usize;
             Some((code, *self.each.places.get(at)?, self.each.weights[at]))
-        });
-        found.collect()
+        })
     }
 
     /// The counts of all values of a field together, then those of each of the smallest, as many as `partial` may have.
@@ -112,50 +113,33 @@ impl<'a> Spans<'a> {
         &self,
         field: &Field,
         codes: &Codes<'_>,
-        coded: Vec<Coded>,
+        coded: impl Iterator<Item = Coded>,
         partial: &mut Partial,
     ) -> Result<Vec<Group>, Stopped> {
         let beside = codes.memory() + 2 * size_of::<u32>() * codes.count() as usize;
-        self.guard.hold_for_now(beside)?;
+        let sums = self.sums(codes.count() as usize, coded, beside)?;
         // Code 0 is for spans without a value.
-        let coded = || {
-            coded
-                .iter()
-                .copied()
-                .filter(|(code, _, weight)| *code != 0 && *weight != 0.0)
-        };
-        let mut numbers = vec![NOWHERE; codes.count() as usize];
-        coded().for_each(|(code, ..)| numbers[code as usize] = 0);
-        let mut kept: Vec<u32> = (0..codes.count())
-            .filter(|code| numbers[*code as usize] == 0)
-            .collect();
-        let (seen, most) = (
-            kept.len(),
-            partial.bounds.groups_per_head.unwrap_or(usize::MAX) - 1,
-        );
-        codes.keep_smallest(&mut kept, most);
-        // The values that are left out share the number after the last.
-        numbers.fill(number(kept.len()));
-        (0..)
-            .zip(&kept)
-            .for_each(|(at, code)| numbers[*code as usize] = at);
-        let sums = self.sums(
-            kept.len() + 1,
-            coded().map(|(code, place, weight)| (numbers[code as usize], place, weight)),
-            beside,
-        )?;
+        let sums = &sums[sums.partition_point(|(code, ..)| *code == 0)..];
         if sums.is_empty() {
             return Ok(Vec::new());
         }
-        partial.groups_cut |= seen > most;
-        let totals = self.sums(
-            1,
-            sums.iter().map(|(_, place, weight)| (0, *place, *weight)),
-            beside + size_of_val(&sums[..]),
-        )?;
-        let values = sums.chunk_by(|one, next| one.0 == next.0);
-        let values =
-            values.filter_map(|sums| Some((codes.value(*kept.get(sums[0].0 as usize)?), sums)));
+        let all = sums.iter().map(|(_, place, weight)| (0, *place, *weight));
+        let totals = self.sums(1, all, beside + size_of_val(sums))?;
+        let (mut kept, mut firsts) = (Vec::new(), vec![0; codes.count() as usize]);
+        for (at, (code, ..)) in (0_u32..).zip(sums) {
+            if kept.last() != Some(code) {
+                kept.push(*code);
+                firsts[*code as usize] = at;
+            }
+        }
+        let most = partial.bounds.groups_per_head.unwrap_or(usize::MAX) - 1;
+        partial.groups_cut |= kept.len() > most;
+        codes.keep_smallest(&mut kept, most);
+        let values = kept.iter().map(|code| {
+            let sums = &sums[firsts[*code as usize] as usize..];
+            let length = sums.iter().take_while(|it| it.0 == *code).count();
+            (codes.value(*code), &sums[..length])
+        });
         let name = Some(Value::String(field.to_string()));
         let mut groups = Vec::with_capacity(kept.len() + 1);
         for (value, sums) in [(None, &totals[..])].into_iter().chain(values) {
@@ -172,52 +156,70 @@ impl<'a> Spans<'a> {
         Ok(groups)
     }
 
-    /// The weights of each code below `codes` and place, in their order. The caller holds so many bytes `beside` for now.
+    /// What each code below `codes` weighs in each place, in their order, unless that is nothing. The caller holds so many bytes
+    /// `beside` for now.
     fn sums(
         &self,
         codes: usize,
         coded: impl Iterator<Item = Coded>,
         beside: usize,
     ) -> Result<Vec<Coded>, Stopped> {
-        let width = self.places.len() as u64;
-        let (mut tally, all) = (Tally::<f64>::new(), codes as u64 * width);
+        /// An array is faster than sorting unless it has more places than so many for each that is filled.
+        const EMPTY_PLACES: usize = 8;
+        let (width, most) = (self.places.len(), coded.size_hint().1.unwrap_or(usize::MAX));
+        let all = codes.saturating_mul(width);
+        let is_dense = all <= most.saturating_mul(EMPTY_PLACES);
+        let array = if is_dense { all } else { 0 };
         self.guard.check()?;
-        self.guard.hold_for_now(beside + tally.memory_with(all))?;
-        let cells =
-            coded.map(|(code, place, weight)| (u64::from(code) * width + u64::from(place), weight));
-        match tally.reserve(all) {
-            Some(array) => cells.for_each(|(at, weight)| {
-                array[usize::try_from(at).expect("a few million")] += weight
-            }),
-            None => cells.for_each(|(at, weight)| *tally.place(at) += weight),
+        self.guard.hold_for_now(beside + array * size_of::<f64>())?;
+        let mut sums = Vec::new();
+        if is_dense {
+            let mut array = vec![0.0; all];
+            coded.for_each(|(code, place, weight)| {
+                array[code as usize * width + place as usize] += weight;
+            });
+            for (code, weights) in (0..).zip(array.chunks(width.max(1))) {
+                let used = (0..).zip(weights).filter(|(_, weight)| **weight != 0.0);
+                sums.extend(used.map(|(place, weight)| (code, place, *weight)));
+            }
+        } else {
+            sums.extend(coded.filter(|(.., weight)| *weight != 0.0));
+            // Stable, so that weights are added in the order of their rows either way.
+            sums.sort_by_key(|(code, place, _)| (*code, *place));
+            sums.dedup_by(|next, first| {
+                let is_same = (next.0, next.1) == (first.0, first.1);
+                if is_same {
+                    first.2 += next.2;
+                }
+                is_same
+            });
         }
-        let listed = tally.len() * size_of::<Coded>();
-        self.guard
-            .hold_for_now(beside + tally.memory_with(all) + listed)?;
-        let part = |part: u64| u32::try_from(part).expect("it was made of such");
-        Ok(tally
-            .used()
-            .into_iter()
-            .map(|(at, weight)| (part(at / width), part(at % width), weight))
-            .collect())
+        Ok(sums)
     }
 }
 
 impl Shares {
+    fn with_capacity(shares: usize) -> Self {
+        Self {
+            rows: Vec::with_capacity(shares),
+            places: Vec::with_capacity(shares),
+            weights: Vec::with_capacity(shares),
+        }
+    }
+
     fn push(&mut self, row: u32, place: u32, weight: f64) {
         self.rows.push(row);
         self.places.push(place);
         self.weights.push(weight);
     }
 
-    pub(super) fn coded(&self, codes: &Codes<'_>) -> Vec<Coded> {
+    pub(super) fn coded(&self, codes: &Codes<'_>) -> impl Iterator<Item = Coded> + use<'_> {
         let mut read = vec![0; self.rows.len()];
         codes.read(&self.rows, &mut read);
         let shares = self.places.iter().zip(&self.weights);
         read.into_iter()
             .zip(shares)
             .map(|(code, (place, weight))| (code, *place, *weight))
-            .collect()
     }
 }
 

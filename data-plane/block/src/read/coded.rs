@@ -1,0 +1,303 @@
+//! Columns of dictionary pages outside of lists, which are most, straight to rows and codes (ADR 76).
+//!
+//! The `parquet` crate gives each row a place, also those without a value, and most attributes are on few spans. This reads what
+//! `write::chunks` writes, and what the crate writes of numbers. Format: <https://parquet.apache.org/docs/file-format/data-pages/encodings/>,
+//! "Dictionary Encoding" and "Run Length Encoding / Bit-Packing Hybrid".
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use takt_trace::{Dict, NO_ROW};
+
+/// Some rows of one column. Its room serves one column after the other.
+#[derive(Debug, Default)]
+pub(super) struct Coded {
+    is_nullable: bool,
+    /// The values in the encoding `PLAIN`.
+    dictionary: Bytes,
+    /// Those that have a value, counted among the wanted ones; none are listed unless the column is nullable.
+    rows: Vec<u32>,
+    codes: Vec<u32>,
+    /// Both for all rows of the page that is being read.
+    page: (Vec<u32>, Vec<u32>),
+    /// How many of the wanted rows are read.
+    taken: u32,
+}
+
+impl Coded {
+    pub(super) fn begin(&mut self, is_nullable: bool) {
+        (self.is_nullable, self.dictionary, self.taken) = (is_nullable, Bytes::new(), 0);
+        self.rows.clear();
+        self.codes.clear();
+    }
+
+    /// Takes the content of the dictionary's page. None if that is not the first.
+    pub(super) fn know(&mut self, dictionary: Bytes) -> Option<()> {
+        (self.taken == 0).then(|| self.dictionary = dictionary)
+    }
+
+    /// Appends those of `wanted`, which ascend, that the next page has. None if `content` is no page with these `rows`.
+    pub(super) fn take(
+        &mut self,
+        mut content: &[u8],
+        rows: &Range<u32>,
+        wanted: &[Range<u32>],
+    ) -> Option<()> {
+        let (present, codes) = &mut self.page;
+        let mut count = rows.len();
+        if self.is_nullable {
+            let (length, rest) = content.split_first_chunk()?;
+            let levels;
+            (levels, content) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            with_values(levels, rows.end - rows.start, present)?;
+            count = present.len();
+        }
+        numbers(content, count, codes)?;
+        for some in within(rows, wanted) {
+            let mut places = some.start as usize..some.end as usize;
+            if self.is_nullable {
+                let place = |row| present.partition_point(|it| *it < row);
+                places = place(some.start)..place(some.end);
+                let rows = present[places.clone()].iter();
+                self.rows
+                    .extend(rows.map(|row| row - some.start + self.taken));
+            }
+            self.codes.extend_from_slice(&codes[places]);
+            self.taken += some.end - some.start;
+        }
+        Some(())
+    }
+
+    /// The rows that have a value.
+    pub(super) fn rows(&self) -> Vec<u32> {
+        match self.is_nullable {
+            true => self.rows.clone(),
+            false => (0..self.taken).collect(),
+        }
+    }
+
+    /// How many those are.
+    pub(super) fn len(&self) -> usize {
+        self.codes.len()
+    }
+
+    /// Their values, of `N` bytes each. None if a code has none.
+    pub(super) fn numbers<const N: usize, T>(&self, of: impl Fn([u8; N]) -> T) -> Option<Vec<T>> {
+        let values = self.dictionary.as_chunks().0;
+        let codes = self.codes_below(values.len())?;
+        Some(codes.map(|code| of(values[code])).collect())
+    }
+
+    /// Their texts, numbered as they occur. None if a code has none.
+    pub(super) fn texts(&self) -> Option<(Vec<u32>, Dict)> {
+        let (mut rest, mut texts) = (&self.dictionary[..], Vec::new());
+        while let Some((length, after)) = rest.split_first_chunk() {
+            let text;
+            (text, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            texts.push(text);
+        }
+        let (mut dict, mut renamed) = (Dict::default(), vec![NO_ROW; texts.len()]);
+        let rename = |code: usize| {
+            if renamed[code] == NO_ROW {
+                renamed[code] = dict.push(texts[code]);
+            }
+            renamed[code]
+        };
+        let codes = self.codes_below(texts.len())?.map(rename).collect();
+        let is_text = dict.iter().all(|text| str::from_utf8(text).is_ok());
+        is_text.then_some((codes, dict))
+    }
+
+    fn codes_below(&self, bound: usize) -> Option<impl Iterator<Item = usize>> {
+        let most = self.codes.iter().copied().max();
+        let codes = self.codes.iter().map(|code| *code as usize);
+        most.is_none_or(|most| (most as usize) < bound)
+            .then_some(codes)
+    }
+}
+
+/// The parts of `wanted`, which ascend, that a page with some `rows` has, counted from its first row.
+pub(super) fn within(rows: &Range<u32>, wanted: &[Range<u32>]) -> impl Iterator<Item = Range<u32>> {
+    let first = wanted.partition_point(|it| it.end <= rows.start);
+    let place = |row: u32| row.clamp(rows.start, rows.end) - rows.start;
+    let some = wanted[first..].iter().take_while(|it| it.start < rows.end);
+    some.map(move |it| place(it.start)..place(it.end))
+}
+
+/// So many numbers in a row.
+enum Run<'a> {
+    Same(u32),
+    /// From the lowest bit on. More bytes may follow than are theirs.
+    Packed(&'a [u8]),
+}
+
+/// Shows the runs of `count` numbers of `width` bits, each with its length. None if there are fewer.
+fn runs(
+    mut bytes: &[u8],
+    width: usize,
+    mut count: usize,
+    mut look: impl FnMut(Run<'_>, usize),
+) -> Option<()> {
+    while count > 0 {
+        let length = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
+        let (head, rest) = bytes.split_at(length);
+        let septets = head.iter().rev().map(|byte| usize::from(byte & 0x7f));
+        let head = septets.fold(0, |number, septet| number << 7 | septet);
+        let (run, length, size) = if head & 1 == 1 {
+            let length = (head / 2).saturating_mul(8).min(count);
+            (Run::Packed(rest), length, (length * width).div_ceil(8))
+        } else {
+            let size = width.div_ceil(8);
+            let value = rest.get(..size)?.iter().rev();
+            let value = value.fold(0, |value, byte| value << 8 | u32::from(*byte));
+            (Run::Same(value), (head / 2).min(count), size)
+        };
+        bytes = rest.get(size..)?;
+        look(run, length);
+        count -= length;
+    }
+    Some(())
+}
+
+/// Which of so many rows have a value, by their definition levels of one bit.
+#[expect(clippy::cast_possible_truncation, reason = "not more than the rows")]
+fn with_values(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<()> {
+    let mut next = 0;
+    out.clear();
+    runs(levels, 1, rows as usize, |run, length| {
+        let rows = next..next + length as u32;
+        next = rows.end;
+        match run {
+            Run::Same(0) => {}
+            Run::Same(_) => out.extend(rows),
+            Run::Packed(bytes) => {
+                for (first, bytes) in rows.step_by(64).zip(bytes.chunks(8)) {
+                    let mut bits = u64::from_le_bytes(padded(bytes));
+                    bits &= u64::MAX >> 64_u32.saturating_sub(next - first);
+                    out.extend((0..bits.count_ones()).map(|_| {
+                        let row = first + bits.trailing_zeros();
+                        bits &= bits - 1;
+                        row
+                    }));
+                }
+            }
+        }
+    })
+}
+
+/// So many numbers, behind a byte that says how many bits each has.
+#[expect(clippy::cast_possible_truncation, reason = "the mask has 32 bits")]
+fn numbers(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> {
+    out.clear();
+    if count == 0 {
+        return Some(());
+    }
+    let (width, content) = content.split_first().filter(|(width, _)| **width <= 32)?;
+    let (width, mask) = (usize::from(*width), (1_u64 << width) - 1);
+    runs(content, width, count, |run, length| {
+        let end = out.len() + length;
+        match run {
+            Run::Same(number) => out.resize(end, number),
+            Run::Packed(bytes) => {
+                for eight in 0..length.div_ceil(8) {
+                    let bytes: [u8; 40] = padded(&bytes[eight * width..]);
+                    out.extend_from_slice(&std::array::from_fn::<_, 8, _>(|at| {
+                        let word = u64::from_le_bytes(padded(&bytes[at * width / 8 % 32..]));
+                        (word >> (at * width % 8) & mask) as u32
+                    }));
+                }
+                out.truncate(end);
+            }
+        }
+    })
+}
+
+/// The first bytes, and zeros where there are too few.
+#[inline]
+fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    bytes.first_chunk().copied().unwrap_or_else(|| {
+        let mut all = [0; N];
+        all[..bytes.len()].copy_from_slice(bytes);
+        all
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::basic::Encoding;
+    use parquet::data_type::Int64Type;
+    use parquet::file::reader::{FileReader as _, SerializedFileReader};
+    use parquet::file::writer::SerializedFileWriter;
+    use parquet::schema::parser::parse_message_type;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// The dictionary and the one page that the `parquet` crate makes of some values.
+    fn written(values: &[Option<i64>]) -> (Bytes, Bytes) {
+        let schema = parse_message_type("message m { optional int64 a; }").unwrap();
+        let mut file =
+            SerializedFileWriter::new(Vec::new(), schema.into(), Default::default()).unwrap();
+        let mut group = file.next_row_group().unwrap();
+        let mut column = group.next_column().unwrap().unwrap();
+        let levels: Vec<i16> = values.iter().map(|it| it.is_some().into()).collect();
+        let present: Vec<i64> = values.iter().flatten().copied().collect();
+        let typed = column.typed::<Int64Type>();
+        typed.write_batch(&present, Some(&levels), None).unwrap();
+        column.close().unwrap();
+        group.close().unwrap();
+        let file = SerializedFileReader::new(Bytes::from(file.into_inner().unwrap())).unwrap();
+        let pages = file.get_row_group(0).unwrap().get_column_page_reader(0);
+        let pages: Vec<_> = pages.unwrap().map(Result::unwrap).collect();
+        assert_eq!(pages[1].encoding(), Encoding::RLE_DICTIONARY);
+        (pages[0].buffer().clone(), pages[1].buffer().clone())
+    }
+
+    proptest! {
+        #[test]
+        fn any_rows_of_a_page_come_back_and_none_of_a_part_of_it(
+            runs in prop::collection::vec((prop::option::of(0_i64..600), prop_oneof![Just(1), 1_usize..20]), 1..400),
+            bounds in prop::collection::btree_set(0_u32..2000, 0..8),
+        ) {
+            let values: Vec<_> = runs.into_iter().flat_map(|(value, times)| vec![value; times]).collect();
+            let bounds: Vec<u32> = [10].into_iter().chain(bounds.into_iter().map(|it| it + 11)).collect();
+            let wanted: Vec<_> = bounds.chunks_exact(2).map(|it| it[0]..it[1]).collect();
+            let ((dictionary, page), mut coded) = (written(&values), Coded::default());
+            let rows = 10..10 + u32::try_from(values.len()).unwrap();
+            coded.begin(true);
+            coded.know(dictionary);
+            prop_assert!(coded.take(&page, &rows, &wanted).is_some());
+            let asked = rows.clone().zip(values).filter(|(row, _)| wanted.iter().any(|it| it.contains(row)));
+            let expected: (Vec<u32>, Vec<i64>) = (0..).zip(asked).filter_map(|(row, (_, value))| Some((row, value?))).unzip();
+            prop_assert_eq!((coded.rows(), coded.numbers(i64::from_le_bytes).unwrap()), expected);
+            prop_assert!(coded.take(&page[..3], &rows, &wanted).is_none());
+        }
+
+        #[test]
+        fn no_bytes_are_too_much(page: Vec<u8>, dictionary: Vec<u8>, width in 0_u8..34, is_nullable: bool, rows in 0_u32..200) {
+            let levels = if is_nullable { &[2, 0, 0, 0, 0x7e, 1][..] } else { &[] };
+            let mut coded = Coded::default();
+            coded.begin(is_nullable);
+            coded.know(dictionary.into());
+            coded.take(&[levels, &[width], &page].concat(), &(0..rows), &[0..1, 3..rows.max(3)]);
+            let lengths = [coded.numbers(u32::from_le_bytes), coded.texts().map(|it| it.0)];
+            prop_assert!(lengths.into_iter().flatten().all(|values| values.len() == coded.len()));
+        }
+    }
+
+    #[test]
+    fn a_code_without_a_value_and_bytes_that_are_no_text_are_refused() {
+        let read = |dictionary: &'static [u8], code: u8| {
+            let mut coded = Coded::default();
+            coded.know(dictionary.into());
+            coded.take(&[8, 2, code], &(0..1), std::slice::from_ref(&(0..1)))?;
+            coded
+                .texts()
+                .map(|(codes, dict)| dict.text(codes[0]).to_owned())
+        };
+        assert_eq!(read(b"\x01\0\0\0a\x01\0\0\0b", 1).as_deref(), Some("b"));
+        assert_eq!(read(b"\x01\0\0\0a", 1), None);
+        assert_eq!(read(b"\x01\0\0\0\xff", 0), None);
+        assert_eq!(read(b"\x02\0\0\0a", 0), None);
+    }
+}

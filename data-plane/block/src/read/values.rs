@@ -1,0 +1,114 @@
+//! The values of one column, whoever has decoded its pages.
+
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::{ArrowPrimitiveType, Int32Type};
+use arrow_array::{Array, ArrayRef, FixedSizeBinaryArray};
+use arrow_schema::DataType;
+use takt_trace::{Dict, NO_ROW};
+
+use super::coded::Coded;
+
+/// Nothing comes of those that are not what is asked for, or name a value that their dictionary has not.
+#[derive(Clone, Copy)]
+pub(super) enum Values<'a> {
+    Array(&'a ArrayRef),
+    Coded(&'a Coded),
+}
+
+impl<'a> Values<'a> {
+    /// The rows that have a value.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "a row group has fewer than 2^32 rows"
+    )]
+    pub(super) fn rows(self) -> Vec<u32> {
+        match self {
+            Self::Coded(coded) => coded.rows(),
+            Self::Array(array) => match array.nulls() {
+                Some(nulls) => nulls.valid_indices().map(|row| row as u32).collect(),
+                None => (0..array.len() as u32).collect(),
+            },
+        }
+    }
+
+    pub(super) fn is_empty(self) -> bool {
+        match self {
+            Self::Coded(coded) => coded.len() == 0,
+            Self::Array(array) => array.null_count() == array.len(),
+        }
+    }
+
+    /// The numbers of those rows; `of` makes one of its bytes in a dictionary.
+    pub(super) fn numbers<T: ArrowPrimitiveType, const N: usize>(
+        self,
+        of: impl Fn([u8; N]) -> T::Native,
+    ) -> Option<Vec<T::Native>> {
+        match self {
+            Self::Coded(coded) => coded.numbers(of),
+            Self::Array(array) => {
+                let numbers = array.as_primitive_opt::<T>()?.values();
+                Some(each(array, |row| numbers[row]))
+            }
+        }
+    }
+
+    pub(super) fn flags(self) -> Option<Vec<bool>> {
+        let flags = self.array()?.as_boolean_opt()?;
+        Some(each(flags, |row| flags.value(row)))
+    }
+
+    /// One for every row: zeros where there is none.
+    pub(super) fn ids<const N: usize, T>(self, of: impl Fn([u8; N]) -> T) -> Option<Vec<T>> {
+        let array: &FixedSizeBinaryArray = self.array()?.as_fixed_size_binary_opt()?;
+        let ids = array.value_data().as_chunks().0.get(..array.len())?.iter();
+        Some(match array.nulls() {
+            None => ids.copied().map(of).collect(),
+            Some(nulls) => {
+                let id = |(id, is_there): (&[u8; N], bool)| if is_there { *id } else { [0; N] };
+                ids.zip(nulls).map(id).map(of).collect()
+            }
+        })
+    }
+
+    /// Codes of the texts that occur. A dictionary page holds those of the whole row group, each once.
+    pub(super) fn texts(self) -> Option<(Vec<u32>, Dict)> {
+        let array = match self {
+            Self::Coded(coded) => return coded.texts(),
+            Self::Array(array) => array,
+        };
+        let mut dict = Dict::default();
+        let codes = if let DataType::Dictionary(..) = array.data_type() {
+            let array = array.as_dictionary_opt::<Int32Type>()?;
+            let (keys, texts) = (array.keys().values(), array.values().as_string::<i32>());
+            let mut codes = vec![NO_ROW; texts.len()];
+            each(array, |row| {
+                let at = usize::try_from(keys[row]).unwrap_or(usize::MAX);
+                if codes[at] == NO_ROW {
+                    codes[at] = dict.push(texts.value(at).as_bytes());
+                }
+                codes[at]
+            })
+        } else {
+            let texts = array.as_string_view_opt()?;
+            each(texts, |row| dict.intern(texts.value(row).as_bytes()))
+        };
+        Some((codes, dict))
+    }
+
+    fn array(self) -> Option<&'a ArrayRef> {
+        match self {
+            Self::Array(array) => Some(array),
+            Self::Coded(_) => None,
+        }
+    }
+}
+
+/// Something of each row that has a value.
+fn each<T>(array: &dyn Array, of: impl FnMut(usize) -> T) -> Vec<T> {
+    let mut all = Vec::with_capacity(array.len() - array.null_count());
+    match array.nulls() {
+        Some(nulls) => all.extend(nulls.valid_indices().map(of)),
+        None => all.extend((0..array.len()).map(of)),
+    }
+    all
+}
