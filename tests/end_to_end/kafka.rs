@@ -341,7 +341,7 @@ async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
+async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing_or_says_that_it_has_not() {
     let dir = directory();
     let Some(broker) = broker(&dir, "").await else {
         return;
@@ -350,8 +350,9 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
         ("door", "control-plane, gateway, compactor, block-builder"),
         ("live", "live-store"),
     ];
-    let deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
-    let [door, _live] = deployment.start(Some(1), nodes).await.expect("they start");
+    let mut deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
+    deployment.lost_after = "10m";
+    let [door, mut live] = deployment.start(Some(1), nodes).await.expect("they start");
     let (door, secret) = (&door, r#"{ name = "secret" }"#);
     let send = async |number: u64, name: &str| {
         let span = Span {
@@ -370,17 +371,15 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
+    let redaction = [
+        "job",
+        "redact-traces",
+        "--tenant=single-tenant",
+        "--query",
+        secret,
+    ];
     let redact = async {
-        ctl(
-            door,
-            &[
-                "job",
-                "redact-traces",
-                "--tenant=single-tenant",
-                "--query",
-                secret,
-            ],
-        );
+        ctl(door, &redaction);
         job_ends(door, "redaction", "JOB_STATE_DONE").await;
         eventually(SOON, || async {
             ensure!(count(door, "").await?.1.is_none());
@@ -394,6 +393,9 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing() {
         () = grow => panic!("the trace has stopped growing"),
         left = redact => assert_eq!(left.len(), 0),
     }
+    live.kill().expect("it runs");
+    ctl(door, &redaction);
+    job_ends(door, "redaction", "does not answer").await;
 }
 
 /// Spans that wait for a sampler are missed also when the last policy is gone.

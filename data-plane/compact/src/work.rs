@@ -241,7 +241,7 @@ impl<S: Source> Worker<S> {
         match self.parts.lanes.flush(self.parts.peers.as_ref()).await {
             true => Ok(()),
             false => Err(Failure::Later(
-                "recent spans are not in blocks yet, and would stay".to_owned(),
+                "recent spans would stay: they are not in blocks yet, or a process that has some does not answer".to_owned(),
             )),
         }
     }

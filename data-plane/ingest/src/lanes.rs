@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use takt_follower::{Role, View};
+use takt_follower::{Member, Role, View};
 use takt_journal::AppendError;
 use takt_journal::bucket::{Duty, Name};
 use takt_kafka::Kafka;
@@ -22,6 +22,20 @@ use crate::{Lane, Spool};
 
 /// How long recent spans may take into blocks when somebody wants them there.
 const FLUSHED_WITHIN: Duration = Duration::from_secs(60);
+
+/// The processes that have flushed, by address, each with its logs.
+struct Flushed(BTreeMap<String, Vec<String>>);
+
+impl Flushed {
+    fn has_logs(&self, logs: &BTreeSet<Name>) -> bool {
+        let flushed: BTreeSet<&String> = self.0.values().flatten().collect();
+        logs.iter().all(|log| flushed.contains(&log.to_string()))
+    }
+
+    fn has_members(&self, members: &[Member]) -> bool {
+        members.iter().all(|it| self.0.contains_key(&it.address))
+    }
+}
 
 /// Clones are the same.
 #[derive(Debug, Clone)]
@@ -192,43 +206,34 @@ impl Lanes {
         match (peers.journals(), &self.over) {
             (Journals::Kafka(partitions), Some(over)) => {
                 let open = |duty| partitions.open(&over.view.load(), duty);
+                let at = async |role| self.flush_at(peers, |it| it.has(role)).await;
                 // In this order: what samplers keep comes to the builders, and live stores let go of what those have.
                 let sampled = open(Duty::Sample);
-                (sampled.is_empty()
-                    || self
-                        .flush_at(peers, |it| it.has(Role::Sampler), sampled)
-                        .await)
-                    && self
-                        .flush_at(peers, |it| it.has(Role::BlockBuilder), open(Duty::Build))
-                        .await
-                    && self
-                        .flush_at(peers, |it| it.has(Role::LiveStore), BTreeSet::new())
-                        .await
+                if !sampled.is_empty() && !at(Role::Sampler).await.has_logs(&sampled) {
+                    return false;
+                }
+                let (built, members) = (open(Duty::Build), Arc::clone(&over.view.load().members));
+                at(Role::BlockBuilder).await.has_logs(&built)
+                    && at(Role::LiveStore).await.has_members(&members)
             }
             (journals, _) => match journals.bucket().open().await {
-                Ok(open) => self.flush_at(peers, |_| true, open).await,
+                Ok(open) => self.flush_at(peers, |_| true).await.has_logs(&open),
                 Err(_) => false,
             },
         }
     }
 
-    /// Here and at some of the others. Whether all `open` logs were.
-    async fn flush_at(
-        &self,
-        peers: &Peers,
-        is_asked: fn(&Peer) -> bool,
-        open: BTreeSet<Name>,
-    ) -> bool {
+    /// Here and at some of the others.
+    async fn flush_at(&self, peers: &Peers, is_asked: impl Fn(&Peer) -> bool) -> Flushed {
         let there = peers.answering().into_iter().filter(is_asked);
         let there = there.map(|peer| async move {
             let mut client = IngestServiceClient::new(peer.channel.clone());
-            let flushed = peer.call(client.flush(FlushRequest {})).await;
-            flushed.map(|flushed| flushed.into_inner().logs)
+            let flushed = peer.call(client.flush(FlushRequest {})).await.ok()?;
+            Some((peer.address.to_string(), flushed.into_inner().logs))
         });
         let (here, there) = futures::join!(self.flush_here(), join_all(there));
-        let mut flushed: BTreeSet<String> = names(&here.unwrap_or_default()).into_iter().collect();
-        flushed.extend(there.into_iter().flatten().flatten());
-        open.iter().all(|log| flushed.contains(&log.to_string()))
+        let here = here.map(|lanes| (peers.own().address.clone(), names(&lanes)));
+        Flushed(there.into_iter().flatten().chain(here).collect())
     }
 
     pub(crate) fn replace_own(&self, own: Arc<Lane>) {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
@@ -9,9 +10,13 @@ use object_store::ObjectStoreExt as _;
 use takt_block::{Fetched, Meta, Opened, Reader, Rows};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
+use tokio::time::timeout;
 
 use crate::shared::{Key, Role, SharedCaches};
 use crate::{DATA, Error, INDEX, Store, failed};
+
+/// A store that has just failed is not waited for longer, only to say better why.
+const LENGTH_WITHIN: Duration = Duration::from_millis(500);
 
 impl Store {
     /// Reads all of a block, past every cache and checksum.
@@ -23,19 +28,7 @@ impl Store {
         let is_native = meta.block_format() == BlockFormat::Native;
         let index = is_native.then_some((INDEX, meta.takt.index_size));
         for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
-            let path = self.path(&meta.tenant, meta.block, object);
-            let source = match self.objects.head(&path).await {
-                Ok(found) if found.size == expected => continue,
-                Ok(found) => takt_block::Error::Length {
-                    object,
-                    found: found.size,
-                    expected,
-                },
-                Err(object_store::Error::NotFound { .. }) => takt_block::Error::Missing(object),
-                Err(source) => return Err(failed(&path, source)),
-            };
-            let block = meta.block;
-            return Err(Error::Block { block, source });
+            self.verify_length(meta, object, expected).await?;
         }
         let opened = self.open_block(meta, &SharedCaches::default()).await?;
         if !is_native {
@@ -60,6 +53,26 @@ impl Store {
         meta.takt
             .crc
             .map_or(Ok(()), |_| Err(Error::Block { block, source }))
+    }
+
+    async fn verify_length(
+        &self,
+        meta: &Meta,
+        object: &'static str,
+        expected: u64,
+    ) -> Result<(), Error> {
+        let (block, path) = (meta.block, self.path(&meta.tenant, meta.block, object));
+        let source = match self.objects.head(&path).await {
+            Ok(found) if found.size == expected => return Ok(()),
+            Ok(found) => takt_block::Error::Length {
+                object,
+                found: found.size,
+                expected,
+            },
+            Err(object_store::Error::NotFound { .. }) => takt_block::Error::Missing(object),
+            Err(source) => return Err(failed(&path, source)),
+        };
+        Err(Error::Block { block, source })
     }
 
     /// All spans of a block, past what is kept for questions.
@@ -268,9 +281,18 @@ impl Store {
             return Ok(Vec::new());
         }
         let path = self.path(&meta.tenant, meta.block, DATA);
-        self.objects
-            .get_ranges(&path, &ranges)
-            .await
-            .map_err(|source| failed(&path, source))
+        let read = self.objects.get_ranges(&path, &ranges).await;
+        let is_whole =
+            |(range, bytes): (&Range<u64>, &Bytes)| range.end - range.start == bytes.len() as u64;
+        let is_in_doubt = match &read {
+            Ok(all) => !ranges.iter().zip(all).all(is_whole),
+            Err(error) => matches!(error, object_store::Error::Generic { .. }),
+        };
+        // Each store has words of its own for a range that an object has not, and some just send less.
+        let length = || timeout(LENGTH_WITHIN, self.verify_length(meta, DATA, meta.size));
+        if is_in_doubt && let Ok(Err(damaged @ Error::Block { .. })) = length().await {
+            return Err(damaged);
+        }
+        read.map_err(|source| failed(&path, source))
     }
 }

@@ -172,3 +172,27 @@ async fn a_block_that_was_mended_is_in_answers_again() {
     catalogue.tidy(&tenant, Duration::MAX).await.unwrap();
     assert_eq!(listed(&new()).await, (2, 0));
 }
+
+#[tokio::test]
+async fn who_reads_a_block_that_is_cut_short_is_told_so() {
+    let objects = Arc::new(InMemory::new());
+    let store = Store::over(
+        objects.clone(),
+        Path::default(),
+        1 << 20,
+        Metrics::default(),
+    );
+    let Encoded { meta, data, .. } = &block(1);
+    store.put_block(&block(1)).await.unwrap();
+    let path = Path::from(format!("{}/{}/data.parquet", meta.tenant, meta.block));
+    for length in [0, 10, data.len() - 1] {
+        objects
+            .put(&path, data.slice(..length).into())
+            .await
+            .unwrap();
+        let error = store.spans(meta).await.unwrap_err();
+        let said = format!("has {length} bytes instead of {}", data.len());
+        assert!(error.to_string().contains(&said), "{error}");
+        assert_eq!(error.damaged(), Some(meta.block));
+    }
+}

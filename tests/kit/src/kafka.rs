@@ -178,6 +178,8 @@ pub struct Deployment {
     pub storage: String,
     /// Further sections, as for [`Server::start`].
     pub more: String,
+    /// For how long a node is silent until it is taken for lost, as the file has it.
+    pub lost_after: &'static str,
 }
 
 impl Deployment {
@@ -194,6 +196,7 @@ impl Deployment {
             kafka: String::new(),
             storage: String::new(),
             more: more.to_owned(),
+            lost_after: "9s",
         })
     }
 
@@ -214,6 +217,7 @@ impl Deployment {
             kafka,
             storage,
             more,
+            lost_after,
             ..
         } = self;
         let (dir, [port]) = (self.dir.join(node), free_ports()?);
@@ -225,7 +229,7 @@ impl Deployment {
             "{more}\ntarget: [{target}]\ncluster: {{ enabled: true, interval: 50ms }}\n\
              ingest: {{ kafka: {{ address: \"{brokers}\"{kafka} }}{ingest} }}\n\
              storage: {{ local: {{ path: {} }}{storage} }}\n\
-             control: {{ node: {node}, zone: {zone}, listen_address: \"127.0.0.1:{port}\", addresses: \"127.0.0.1:{control}\", waits: {{ lost_after: 9s }} }}\n",
+             control: {{ node: {node}, zone: {zone}, listen_address: \"127.0.0.1:{port}\", addresses: \"127.0.0.1:{control}\", waits: {{ lost_after: {lost_after} }} }}\n",
             self.blocks().display(),
         );
         let mut server = Server::prepare(&self.binary, &dir, &config)?;
