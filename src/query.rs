@@ -211,7 +211,7 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
         Kind::Instant(query) => metrics::instant(body, query, screen),
         Kind::Trace(id) => {
             let spans = tree::spans(body)?;
-            anyhow::ensure!(!spans.is_empty(), "trace {id} is not known");
+            anyhow::ensure!(!spans.is_empty(), "no span of trace {id} was found");
             tree::draw(&spans)
         }
         Kind::Tags => tags::names(body),

@@ -51,8 +51,8 @@ fn ensure_within_retention(metas: &[Arc<Meta>]) -> Result<()> {
         .count();
     ensure!(
         old == 0,
-        "nothing was converted: a server would delete {} of Tempo's then, unless `compaction.block_retention` is more than \
-         the default of {} days. Set that first (docs/tempo-blocks.md), and add `--retention-is-set`",
+        "nothing was converted: a server would delete {} of Tempo's then, with the default retention of {} days. This command \
+         does not know the tenants' `compaction.block_retention`: once that is long enough (`0s` is for ever), add `--retention-is-set`",
         counted(old),
         retention.as_secs() / (24 * 3600)
     );

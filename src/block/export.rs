@@ -46,7 +46,7 @@ pub(super) struct Args {
     /// How the spans are written.
     #[arg(long, value_enum)]
     format: Format,
-    /// Write `TENANT/BLOCK.FORMAT` below this directory, and pass over the files that are there; otherwise all goes to standard output.
+    /// Write `TENANT/BLOCK.otlp`, `.jsonl` or `.csv` below this directory, and pass over the files that are there; otherwise all goes to standard output.
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
 }

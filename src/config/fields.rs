@@ -202,6 +202,20 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         self.complain(place, self.path_of(name).join("."), message);
     }
 
+    /// Whether the file gives a value at a path below this section.
+    pub(super) fn has(&self, path: &str) -> bool {
+        let (mut pairs, mut found) = (self.pairs, None);
+        for name in path.split('.') {
+            let pair = pairs.iter().find(|pair| pair.key == name);
+            found = pair.map(|pair| &pair.value.kind);
+            pairs = match found {
+                Some(Kind::Map(below)) => below,
+                _ => &[],
+            };
+        }
+        matches!(found, Some(Kind::Text(_)))
+    }
+
     /// Whether the file has this section, and nothing in it.
     pub(super) fn is_bare(&self) -> bool {
         self.is_written && self.pairs.is_empty()

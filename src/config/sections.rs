@@ -123,6 +123,7 @@ impl Settings {
         }
         callers.check(fields, &server, &receivers, &control);
         let overrides = overrides::read(fields);
+        storage.check(fields);
         routing::check(fields, &routing, &overrides);
         inlets::check(fields, &forwarders, &overrides);
         Self {

@@ -76,6 +76,15 @@ fn the_caches_of_the_guide_are_read_as_meant() {
 }
 
 #[test]
+fn tempos_blocks_are_not_left_to_a_retention_that_nobody_chose() {
+    let adopt = "storage: { adopt_tempo_blocks: true }\n";
+    assert!(problems(adopt).contains("`0s` is for ever"));
+    let given = |it| format!("{adopt}overrides: {{ defaults: {{ compaction: {{ {it} }} }} }}");
+    assert!(problems(&given("")).contains("`0s` is for ever"));
+    assert!(read(&given("block_retention: 336h")).is_ok());
+}
+
+#[test]
 fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
     for (caches, said) in [
         ("a: { ttl: 1h }", "either `redis.endpoint` or"),

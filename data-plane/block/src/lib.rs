@@ -32,7 +32,7 @@ pub use error::Error;
 pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};
-pub use meta::{FORMAT, JournalRange, Meta, Native, Spec, VERSION};
+pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, VERSION};
 pub use read::{Fetched, Located, Opened};
 pub use reader::{Reader, Rows};
 pub use write::{Encoded, write, write_groups};

@@ -85,6 +85,9 @@ pub struct JournalRange {
     pub to: u64,
 }
 
+/// See [`Meta::key`].
+pub type BlockKey = (TenantId, BlockId);
+
 /// The meta of one block. Unknown keys are ignored when read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
@@ -199,6 +202,12 @@ pub struct Native {
 }
 
 impl Meta {
+    /// What tells it from all other blocks. An id alone does not: a directory that is copied to another tenant keeps it.
+    #[must_use]
+    pub fn key(&self) -> BlockKey {
+        (self.tenant.clone(), self.block)
+    }
+
     /// Orders blocks by when their first spans came in.
     #[must_use]
     pub fn came(&self) -> (Option<UnixNano>, BlockId) {

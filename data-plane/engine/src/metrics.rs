@@ -174,6 +174,12 @@ impl MetricsPlan {
         columns
     }
 
+    /// Whether spans of any step decide which series there are, so that no sample is sure before all are counted.
+    #[must_use]
+    pub fn ranks_over_all_steps(&self) -> bool {
+        matches!(self.query.function, Function::Compare(_))
+    }
+
     /// Whether no span matches, whatever the spans are.
     #[must_use]
     pub fn never_matches(&self) -> bool {

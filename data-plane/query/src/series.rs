@@ -374,7 +374,8 @@ impl MetricsRun {
             metrics: Some(respond::metrics(&self.run.progress)),
             ..QueryRangeResponse::default()
         };
-        let Some(complete_from) = self.run.progress.complete_from else {
+        let is_unsure = matches!(&**self.run.question(), Question::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::ranks_over_all_steps));
+        let Some(complete_from) = self.run.progress.complete_from.filter(|_| !is_unsure) else {
             return Ok(answer);
         };
         let step = self.request.step;

@@ -14,10 +14,10 @@ use moka::sync::Cache;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use prost::Message as _;
-use takt_block::Meta;
+use takt_block::{BlockKey, Meta};
 use takt_engine::Bitmap;
 use takt_live::Segment;
-use takt_model::{BlockId, TenantId, TimeRange, TraceId};
+use takt_model::{TenantId, TimeRange, TraceId};
 use takt_policy::selector::{Comparison, Matcher, Place, Selector, Value, regex};
 use takt_policy::sight::{Mode, Redaction, Rule, Sight};
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -179,7 +179,7 @@ impl Seen {
         rules: &Rules,
         context: &QueryContext,
     ) -> Result<Segment, Failure> {
-        let key = (meta.block, Arc::clone(&rules.written));
+        let key = (meta.key(), Arc::clone(&rules.written));
         if let Some(known) = frontend.seen_blocks().0.get(&key) {
             return Ok(known);
         }
@@ -204,12 +204,12 @@ impl Seen {
 
 /// What was found out last of blocks, for those who see a part of them.
 #[derive(Debug)]
-pub(crate) struct SeenBlocks(Cache<(BlockId, Arc<str>), Segment>);
+pub(crate) struct SeenBlocks(Cache<(BlockKey, Arc<str>), Segment>);
 
 impl SeenBlocks {
     pub(crate) fn new(most_bytes: usize) -> Self {
         // A block of which nothing is seen takes room, too.
-        let weight = |(_, rules): &(BlockId, Arc<str>), segment: &Segment| {
+        let weight = |(_, rules): &(BlockKey, Arc<str>), segment: &Segment| {
             let key = rules.len() + 128;
             u32::try_from(key + segment.columns().memory()).unwrap_or(u32::MAX)
         };

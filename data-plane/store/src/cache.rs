@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
-use takt_block::{Reader, Rows};
-use takt_model::BlockId;
+use takt_block::{BlockKey, Reader, Rows};
 use takt_trace::{Column, SpanColumns};
 
 use crate::Error;
 
 /// Block, row group, rows and columns.
-type ColumnsKey = (BlockId, usize, Rows, BTreeSet<Column>);
+type ColumnsKey = (BlockKey, usize, Rows, BTreeSet<Column>);
 
 /// What an entry takes beside its values, its key included: of a single trace, that is most of it.
 const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
@@ -21,7 +20,7 @@ const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 /// Indexes and footers get a quarter of the bytes, columns the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
-    opened: Cache<BlockId, Arc<Reader>>,
+    opened: Cache<BlockKey, Arc<Reader>>,
     columns: Cache<ColumnsKey, Arc<SpanColumns>>,
 }
 
@@ -50,7 +49,7 @@ impl Caches {
     /// Those who ask at the same time wait for one read.
     pub(crate) async fn opened(
         &self,
-        block: BlockId,
+        block: BlockKey,
         read: impl Future<Output = Result<Arc<Reader>, Error>>,
     ) -> Result<Arc<Reader>, Error> {
         self.opened
@@ -59,7 +58,7 @@ impl Caches {
             .map_err(Error::Shared)
     }
 
-    pub(crate) async fn opened_at_hand(&self, block: BlockId) -> Option<Arc<Reader>> {
+    pub(crate) async fn opened_at_hand(&self, block: BlockKey) -> Option<Arc<Reader>> {
         self.opened.get(&block).await
     }
 

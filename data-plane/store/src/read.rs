@@ -127,13 +127,13 @@ impl Store {
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
         // Mostly it is not needed, and then not allocated.
         let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
-        let opened = self.caches.opened(meta.block, read()).await?;
+        let opened = self.caches.opened(meta.key(), read()).await?;
         if opened.meta().takt.stored >= meta.takt.stored {
             return Ok(opened);
         }
         // Tempo has written it anew, which it does only after a crash.
         self.caches.clear();
-        self.caches.opened(meta.block, read()).await
+        self.caches.opened(meta.key(), read()).await
     }
 
     /// The same for who is about to copy all spans, past what is kept for questions. The pages that Takt writes in Tempo's formats have no
@@ -224,7 +224,7 @@ impl Store {
         let read = self.read_columns(opened, group, projection, rows.clone(), turn);
         match projection {
             Projection::Only(columns) => {
-                let key = (opened.meta().block, group, rows, columns.clone());
+                let key = (opened.meta().key(), group, rows, columns.clone());
                 self.caches.columns(key, read).await
             }
             Projection::All => read.await,
@@ -241,7 +241,7 @@ impl Store {
         match projection {
             Projection::All => None,
             Projection::Only(columns) => {
-                let key = (opened.meta().block, group, Rows::All, columns.clone());
+                let key = (opened.meta().key(), group, Rows::All, columns.clone());
                 self.caches.columns_at_hand(&key).await
             }
         }

@@ -55,7 +55,7 @@ impl Store {
         if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_hold(trace));
         }
-        let at_hand = self.caches.opened_at_hand(meta.block).await;
+        let at_hand = self.caches.opened_at_hand(meta.key()).await;
         if let Some(opened) = at_hand.filter(|it| it.meta().takt.stored >= meta.takt.stored) {
             return Ok(opened.find(trace).is_some());
         }

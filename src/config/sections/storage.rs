@@ -95,7 +95,7 @@ impl Storage {
             let adopt_tempo_blocks = fields.value(
                 "adopt_tempo_blocks",
                 "false",
-                "Whether blocks that Tempo wrote are subject to retention, redaction, conversion and the deletion of their tenant. Otherwise they are only read. Set it once no Tempo works on the bucket any more, and look at `compaction.block_retention` first.",
+                "Whether blocks that Tempo wrote are subject to retention, redaction, conversion and the deletion of their tenant. Otherwise they are only read. Set it once no Tempo works on the bucket any more; it needs `overrides.defaults.compaction.block_retention` to be given.",
             );
             let path = local(fields, data);
             let s3 = s3(fields, kind == Kind::S3);
@@ -115,6 +115,17 @@ impl Storage {
                 adopt_tempo_blocks,
             }
         })
+    }
+
+    /// Nobody is to lose years of traces to a default. `fields` are those of the whole file.
+    pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>) {
+        const RETENTION: &str = "overrides.defaults.compaction.block_retention";
+        if self.adopt_tempo_blocks && !fields.has(RETENTION) {
+            let message = format!(
+                "deletes those of Tempo's blocks that are older than their retention: say in `{RETENTION}` how long that is (`0s` is for ever)"
+            );
+            fields.refuse("storage.adopt_tempo_blocks", message);
+        }
     }
 }
 

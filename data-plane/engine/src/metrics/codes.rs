@@ -4,8 +4,9 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use takt_model::{KINDS, STATUSES};
 use takt_trace::{Dict, KeyColumn, SpanColumns, Value};
-use takt_traceql::{Field, Intrinsic, Kind, Scope, Status, What, format_duration};
+use takt_traceql::{Field, Intrinsic, Scope, What, format_duration};
 
 use super::accumulate::Run;
 use super::partial::{memory_of, order_of_values};
@@ -37,7 +38,8 @@ enum Of<'a> {
         refs: &'a [u32],
         codes: Vec<u32>,
     },
-    Bytes(&'a [u8]),
+    /// The same of the numbers below a bound. All others have no name of their own, and that of 0.
+    Bytes(&'a [u8], u8),
     Rows(Vec<u32>),
 }
 
@@ -78,20 +80,8 @@ impl<'a> Codes<'a> {
                 texts: None,
                 values: Box::new(|code| Some(text(columns.names.text(code - 1)))),
             }),
-            What::Intrinsic(Intrinsic::Kind) => Ok(Self {
-                of: Of::Bytes(&columns.kind),
-                count: 257,
-                held: 0,
-                texts: None,
-                values: Box::new(|code| Some(text(Kind::of_otlp(byte(code)).name()))),
-            }),
-            What::Intrinsic(Intrinsic::Status) => Ok(Self {
-                of: Of::Bytes(&columns.status),
-                count: 257,
-                held: 0,
-                texts: None,
-                values: Box::new(|code| Some(text(Status::of_otlp(byte(code)).name()))),
-            }),
+            What::Intrinsic(Intrinsic::Kind) => Ok(Self::of_bytes(&columns.kind, &KINDS)),
+            What::Intrinsic(Intrinsic::Status) => Ok(Self::of_bytes(&columns.status, &STATUSES)),
             What::Intrinsic(Intrinsic::StatusMessage) => Ok(Self::of_messages(columns)),
             What::Intrinsic(Intrinsic::ChildCount) => Self::of_children(run),
             What::Intrinsic(
@@ -153,7 +143,7 @@ impl<'a> Codes<'a> {
     /// Bytes held for the sake of speed.
     pub(super) fn memory(&self) -> usize {
         let codes = match &self.of {
-            Of::Nowhere | Of::Direct(_) | Of::Bytes(_) => 0,
+            Of::Nowhere | Of::Direct(_) | Of::Bytes(..) => 0,
             Of::Table { codes, .. } | Of::Rows(codes) => codes.capacity() * size_of::<u32>(),
         };
         codes + self.held
@@ -169,7 +159,9 @@ impl<'a> Codes<'a> {
             Of::Table { refs, codes: table } => {
                 codes.for_each(|(code, row)| *code = table[refs[row] as usize]);
             }
-            Of::Bytes(bytes) => codes.for_each(|(code, row)| *code = u32::from(bytes[row]) + 1),
+            Of::Bytes(bytes, bound) => codes.for_each(|(code, row)| {
+                *code = u32::from(if bytes[row] < *bound { bytes[row] } else { 0 }) + 1;
+            }),
             Of::Rows(table) => codes.for_each(|(code, row)| *code = table[row]),
         }
     }
@@ -182,6 +174,17 @@ impl<'a> Codes<'a> {
             held: 0,
             texts: None,
             values: Box::new(|_| None),
+        }
+    }
+
+    /// `names` are by number.
+    fn of_bytes(bytes: &'a [u8], names: &'a [&str]) -> Self {
+        Self {
+            of: Of::Bytes(bytes, u8::try_from(names.len()).unwrap_or(u8::MAX)),
+            count: count_of(names.len()),
+            held: 0,
+            texts: None,
+            values: Box::new(|code| Some(text(names[code as usize - 1]))),
         }
     }
 
@@ -428,8 +431,4 @@ fn text(text: &str) -> Value {
 /// One more than the number of values: 0 is for none.
 fn count_of(values: usize) -> u32 {
     u32::try_from(values + 1).expect("there are fewer values than rows, and rows are u32")
-}
-
-fn byte(code: u32) -> u8 {
-    u8::try_from(code - 1).expect("codes of bytes are at most 256")
 }

@@ -577,3 +577,19 @@ fn many_traces_have_the_examples_that_they_have_a_few_at_a_time() {
         }
     }
 }
+
+#[test]
+fn kinds_and_statuses_without_a_name_are_one_series_with_those_that_have_none() {
+    let (mut odd, mut plain) = (SHOP.clone(), SHOP.clone());
+    for (row, number) in [0, 9, 255].into_iter().enumerate() {
+        (odd.kind[row], odd.status[row]) = (number, number);
+        (plain.kind[row], plain.status[row]) = (0, 0);
+    }
+    let text = "{ } | count_over_time() by (kind, status)";
+    let options = MetricsOptions {
+        exemplars: 0,
+        ..OPTIONS
+    };
+    let [odd, plain] = [odd, plain].map(|spans| format!("{:?}", ask(&spans, text, options)));
+    assert_eq!(odd, plain);
+}

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::future::{Either, select};
 use moka::future::Cache;
 use prost::Message as _;
-use takt_block::Meta;
-use takt_model::{BlockFormat, BlockId, TimeRange};
+use takt_block::{BlockKey, Meta};
+use takt_model::{BlockFormat, TimeRange};
 use takt_peers::Seat;
 use takt_store::shared::{self, Role};
 
@@ -37,7 +37,7 @@ pub(crate) struct Dispatch {
 struct Key {
     question: String,
     /// With its size: Tempo may write one anew.
-    block: (BlockId, u64),
+    block: (BlockKey, u64),
     groups: (usize, usize),
     skip: Arc<Vec<crate::trace_index::Number>>,
 }
@@ -313,7 +313,7 @@ fn key(job: &Job) -> Option<Key> {
     }?;
     Some(Key {
         question,
-        block: (job.meta.block, job.meta.size),
+        block: (job.meta.key(), job.meta.size),
         groups: (job.groups.start, job.groups.end),
         skip: Arc::clone(&job.skip),
     })

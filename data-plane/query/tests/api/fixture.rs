@@ -427,8 +427,13 @@ impl Fixture {
     /// Writes what is live to a block.
     pub(crate) async fn store_live(&self, tenant: &str) {
         let segment = self.seal(tenant);
-        let (block, tenant) = (segment.block().unwrap(), TenantId::new(tenant).unwrap());
-        let now = SystemClock.now();
+        self.store_as(tenant, &segment, segment.block().unwrap())
+            .await;
+    }
+
+    /// Moves a sealed segment into a block with any id.
+    pub(crate) async fn store_as(&self, tenant: &str, segment: &Segment, block: BlockId) {
+        let (tenant, now) = (TenantId::new(tenant).unwrap(), SystemClock.now());
         let spec = Spec {
             arrived: Some(takt_model::TimeRange {
                 start: now,
@@ -439,7 +444,7 @@ impl Fixture {
         let encoded = takt_block::write_groups(segment.columns(), &spec, GROUP_ROWS).unwrap();
         self.catalogue.store().put_block(&encoded).await.unwrap();
         self.catalogue.add(encoded.meta);
-        self.live.release(&tenant, block);
+        self.live.release(&tenant, segment.block().unwrap());
     }
 
     /// Overwrites the first half of an object of the n-th block with nonsense, and reads the list of blocks anew.

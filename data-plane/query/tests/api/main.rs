@@ -383,6 +383,33 @@ async fn tenants_are_apart_unless_asked_for_together() {
 }
 
 #[tokio::test]
+async fn blocks_of_two_tenants_with_one_id_are_two_blocks() {
+    let fixture = Fixture::open(Settings {
+        multitenancy_enabled: true,
+        ..Settings::default()
+    });
+    let (tenants, mut block) = ([("a", "of-ann"), ("b", "of-bob")], None);
+    for (tenant, name) in tenants {
+        fixture.send(tenant, &[span("1", 1).named(name)]).await;
+        let segment = fixture.seal(tenant);
+        let block = *block.get_or_insert(segment.block().unwrap());
+        fixture.store_as(tenant, &segment, block).await;
+    }
+    for question in [
+        "/api/traces/1",
+        "/api/search?q=%7B%7D%7Cselect(name)",
+        "/api/v2/search/tag/name/values",
+    ] {
+        for (tenant, name) in tenants {
+            let answer = fixture.get_as(tenant, question).await.text();
+            let is_own = answer.matches(name).count() == answer.matches("of-").count();
+            assert!(answer.contains(name) && is_own, "{tenant}: {answer}");
+        }
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn answers_come_as_protobuf_and_compressed_when_asked_for() {
     use prost::Message as _;
     use takt_wire::tempopb::{SearchResponse, SearchTagsResponse, Trace, TraceByIdResponse};

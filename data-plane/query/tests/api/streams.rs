@@ -97,6 +97,7 @@ async fn samples_of_all_messages_are_those_of_the_answer() {
         "{ } | quantile_over_time(duration, .5)",
         "{ } | count_over_time() by (resource.service.name) | topk(1)",
         "({ status = error } | rate()) / ({ } | rate())",
+        "{ } | compare({ status = error }, 1)",
     ] {
         let asked = || QueryRangeRequest {
             query: query.into(),
