@@ -112,15 +112,7 @@ impl Settings {
             canary.check(fields, callers.auth, &multitenancy);
         }
         let control = Control::read(fields, &data, company);
-        if callers.auth == takt_gateway::Auth::Required
-            && !query.queriers.is_empty()
-            && query.querier_token.is_none()
-        {
-            fields.refuse(
-                "query.queriers",
-                "ask who calls them where `auth` is `required`: set `query.querier_token`",
-            );
-        }
+        query::check(fields, &query, callers.auth);
         callers.check(fields, &server, &receivers, &control);
         let overrides = overrides::read(fields);
         storage.check(fields);

@@ -221,3 +221,16 @@ fn trace_by_id(fields: &mut Fields<'_, '_, '_>) -> TraceByIdSettings {
         },
     )
 }
+
+/// `fields` are those of the whole file.
+pub(super) fn check(fields: &mut Fields<'_, '_, '_>, query: &Settings, auth: takt_gateway::Auth) {
+    if auth == takt_gateway::Auth::Required
+        && !query.queriers.is_empty()
+        && query.querier_token.is_none()
+    {
+        fields.refuse(
+            "query.queriers",
+            "ask who calls them where `auth` is `required`: set `query.querier_token`",
+        );
+    }
+}
