@@ -374,8 +374,12 @@ impl MetricsRun {
             metrics: Some(respond::metrics(&self.run.progress)),
             ..QueryRangeResponse::default()
         };
-        let is_unsure = matches!(&**self.run.question(), Question::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::ranks_over_all_steps));
-        let Some(complete_from) = self.run.progress.complete_from.filter(|_| !is_unsure) else {
+        if let Question::Metrics(metrics) = &**self.run.question()
+            && metrics.plans.iter().any(MetricsPlan::ranks_over_all_steps)
+        {
+            return Ok(answer);
+        }
+        let Some(complete_from) = self.run.progress.complete_from else {
             return Ok(answer);
         };
         let step = self.request.step;

@@ -25,6 +25,12 @@ const WHOLE: usize = 20;
 /// So many are taken out of answers.
 const QUARANTINED: usize = 20;
 
+fn in_memory() -> (Arc<InMemory>, Store) {
+    let (objects, root) = (Arc::new(InMemory::new()), Path::default());
+    let store = Store::over(objects.clone(), root, 1 << 20, Metrics::default());
+    (objects, store)
+}
+
 fn block(number: usize) -> Encoded {
     let span = |n: u8| Span {
         trace_id: vec![n + 1; 16],
@@ -72,9 +78,7 @@ fn damaged(bytes: &Bytes, number: usize) -> Option<Bytes> {
 
 #[tokio::test]
 async fn each_damaged_block_is_named_with_its_place_and_the_rest_is_served() {
-    let objects = Arc::new(InMemory::new());
-    let root = Path::default();
-    let store = Store::over(objects.clone(), root, 1 << 20, Metrics::default());
+    let (objects, store) = in_memory();
     let clock = Arc::new(SystemClock);
     let settings = catalogue::Settings::default();
     let catalogue = Catalogue::new(store.clone(), settings, clock, Metrics::default());
@@ -143,9 +147,7 @@ async fn each_damaged_block_is_named_with_its_place_and_the_rest_is_served() {
 
 #[tokio::test]
 async fn a_block_that_was_mended_is_in_answers_again() {
-    let objects = Arc::new(InMemory::new());
-    let root = Path::default();
-    let store = Store::over(objects.clone(), root, 1 << 20, Metrics::default());
+    let (objects, store) = in_memory();
     let settings = catalogue::Settings::default();
     let new = || {
         let (clock, metrics) = (Arc::new(SystemClock), Metrics::default());
@@ -175,15 +177,9 @@ async fn a_block_that_was_mended_is_in_answers_again() {
 
 #[tokio::test]
 async fn who_reads_a_block_that_is_cut_short_is_told_so() {
-    let objects = Arc::new(InMemory::new());
-    let store = Store::over(
-        objects.clone(),
-        Path::default(),
-        1 << 20,
-        Metrics::default(),
-    );
-    let Encoded { meta, data, .. } = &block(1);
-    store.put_block(&block(1)).await.unwrap();
+    let (objects, store) = in_memory();
+    let whole @ Encoded { meta, data, .. } = &block(1);
+    store.put_block(whole).await.unwrap();
     let path = Path::from(format!("{}/{}/data.parquet", meta.tenant, meta.block));
     for length in [0, 10, data.len() - 1] {
         objects

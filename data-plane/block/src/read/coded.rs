@@ -9,6 +9,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use takt_trace::{Dict, NO_ROW};
 
+use crate::codec::In;
+
 /// Some rows of one column. Its room serves one column after the other.
 #[derive(Debug, Default)]
 pub(super) struct Coded {
@@ -139,10 +141,9 @@ fn runs(
     mut look: impl FnMut(Run<'_>, usize),
 ) -> Option<()> {
     while count > 0 {
-        let length = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
-        let (head, rest) = bytes.split_at(length);
-        let septets = head.iter().rev().map(|byte| usize::from(byte & 0x7f));
-        let head = septets.fold(0, |number, septet| number << 7 | septet);
+        let mut input = In::new("page", bytes);
+        let head = input.number32().ok()? as usize;
+        let rest = input.raw(input.left()).ok()?;
         let (run, length, size) = if head & 1 == 1 {
             let length = (head / 2).saturating_mul(8).min(count);
             (Run::Packed(rest), length, (length * width).div_ceil(8))

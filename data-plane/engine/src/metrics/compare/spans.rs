@@ -36,7 +36,7 @@ type Coded = (u32, u32, f64);
 impl<'a> Spans<'a> {
     pub(super) fn new(run: &Run<'a>, selection: &Bitmap) -> Result<Self, Stopped> {
         let (guard, rows) = (&run.search.guard, run.search.columns.len());
-        // Also for what is coded of one key at a time.
+        // Also for the sums of one key at a time.
         guard.hold_many::<(u32, [u32; 2], f64, Coded)>(rows)?;
         let steps = run.plan.interval.clock().steps();
         let (mut each, mut positions) =
@@ -184,6 +184,8 @@ impl<'a> Spans<'a> {
             }
         } else {
             sums.extend(coded.filter(|(.., weight)| *weight != 0.0));
+            // Sorting takes as much again.
+            self.guard.hold_for_now(beside + size_of_val(&sums[..]))?;
             // Stable, so that weights are added in the order of their rows either way.
             sums.sort_by_key(|(code, place, _)| (*code, *place));
             sums.dedup_by(|next, first| {
