@@ -14,7 +14,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No process of Takt answers Prometheus."
+              summary: "Prometheus cannot scrape any Takt process."
               runbook: docs/runbooks.md#taktunreachable
 
   - interval: 1m
@@ -29,7 +29,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: tracing/takt }
             exp_annotations:
-              summary: "a does not answer Prometheus."
+              summary: "Prometheus cannot scrape a."
               runbook: docs/runbooks.md#taktprocessdown
 
   - interval: 1m
@@ -43,7 +43,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: takt, check: search }
             exp_annotations:
-              summary: "The canary's check `search` keeps failing."
+              summary: "The canary check `search` keeps failing."
               runbook: docs/runbooks.md#taktcanaryfailing
 
   - interval: 1m
@@ -58,7 +58,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, job: takt, reason: JOURNAL_FULL }
             exp_annotations:
-              summary: "a refuses spans through no fault of their senders: JOURNAL_FULL."
+              summary: "a is rejecting spans because of a server-side problem: JOURNAL_FULL."
               runbook: docs/runbooks.md#taktspansrefused
 
   - interval: 1m
@@ -72,7 +72,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt, tenant: shop, reason: rate_limited }
             exp_annotations:
-              summary: "Spans of shop are over a limit: rate_limited."
+              summary: "Spans of tenant shop are being rejected by a limit: rate_limited."
               runbook: docs/runbooks.md#takttenantlimited
 
   - interval: 1m
@@ -90,7 +90,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a takes more than 2 s to acknowledge one request in a hundred."
+              summary: "The 99th percentile write latency of a is above 2 s."
               runbook: docs/runbooks.md#taktwritesslow
 
   - interval: 1m
@@ -104,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, job: takt }
             exp_annotations:
-              summary: "a has passed over a damaged part of a journal: acknowledged spans are lost."
+              summary: "a skipped a damaged part of a journal; acknowledged spans are lost."
               runbook: docs/runbooks.md#taktjournaldamaged
 
   - interval: 1m
@@ -118,7 +118,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, job: takt }
             exp_annotations:
-              summary: "a cannot store blocks; its journal grows."
+              summary: "a cannot store blocks, so its journal is growing."
               runbook: docs/runbooks.md#taktblocksnotstored
 
   - interval: 1m
@@ -132,7 +132,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a could not encode a block; its spans are in a file and in no answer."
+              summary: "a could not encode a block; its spans are quarantined in a file and missing from query results."
               runbook: docs/runbooks.md#taktspanssetaside
 
   - interval: 1m
@@ -147,11 +147,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt }
             exp_annotations:
-              summary: "Blocks of takt cannot be read; answers lack their spans."
+              summary: "Some blocks of takt cannot be read; their spans are missing from query results."
               runbook: docs/runbooks.md#taktblocksdamaged
           - exp_labels: { severity: warning, job: takt-eu }
             exp_annotations:
-              summary: "Blocks of takt-eu cannot be read; answers lack their spans."
+              summary: "Some blocks of takt-eu cannot be read; their spans are missing from query results."
               runbook: docs/runbooks.md#taktblocksdamaged
 
   - interval: 1m
@@ -165,7 +165,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a cannot look for new blocks."
+              summary: "a cannot poll the object store for new blocks."
               runbook: docs/runbooks.md#taktblockliststale
 
   - interval: 1m
@@ -179,7 +179,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt }
             exp_annotations:
-              summary: "A merge of takt has been due for more than four hours."
+              summary: "Compaction in takt is more than four hours behind."
               runbook: docs/runbooks.md#taktcompactionbehind
 
   - interval: 1m
@@ -193,7 +193,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt }
             exp_annotations:
-              summary: "Jobs that merge, delete or redact blocks of takt keep failing."
+              summary: "Compaction, deletion or redaction jobs in takt keep failing."
               runbook: docs/runbooks.md#taktjobsfailing
 
   - interval: 1m
@@ -211,11 +211,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: takt }
             exp_annotations:
-              summary: "More than 5% of the queries of takt fail in the server."
+              summary: "More than 5% of queries to takt are failing with server errors."
               runbook: docs/runbooks.md#taktqueriesfailing
           - exp_labels: { severity: critical, job: takt-all-fail }
             exp_annotations:
-              summary: "More than 5% of the queries of takt-all-fail fail in the server."
+              summary: "More than 5% of queries to takt-all-fail are failing with server errors."
               runbook: docs/runbooks.md#taktqueriesfailing
 
   - interval: 1m
@@ -229,7 +229,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt, endpoint: mimir, outcome: refused }
             exp_annotations:
-              summary: "Metrics from spans for mimir are refused."
+              summary: "Remote write of span metrics to mimir is losing samples (outcome: refused)."
               runbook: docs/runbooks.md#taktremotewritelosing
 
   - interval: 1m
@@ -243,7 +243,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: takt }
             exp_annotations:
-              summary: "Nobody leads the control plane of takt."
+              summary: "The control plane of takt has no leader."
               runbook: docs/runbooks.md#taktnoleader
 
   - interval: 1m
@@ -257,7 +257,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a does not hear the control plane, and serves with old tokens and limits."
+              summary: "a is not receiving control plane updates; its tokens and limits may be out of date."
               runbook: docs/runbooks.md#taktviewstale
 
   - interval: 1m
@@ -270,7 +270,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: takt }
             exp_annotations:
-              summary: "Nobody answers for a journal of takt; answers lack recent spans."
+              summary: "No process serves one of the journals of takt; recent spans are missing from query results."
               runbook: docs/runbooks.md#taktjournalunanswered
 
   - interval: 1m
@@ -284,7 +284,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a does not reach all other processes."
+              summary: "a cannot reach some of the other processes in the cluster."
               runbook: docs/runbooks.md#taktpeersilent
 
   - interval: 1m
@@ -298,7 +298,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: takt }
             exp_annotations:
-              summary: "a was taken for dead while it lived."
+              summary: "a was presumed dead while still running, and another process took over its journal."
               runbook: docs/runbooks.md#taktprocessfenced
 
   - interval: 1m
@@ -314,11 +314,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: takt, group: live-store, partition: "0" }
             exp_annotations:
-              summary: "A live-store is behind with partition 0."
+              summary: "A live-store is lagging on Kafka partition 0."
               runbook: docs/runbooks.md#taktpartitionlagging
           - exp_labels: { severity: warning, job: takt, group: block-builder, partition: "1" }
             exp_annotations:
-              summary: "A block-builder is behind with partition 1."
+              summary: "A block-builder is lagging on Kafka partition 1."
               runbook: docs/runbooks.md#taktpartitionlagging
 
   - interval: 1m
@@ -332,5 +332,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, job: takt }
             exp_annotations:
-              summary: "Kafka has deleted records before a read them."
+              summary: "Kafka deleted records before a read them."
               runbook: docs/runbooks.md#taktkafkarecordsexpired

@@ -8,7 +8,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "No process of Takt answers Prometheus."
+          summary: "Prometheus cannot scrape any Takt process."
           runbook: docs/runbooks.md#taktunreachable
 
       - alert: TaktProcessDown
@@ -16,7 +16,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus."
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
           runbook: docs/runbooks.md#taktprocessdown
 
       - alert: TaktCanaryFailing
@@ -24,7 +24,7 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "The canary's check `{{ $labels.check }}` keeps failing."
+          summary: "The canary check `{{ $labels.check }}` keeps failing."
           runbook: docs/runbooks.md#taktcanaryfailing
 
   - name: takt-writes
@@ -37,7 +37,7 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses spans through no fault of their senders: {{ $labels.reason }}."
+          summary: "{{ $labels.instance }} is rejecting spans because of a server-side problem: {{ $labels.reason }}."
           runbook: docs/runbooks.md#taktspansrefused
 
       - alert: TaktTenantLimited
@@ -48,7 +48,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Spans of {{ $labels.tenant }} are over a limit: {{ $labels.reason }}."
+          summary: "Spans of tenant {{ $labels.tenant }} are being rejected by a limit: {{ $labels.reason }}."
           runbook: docs/runbooks.md#takttenantlimited
 
       - alert: TaktWritesSlow
@@ -59,7 +59,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} takes more than 2 s to acknowledge one request in a hundred."
+          summary: "The 99th percentile write latency of {{ $labels.instance }} is above 2 s."
           runbook: docs/runbooks.md#taktwritesslow
 
       # Damage is found at a start, before the first scrape, so there may be no increase to see.
@@ -67,7 +67,7 @@ groups:
         expr: takt_journal_damaged_parts_total{job=~"takt.*|.*/takt.*"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has passed over a damaged part of a journal: acknowledged spans are lost."
+          summary: "{{ $labels.instance }} skipped a damaged part of a journal; acknowledged spans are lost."
           runbook: docs/runbooks.md#taktjournaldamaged
 
   - name: takt-blocks
@@ -77,14 +77,14 @@ groups:
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} cannot store blocks; its journal grows."
+          summary: "{{ $labels.instance }} cannot store blocks, so its journal is growing."
           runbook: docs/runbooks.md#taktblocksnotstored
 
       - alert: TaktSpansSetAside
         expr: increase(takt_ingest_blocks_set_aside_total{job=~"takt.*|.*/takt.*"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not encode a block; its spans are in a file and in no answer."
+          summary: "{{ $labels.instance }} could not encode a block; its spans are quarantined in a file and missing from query results."
           runbook: docs/runbooks.md#taktspanssetaside
 
       - alert: TaktBlocksDamaged
@@ -93,7 +93,7 @@ groups:
           or max by (job) (takt_store_blocks_unreadable{job=~"takt.*|.*/takt.*"}) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Blocks of {{ $labels.job }} cannot be read; answers lack their spans."
+          summary: "Some blocks of {{ $labels.job }} cannot be read; their spans are missing from query results."
           runbook: docs/runbooks.md#taktblocksdamaged
 
       # A look comes every five minutes; one that fails is forgotten before this fires.
@@ -102,7 +102,7 @@ groups:
         for: 20m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot look for new blocks."
+          summary: "{{ $labels.instance }} cannot poll the object store for new blocks."
           runbook: docs/runbooks.md#taktblockliststale
 
       - alert: TaktCompactionBehind
@@ -110,14 +110,14 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "A merge of {{ $labels.job }} has been due for more than four hours."
+          summary: "Compaction in {{ $labels.job }} is more than four hours behind."
           runbook: docs/runbooks.md#taktcompactionbehind
 
       - alert: TaktJobsFailing
         expr: sum by (job) (increase(tempodb_compaction_errors_total{job=~"takt.*|.*/takt.*"}[1h])) > 3
         labels: { severity: warning }
         annotations:
-          summary: "Jobs that merge, delete or redact blocks of {{ $labels.job }} keep failing."
+          summary: "Compaction, deletion or redaction jobs in {{ $labels.job }} keep failing."
           runbook: docs/runbooks.md#taktjobsfailing
 
   - name: takt-reads
@@ -132,7 +132,7 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "More than 5% of the queries of {{ $labels.job }} fail in the server."
+          summary: "More than 5% of queries to {{ $labels.job }} are failing with server errors."
           runbook: docs/runbooks.md#taktqueriesfailing
 
       - alert: TaktRemoteWriteLosing
@@ -143,7 +143,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Metrics from spans for {{ $labels.endpoint }} are {{ $labels.outcome }}."
+          summary: "Remote write of span metrics to {{ $labels.endpoint }} is losing samples (outcome: {{ $labels.outcome }})."
           runbook: docs/runbooks.md#taktremotewritelosing
 
   - name: takt-cluster
@@ -153,7 +153,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Nobody leads the control plane of {{ $labels.job }}."
+          summary: "The control plane of {{ $labels.job }} has no leader."
           runbook: docs/runbooks.md#taktnoleader
 
       - alert: TaktViewStale
@@ -161,7 +161,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not hear the control plane, and serves with old tokens and limits."
+          summary: "{{ $labels.instance }} is not receiving control plane updates; its tokens and limits may be out of date."
           runbook: docs/runbooks.md#taktviewstale
 
       - alert: TaktJournalUnanswered
@@ -169,7 +169,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Nobody answers for a journal of {{ $labels.job }}; answers lack recent spans."
+          summary: "No process serves one of the journals of {{ $labels.job }}; recent spans are missing from query results."
           runbook: docs/runbooks.md#taktjournalunanswered
 
       - alert: TaktPeerSilent
@@ -177,14 +177,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not reach all other processes."
+          summary: "{{ $labels.instance }} cannot reach some of the other processes in the cluster."
           runbook: docs/runbooks.md#taktpeersilent
 
       - alert: TaktProcessFenced
         expr: increase(takt_cluster_fenced_total{job=~"takt.*|.*/takt.*"}[30m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} was taken for dead while it lived."
+          summary: "{{ $labels.instance }} was presumed dead while still running, and another process took over its journal."
           runbook: docs/runbooks.md#taktprocessfenced
 
       # No answer waits for a block builder, so it has longer.
@@ -195,7 +195,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A {{ $labels.group }} is behind with partition {{ $labels.partition }}."
+          summary: "A {{ $labels.group }} is lagging on Kafka partition {{ $labels.partition }}."
           runbook: docs/runbooks.md#taktpartitionlagging
 
       # As with a damaged journal, this is found at a start.
@@ -203,5 +203,5 @@ groups:
         expr: takt_kafka_expired_records_total{job=~"takt.*|.*/takt.*"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "Kafka has deleted records before {{ $labels.instance }} read them."
+          summary: "Kafka deleted records before {{ $labels.instance }} read them."
           runbook: docs/runbooks.md#taktkafkarecordsexpired

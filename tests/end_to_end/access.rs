@@ -294,7 +294,7 @@ async fn a_token_works_when_it_is_shown_and_not_after_it_was_revoked() {
     let log = server.log();
     let told = log
         .lines()
-        .find(|line| line.contains("a caller was refused"));
+        .find(|line| line.contains("request rejected by the gateway"));
     let told = told.expect("it is told who it was");
     for part in ["token:another", "TOKEN_REVOKED", "127.0.0.1", "shop"] {
         assert!(told.contains(part), "{part}: {told}");

@@ -60,7 +60,7 @@ async fn agree_through_caches(server: &mut Server, dir: &TempDir, golden: &Path)
     for (from, answered) in [("blocks, into caches", 2), ("caches", 4)] {
         restart(server, &caches).await;
         let connected = eventually(Duration::from_secs(20), || async {
-            anyhow::ensure!(server.log().matches("a cache answers").count() == answered);
+            anyhow::ensure!(server.log().matches("cache is reachable").count() == answered);
             Ok(())
         });
         connected.await.expect("both answer");

@@ -152,7 +152,7 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
             "{metric}"
         );
     }
-    assert_eq!(querier.log().matches("a cache answers").count(), 2);
+    assert_eq!(querier.log().matches("cache is reachable").count(), 2);
     let bytes = (0..corpus.len()).map(|it| corpus.request(it, Replay::default()).len() as u64);
     let (bytes, used) = (bytes.sum(), used(&control));
     let used = ["received_bytes", "received_spans"].map(|it| used.get(it).copied());
@@ -395,7 +395,7 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing_or_says_th
     }
     live.kill().expect("it runs");
     ctl(door, &redaction);
-    job_ends(door, "redaction", "does not answer").await;
+    job_ends(door, "redaction", "is not responding").await;
 }
 
 /// Spans that wait for a sampler are missed also when the last policy is gone.

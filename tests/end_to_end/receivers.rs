@@ -160,7 +160,7 @@ async fn each_port_takes_its_formats_from_who_may_send_and_says_what_is_wrong() 
             thrift,
             Vec::new(),
             &secret,
-            "404 `/v1/traces` is not served here, spans go to `/api/traces`",
+            "404 unknown path `/v1/traces`; send spans to `/api/traces`",
         ),
     ] {
         let request = reqwest::Client::new().post(format!("http://127.0.0.1:{port}{path}"));
@@ -272,7 +272,7 @@ async fn a_topic_is_read_whole_past_bad_messages_refusals_and_a_restart() {
     begun.await.expect("it notes where it begins");
     write(0..3).await;
     let waits = eventually(SOON, || async {
-        ensure!(server.log().contains("`writes` is switched off"));
+        ensure!(server.log().contains("`writes` is disabled"));
         Ok(())
     });
     waits.await.expect("it says why it waits");
@@ -353,7 +353,7 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
         Ok(())
     });
     emptied.await.expect("nothing waits any more");
-    assert!(!first.log().contains("not forwarded"), "{}", first.log());
+    assert!(!first.log().contains("forwarding spans failed"), "{}", first.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -64,7 +64,7 @@ impl<'a> In<'a> {
         let (head, rest) = self
             .rest
             .split_at_checked(length)
-            .ok_or_else(|| self.damaged("it ends too early"))?;
+            .ok_or_else(|| self.damaged("the data ends too early"))?;
         self.rest = rest;
         Ok(head)
     }
@@ -73,7 +73,7 @@ impl<'a> In<'a> {
         let (head, rest) = self
             .rest
             .split_first_chunk::<N>()
-            .ok_or_else(|| self.damaged("it ends too early"))?;
+            .ok_or_else(|| self.damaged("the data ends too early"))?;
         self.rest = rest;
         Ok(*head)
     }
@@ -106,7 +106,7 @@ impl<'a> In<'a> {
                 return Ok(number);
             }
         }
-        Err(self.damaged("a number has no end"))
+        Err(self.damaged("a variable-length number is not terminated"))
     }
 
     #[inline]
@@ -126,7 +126,7 @@ impl<'a> In<'a> {
         let most = self.rest.len() / each.max(1);
         match usize::try_from(count) {
             Ok(count) if count <= most => Ok(count),
-            _ => Err(self.damaged("a count exceeds the bytes there are")),
+            _ => Err(self.damaged("a count exceeds the remaining bytes")),
         }
     }
 
@@ -137,7 +137,7 @@ impl<'a> In<'a> {
 
     pub(crate) fn text(&mut self) -> Result<&'a str, Error> {
         let bytes = self.bytes()?;
-        std::str::from_utf8(bytes).map_err(|_| self.damaged("a text is not UTF-8"))
+        std::str::from_utf8(bytes).map_err(|_| self.damaged("a string is not valid UTF-8"))
     }
 
     /// So many things, each of a byte at least. Collecting results would not know their number, and grow by doubling.
@@ -158,14 +158,14 @@ impl<'a> In<'a> {
         let codes = self.many(count, Self::number32)?;
         match codes.iter().all(|code| (*code as usize) < bound) {
             true => Ok(codes),
-            false => Err(self.damaged("a code is out of range")),
+            false => Err(self.damaged("a dictionary code is out of range")),
         }
     }
 
     pub(crate) fn end(self) -> Result<(), Error> {
         match self.rest {
             [] => Ok(()),
-            _ => Err(self.damaged("it has bytes to spare")),
+            _ => Err(self.damaged("there are unexpected trailing bytes")),
         }
     }
 }
@@ -196,7 +196,7 @@ mod tests {
         let error = In::new("test", &out.0).count(1).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the index is damaged in `test`: a count exceeds the bytes there are"
+            "the index is damaged in `test`: a count exceeds the remaining bytes"
         );
     }
 }

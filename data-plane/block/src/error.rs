@@ -7,29 +7,29 @@ use parquet::errors::ParquetError;
 pub enum Error {
     #[error("a block needs at least one span")]
     Empty,
-    #[error("too much for one block: {0}")]
+    #[error("the data exceeds a limit of the block format: {0}")]
     TooLarge(&'static str),
     /// A mistake in this crate, never in the data.
-    #[error("the layout is inconsistent: {0}")]
+    #[error("the block layout is inconsistent: {0}")]
     Layout(&'static str),
-    #[error("column `{0}` holds bytes that are not UTF-8")]
+    #[error("column `{0}` contains invalid UTF-8")]
     NotText(String),
-    #[error("could not encode the data")]
+    #[error("cannot encode the block as Parquet")]
     Encode(#[source] ParquetError),
-    #[error("the meta is not readable")]
+    #[error("cannot parse the block's metadata")]
     Meta(#[source] serde_json::Error),
-    #[error("the block has format `{0}`, this reader knows `{known}`, `vParquet4` and `vParquet5`", known = crate::meta::FORMAT)]
+    #[error("the block has the unsupported format `{0}`; supported formats are `{known}`, `vParquet4` and `vParquet5`", known = crate::meta::FORMAT)]
     Format(String),
-    #[error("the block has version {0}, this reader knows versions up to {known}", known = crate::meta::VERSION)]
+    #[error("the block has version {0}, but this build reads only versions up to {known}; upgrade Takt", known = crate::meta::VERSION)]
     Version(u32),
     #[error("the index is damaged in `{part}`: {why}")]
     Index {
         part: &'static str,
         why: &'static str,
     },
-    #[error("the footer is damaged: {0}")]
+    #[error("the Parquet footer is damaged: {0}")]
     Footer(&'static str),
-    #[error("the footer is not readable")]
+    #[error("cannot decode the Parquet footer")]
     FooterDecode(#[source] ParquetError),
     #[error("the data is damaged at byte {at}, in column `{column}` of row group {group}: {why}")]
     Page {
@@ -44,16 +44,16 @@ pub enum Error {
         group: usize,
         why: &'static str,
     },
-    #[error("row group {group} is not readable")]
+    #[error("cannot decode row group {group} of the block")]
     DataDecode {
         group: usize,
         #[source]
         source: ParquetError,
     },
-    #[error("column `{0}` is not there as `{1}` has it")]
+    #[error("column `{0}` is missing or does not match the `{1}` schema")]
     Schema(String, String),
     #[error(
-        "column `{0}` has values, and `dedicatedColumns` of the meta does not say of which key"
+        "column `{0}` has values, but `dedicatedColumns` in the block's metadata assigns no attribute key to it"
     )]
     Dedicated(String),
     #[error("column `{column}` of row group {group} is not readable: {source}")]
@@ -62,13 +62,13 @@ pub enum Error {
         group: usize,
         source: ParquetError,
     },
-    #[error("the traces are damaged: {0}")]
+    #[error("the block's traces are damaged: {0}")]
     Traces(&'static str),
-    #[error("the spans are damaged: {0}")]
+    #[error("the block's spans are damaged: {0}")]
     Spans(#[source] takt_trace::wire::Malformed),
     #[error("a bloom filter is damaged or missing")]
     Bloom,
-    #[error("bytes {start}..{end} of the data were not fetched")]
+    #[error("bytes {start}..{end} of the block's data file were not fetched")]
     NotFetched { start: u64, end: u64 },
     #[error("`{object}` has {found} bytes instead of {expected}")]
     Length {
@@ -77,13 +77,13 @@ pub enum Error {
         expected: u64,
     },
     /// Somewhere that no page and no index covers.
-    #[error("`{0}` has other bytes than were written")]
+    #[error("`{0}` does not match its checksum")]
     Checksum(&'static str),
     #[error("`{0}` is missing")]
     Missing(&'static str),
     #[error("row group {0} does not exist")]
     NoGroup(usize),
-    #[error("rows {start}..{end} do not begin and end with a trace of row group {group}")]
+    #[error("rows {start}..{end} are not aligned with trace boundaries in row group {group}")]
     Rows { group: usize, start: u32, end: u32 },
 }
 

@@ -117,7 +117,7 @@ impl<'de> Deserialize<'de> for TraceFilter {
         let (prefixes, rest) = bytes.as_chunks();
         if !rest.is_empty() || !prefixes.is_sorted() {
             return Err(serde::de::Error::custom(
-                "no sorted list of five bytes each",
+                "expected a sorted list of 5-byte prefixes",
             ));
         }
         Ok(Self(prefixes.into()))

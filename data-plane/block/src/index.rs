@@ -58,7 +58,7 @@ pub(crate) struct Header {
 
 /// Joins sections, given in the order of [`Section::ALL`], to an index.
 pub(crate) fn seal(header: &Header, sections: [Vec<u8>; 8]) -> Result<Bytes, Error> {
-    let too_large = |_| Error::TooLarge("an index section does not compress");
+    let too_large = |_| Error::TooLarge("an index section cannot be compressed");
     let stored = sections
         .iter()
         .map(|raw| pack(raw).map_err(too_large))
@@ -185,12 +185,12 @@ impl Sealed {
         let size = usize::try_from(stored.raw)
             .ok()
             .filter(|size| *size <= most(stored.bytes.len()))
-            .ok_or_else(|| damaged("it is larger than its stored bytes can hold"))?;
+            .ok_or_else(|| damaged("its declared size is too large for its compressed size"))?;
         let raw = zstd.decompress(&stored.bytes, size);
-        let raw = raw.map_err(|_| damaged("it does not decompress"))?;
+        let raw = raw.map_err(|_| damaged("it cannot be decompressed"))?;
         match raw.len() as u64 == stored.raw {
             true => Ok(raw),
-            false => Err(damaged("it has not the size the header says")),
+            false => Err(damaged("its size does not match the header")),
         }
     }
 }
@@ -258,7 +258,7 @@ mod tests {
                 .unpack(Section::Values, &mut Decompressor::default())
                 .unwrap_err()
                 .to_string(),
-            "the index is damaged in `values`: it is larger than its stored bytes can hold"
+            "the index is damaged in `values`: its declared size is too large for its compressed size"
         );
     }
 }

@@ -234,7 +234,7 @@ impl Layout {
         if codings.len() != self.leaves.len() {
             return Err(Error::index(
                 "catalogue",
-                "columns and codings differ in number",
+                "the number of columns does not match the number of encodings",
             ));
         }
         Ok(self.schema(|leaf| match codings[leaf] {

@@ -61,7 +61,7 @@ pub(crate) fn of(
     let first = offset(locations[0].offset)?;
     if first > chunk.start {
         i32::try_from(first - chunk.start)
-            .map_err(|_| Error::Footer("a dictionary does not fit 31 bits"))?;
+            .map_err(|_| Error::Footer("a dictionary's size does not fit in 31 bits"))?;
         pages.push(Page {
             bytes: chunk.start..first,
             rows: 0..rows,
@@ -75,11 +75,11 @@ pub(crate) fn of(
         let size = u64::try_from(location.compressed_page_size)
             .map_err(|_| Error::Footer("a page has a negative size"))?;
         if begin < end {
-            return Err(Error::Footer("a page overlaps the one before"));
+            return Err(Error::Footer("a page overlaps the previous page"));
         }
         end = begin.saturating_add(size);
         if end > chunk.end {
-            return Err(Error::Footer("a page leaves its column"));
+            return Err(Error::Footer("a page extends past the end of its column"));
         }
         let first = row(location.first_row_index)?;
         let last = match locations.get(at + 1) {
@@ -107,7 +107,7 @@ pub(crate) fn chunk(column: &ColumnChunkMetaData, data_end: u64) -> Result<Range
     let start = offset(start)?;
     let end = start.saturating_add(offset(column.compressed_size())?);
     if end > data_end {
-        return Err(Error::Footer("a column leaves the data"));
+        return Err(Error::Footer("a column extends past the end of the data"));
     }
     if column.num_values() < 0 {
         return Err(Error::Footer("a column has a negative number of values"));

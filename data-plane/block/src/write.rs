@@ -192,7 +192,7 @@ fn encode(
                 return Ok(());
             }
             let Column::Array(array) = column else {
-                return Err(Error::Layout("a column of codes was not written as such"));
+                return Err(Error::Layout("a dictionary column was not written with dictionary encoding"));
             };
             let leaves = compute_leaves(field, array).map_err(Error::Encode)?;
             for (leaf, mut writer) in leaves.iter().zip(&mut writers) {
@@ -288,7 +288,7 @@ impl Meta {
             size: data.len() as u64,
             compaction_level: spec.compaction_level,
             index_page_size: None,
-            groups: u32::try_from(groups).map_err(|_| Error::TooLarge("row groups"))?,
+            groups: u32::try_from(groups).map_err(|_| Error::TooLarge("too many row groups"))?,
             bloom_shards: None,
             footer_size: u32::from_le_bytes(footer_size),
             dedicated_columns: Vec::new(),

@@ -108,7 +108,7 @@ impl Cell {
             Ok(_held) => self.line.push(tenant, request.clone()).await,
             Err(full) => Err(self
                 .line
-                .unanswered(&format!("too much waits for it: {full}"))),
+                .unanswered(&format!("too many bytes are in flight to the cell: {full}"))),
         };
         // Only counted: what is wrong with a request, the cell has said.
         let spans = blocking(move || scan(&request, |_| true).map_or(0, |found| found.spans)).await;
@@ -165,12 +165,12 @@ impl Line {
         let hold = |_| Ok::<_, std::convert::Infallible>(());
         let body = takt_http::read_body(body, MAX_ANSWER, address.timeout, hold).await;
         let body =
-            body.map_err(|why| self.unanswered(&format!("its answer broke off: {why:?}")))?;
+            body.map_err(|why| self.unanswered(&format!("its response was interrupted: {why:?}")))?;
         if head.status != StatusCode::OK {
             return Err(self.refusal(head.status, &head.headers, &body));
         }
         let answer = ExportTraceServiceResponse::decode(body);
-        let answer = answer.map_err(|_| self.unanswered("it does not speak OTLP"))?;
+        let answer = answer.map_err(|_| self.unanswered("its response is not valid OTLP"))?;
         Ok(answer.partial_success.unwrap_or_default())
     }
 
@@ -195,14 +195,14 @@ impl Line {
     fn refusal(&self, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Reject {
         let text = Status::decode(body).map(|status| status.message);
         let text = text.ok().filter(|text| !text.is_empty());
-        let text = text.unwrap_or_else(|| format!("it answers with {status}"));
+        let text = text.unwrap_or_else(|| format!("it responded with {status}"));
         let code = match status {
             StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => Code::Invalid,
             StatusCode::TOO_MANY_REQUESTS => Code::Exhausted,
             // The client was let in here: it cannot mend what two cells disagree on, and must not lose its spans by it.
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 return self
-                    .unanswered(&format!("it does not take what this server shows ({text})"));
+                    .unanswered(&format!("it rejected this server's credentials ({text})"));
             }
             _ => return self.unanswered(&text),
         };
@@ -226,10 +226,10 @@ impl Line {
             tracing::warn!(
                 cell = name,
                 why,
-                "another cell does not answer; the same within a minute is only counted"
+                "another cell is unavailable; repeats within a minute are counted but not logged"
             );
         }
-        let text = format!("cell `{name}` does not answer: {why}");
+        let text = format!("cell `{name}` is unavailable: {why}");
         Reject::new(Code::Unavailable, "CELL_UNAVAILABLE", text).retry_after(crate::RETRY_AFTER)
     }
 
@@ -253,7 +253,7 @@ impl Line {
 /// The last cause: those before it name addresses, which are nobody's business.
 fn said(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return "it takes too long".to_owned();
+        return "the request timed out".to_owned();
     }
     let mut last: &dyn std::error::Error = error;
     while let Some(source) = last.source() {

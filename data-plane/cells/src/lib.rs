@@ -165,7 +165,7 @@ impl Cells {
         }
         let route = route.name();
         let text =
-            format!("`{route}` is switched off for tenant `{tenant}` (the override `routing.off`)");
+            format!("`{route}` is disabled for tenant `{tenant}` by the override `routing.off`");
         Err(Reject::new(Code::Denied, "ROUTE_OFF", text))
     }
 
@@ -221,7 +221,7 @@ impl Cells {
         let found = self.0.others.get(name).cloned().map(Some);
         found.ok_or_else(|| {
             let text = format!(
-                "the spans of tenant `{tenant}` are in cell `{name}`, which is not in `routing.cells` of this server"
+                "tenant `{tenant}` is assigned to cell `{name}`, which this server does not know; add the cell to `routing.cells`"
             );
             Reject::new(Code::Unavailable, "CELL_UNKNOWN", text).retry_after(RETRY_AFTER)
         })

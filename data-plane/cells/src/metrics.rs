@@ -23,17 +23,17 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_cells_unanswered",
-            "Requests that another cell did not answer",
+            "Requests that failed because another cell was unavailable",
             metrics.unanswered.clone(),
         );
         registry.register(
             "takt_cells_mirrored_requests",
-            "Requests of which a second cell got a copy",
+            "Requests mirrored to a second cell",
             metrics.mirrored.clone(),
         );
         registry.register(
             "takt_cells_mirror_dropped_requests",
-            "Requests of which a second cell got no copy: it did not take it, or there was no room to wait for it",
+            "Requests not mirrored because the second cell did not accept them or the mirror queue was full",
             metrics.dropped.clone(),
         );
         metrics

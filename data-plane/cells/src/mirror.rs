@@ -81,7 +81,7 @@ impl Copy {
         let counter = match line.push(&self.tenant, part).await {
             Ok(_) => line.mirrored(),
             Err(reject) => {
-                tracing::debug!(tenant = %self.tenant, %reject, "a copy was not taken");
+                tracing::debug!(tenant = %self.tenant, %reject, "the mirror cell did not accept a request");
                 line.dropped()
             }
         };

@@ -43,7 +43,7 @@ impl Dropped {
             let tenants = self.catalogue.store().list_tenants().await;
             for tenant in tenants.unwrap_or_default() {
                 if let Err(error) = self.expire(&tenant, &view, &*clock).await {
-                    tracing::warn!(%tenant, %error, "dropped traces stay longer than they should");
+                    tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; they stay past their retention");
                 }
             }
         }

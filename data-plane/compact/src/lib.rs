@@ -98,7 +98,7 @@ impl Parts {
             return Err(error);
         };
         self.metrics.damaged.inc();
-        tracing::error!(%tenant, %block, %error, "a block is damaged; answers go on without it and say so");
+        tracing::error!(%tenant, %block, %error, "a block is damaged; query results omit it and are marked as partial");
         let reason = error.to_string();
         match self.catalogue.quarantine(tenant, block, reason).await {
             Ok(()) | Err(CommitError::Gone(_)) => Ok(block),

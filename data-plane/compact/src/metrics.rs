@@ -31,30 +31,30 @@ impl Metrics {
                 "Blocks that others were merged into",
                 &metrics.blocks,
             ),
-            ("takt_compact_spans", "Spans written anew", &metrics.spans),
+            ("takt_compact_spans", "Spans rewritten by compaction", &metrics.spans),
             (
                 "tempodb_compaction_bytes_written",
-                "Bytes written anew",
+                "Bytes written by compaction",
                 &metrics.bytes,
             ),
             (
                 "tempodb_compaction_errors",
-                "Jobs that failed",
+                "Failed compaction and maintenance jobs",
                 &metrics.errors,
             ),
             (
                 "tempodb_retention_deleted",
-                "Blocks deleted after they were replaced or too old",
+                "Blocks deleted because they were replaced or past retention",
                 &metrics.deleted,
             ),
             (
                 "takt_compact_blocks_damaged",
-                "Blocks found to be damaged, which answers lack",
+                "Blocks found to be damaged; query results omit them",
                 &metrics.damaged,
             ),
             (
                 "takt_compact_blocks_verified",
-                "Blocks read to see whether they are damaged",
+                "Blocks read to check for damage",
                 &metrics.verified,
             ),
         ] {
@@ -63,17 +63,17 @@ impl Metrics {
         for (name, help, gauge) in [
             (
                 "tempodb_compaction_outstanding_blocks",
-                "Blocks that wait to be merged",
+                "Blocks waiting to be compacted",
                 &metrics.backlog_blocks,
             ),
             (
                 "takt_compact_backlog_bytes",
-                "Bytes that wait to be merged",
+                "Bytes of blocks waiting to be compacted",
                 &metrics.backlog_bytes,
             ),
             (
                 "takt_compact_backlog_seconds",
-                "How long the oldest merge that is due has waited",
+                "How long the oldest pending compaction has been due",
                 &metrics.backlog_seconds,
             ),
         ] {

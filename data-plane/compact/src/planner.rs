@@ -44,7 +44,7 @@ enum Failure {
     Store(#[from] takt_store::Error),
     #[error(transparent)]
     Journal(#[from] takt_journal::OpenError),
-    #[error("the control plane takes no jobs: {0}")]
+    #[error("cannot submit jobs to the control plane: {0}")]
     Control(Box<Status>),
 }
 
@@ -142,7 +142,7 @@ impl<S: Source> Planner<S> {
                     found.retain(|tenant| self.is_planned_here(tenant));
                     self.found(found, now);
                 }
-                Err(error) => tracing::warn!(%error, "the tenants that have blocks are not known"),
+                Err(error) => tracing::warn!(%error, "cannot list the tenants in the object store"),
             }
             return;
         }
@@ -151,7 +151,7 @@ impl<S: Source> Planner<S> {
         {
             let mut pause = Duration::from_millis(1000 * stored(&meta) / READ_RATE);
             if let Err(error) = self.verify(&meta).await {
-                tracing::warn!(tenant = %meta.tenant, block = %meta.block, %error, "a block was not verified; it is read again");
+                tracing::warn!(tenant = %meta.tenant, block = %meta.block, %error, "cannot verify a block; retrying");
                 self.to_read.push_front(meta);
                 pause = RETRY;
             }
@@ -169,7 +169,7 @@ impl<S: Source> Planner<S> {
                 self.find_turns(&tenant).await;
             }
             let (again, backlog) = looked.unwrap_or_else(|error| {
-                tracing::warn!(%tenant, %error, "the blocks of a tenant are not looked after");
+                tracing::warn!(%tenant, %error, "cannot plan compaction and retention for a tenant");
                 (RETRY, Backlog::default())
             });
             let again = again.min(self.count_stored(&tenant, backlog.stored).await);
@@ -360,7 +360,7 @@ impl<S: Source> Planner<S> {
                 Ok(false) if *hour + UNKNOWN_HOURS > now / HOUR => break,
                 Ok(false) => {}
                 Err(status) => {
-                    tracing::warn!(tenant = %id, message = status.message(), "the control plane does not hear what is stored; it is told again");
+                    tracing::warn!(tenant = %id, message = status.message(), "cannot report storage usage to the control plane; retrying");
                     break;
                 }
             }

@@ -22,9 +22,9 @@ pub enum RewriteError {
     Store(#[from] takt_store::Error),
     #[error("the spans cannot be encoded: {0}")]
     Encode(#[from] takt_block::Error),
-    #[error("block `{0}` was replaced or deleted meanwhile")]
+    #[error("block `{0}` was replaced or deleted by another operation")]
     Gone(BlockId),
-    #[error("{0}; answers go on without it")]
+    #[error("{0}; query results omit this block")]
     LeftOut(String),
 }
 
@@ -275,6 +275,6 @@ mod tests {
         let refused = convert(&catalogue, &parts[0], BlockFormat::Native)
             .await
             .unwrap_err();
-        assert!(refused.to_string().contains("other bytes"), "{refused}");
+        assert!(refused.to_string().contains("does not match its checksum"), "{refused}");
     }
 }

@@ -45,7 +45,7 @@ enum Failure {
     Wrong(String),
     #[error("{0}")]
     Later(String),
-    #[error("the control plane cannot be told: {0}")]
+    #[error("cannot report to the control plane: {0}")]
     Control(Box<tonic::Status>),
 }
 
@@ -113,7 +113,7 @@ impl<S: Source> Worker<S> {
                 }
                 Ok(None) => self.settings.ask,
                 Err(status) => {
-                    tracing::debug!(%status, "no jobs are to be had");
+                    tracing::debug!(%status, "cannot lease a job from the control plane");
                     2 * self.settings.ask
                 }
             };
@@ -140,7 +140,7 @@ impl<S: Source> Worker<S> {
                 if let Err(status) = self.control.report(job, done, total).await
                     && status.code() != tonic::Code::Unavailable
                 {
-                    tracing::warn!(job = job.job, %status, "a job is somebody else's now");
+                    tracing::warn!(job = job.job, %status, "lost the lease on a job; another worker may run it");
                     return;
                 }
             }
@@ -171,7 +171,7 @@ impl<S: Source> Worker<S> {
             }
         };
         if let Err(status) = told {
-            tracing::warn!(job = job.job, %status, "it is not told how a job ended");
+            tracing::warn!(job = job.job, %status, "cannot report a job's result to the control plane");
         }
     }
 
@@ -207,7 +207,7 @@ impl<S: Source> Worker<S> {
                 })
             }
             Some(Kind::Conversion(_) | Kind::DecisionRetention(_)) | None => Err(Failure::Wrong(
-                "this worker does not know such a job".to_owned(),
+                "this worker does not support this kind of job".to_owned(),
             )),
         }
     }
@@ -241,7 +241,7 @@ impl<S: Source> Worker<S> {
         match self.parts.lanes.flush(self.parts.peers.as_ref()).await {
             true => Ok(()),
             false => Err(Failure::Later(
-                "recent spans would stay: they are not in blocks yet, or a process that has some does not answer".to_owned(),
+                "recent spans would be missed: they are not flushed to blocks yet, or a process that has some of them is not responding".to_owned(),
             )),
         }
     }
@@ -267,7 +267,7 @@ impl<S: Source> Worker<S> {
         if needed > self.settings.memory_bytes {
             let most = self.settings.memory_bytes;
             return Err(Failure::Wrong(format!(
-                "these blocks take {needed} bytes of memory, of {most} that there are"
+                "compacting these blocks needs {needed} bytes of memory, but the limit is {most}; raise `compaction.memory_bytes`"
             )));
         }
         let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
@@ -364,7 +364,7 @@ impl<S: Source> Worker<S> {
             let selectors: Vec<Selector> =
                 selectors.collect::<Result<_, _>>().map_err(|error| {
                     // Nothing is deleted because of a typing error.
-                    Failure::Wrong(format!("`compaction.keep` of the tenant: {error}"))
+                    Failure::Wrong(format!("the tenant's `compaction.keep` is invalid: {error}"))
                 })?;
             let selectors = Arc::new(selectors);
             let keep = move |columns: SpanColumns| {
@@ -442,7 +442,7 @@ impl<S: Source> Worker<S> {
         };
         takt_kit::blocking(delete).await.map_err(|error| {
             Failure::Later(format!(
-                "spans that were set aside are not deleted: {error}"
+                "cannot delete quarantined spans: {error}"
             ))
         })
     }

@@ -53,17 +53,17 @@ pub(crate) enum Found {
 /// What is wrong with a file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
-    #[error("it is no view")]
+    #[error("the file is not a saved control plane view")]
     Magic,
-    #[error("its layout {0} is not known; a newer version wrote it")]
+    #[error("the file has unknown format version {0}; a newer version of Takt wrote it")]
     Version(u32),
-    #[error("its checksum is wrong")]
+    #[error("the file's checksum is wrong")]
     Checksum,
-    #[error("it cannot be read to its end")]
+    #[error("the file cannot be read to its end")]
     Read(#[from] io::Error),
-    #[error("a part of it cannot be read")]
+    #[error("part of the file cannot be decoded")]
     Part(#[from] prost::DecodeError),
-    #[error("what it says makes no sense: {0}")]
+    #[error("the file's content is invalid: {0}")]
     Sense(String),
 }
 

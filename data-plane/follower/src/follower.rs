@@ -170,7 +170,7 @@ pub fn follow<S: Source>(
             tracing::error!(
                 error = &why as &dyn std::error::Error,
                 aside = %aside.display(),
-                "the view on disk is damaged and was put aside; nothing is known until the control plane answers"
+                "the saved control plane view is damaged and was quarantined; tenants, tokens and limits are unknown until the control plane responds"
             );
             (empty, None)
         }
@@ -227,17 +227,17 @@ struct Follower<S> {
 /// Why a subscription ended.
 #[derive(Debug, thiserror::Error)]
 enum Lost {
-    #[error("the call failed: {0}")]
+    #[error("the call to the control plane failed: {0}")]
     Call(#[source] Box<tonic::Status>),
-    #[error("the control plane ended it")]
+    #[error("the control plane closed the update stream")]
     Ended,
-    #[error("nothing was heard in time")]
+    #[error("timed out waiting for a message from the control plane")]
     Silence,
-    #[error("the replica has heard of no leader for {LEADERLESS_MAX:?}")]
+    #[error("the control plane replica has had no leader for {LEADERLESS_MAX:?}")]
     Leaderless,
-    #[error("an update makes no sense")]
+    #[error("the control plane sent an invalid update")]
     Update(#[from] UpdateError),
-    #[error("an update could not be taken in")]
+    #[error("cannot apply an update from the control plane")]
     Panicked(#[from] tokio::task::JoinError),
 }
 
@@ -319,7 +319,7 @@ impl<S: Source> Follower<S> {
                 }
                 Next::Keep(Wanted::Attention(error)) => tracing::error!(
                     error = &error as &dyn std::error::Error,
-                    "the view is served but cannot be kept for the next start"
+                    "cannot save the control plane view to disk; it is in use now, but will not survive a restart"
                 ),
             }
         }
@@ -433,7 +433,7 @@ impl<S: Source> Follower<S> {
 
     fn say_away(&self, lost: &Lost, away: &Away) {
         if !away.warnings.passes() {
-            tracing::debug!(error = lost as &dyn std::error::Error, "still away");
+            tracing::debug!(error = lost as &dyn std::error::Error, "control plane is still unreachable");
             return;
         }
         let age = self.status.borrow().age(self.clock.now());
@@ -441,7 +441,7 @@ impl<S: Source> Follower<S> {
             error = lost as &dyn std::error::Error,
             revision = self.held.view.revision.0,
             view_age_seconds = age.map(|age| age.as_secs()),
-            "control plane is away; serving on the last view"
+            "control plane is unreachable; serving with the last known view"
         );
     }
 

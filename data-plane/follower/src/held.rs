@@ -19,15 +19,15 @@ const PART_ROWS: usize = 1000;
 /// Why an update makes no sense.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
-    #[error("a tenant id is not legal")]
+    #[error("the update contains an invalid tenant id")]
     Tenant(#[from] IdError),
-    #[error("the state `{state}` of tenant `{tenant}` is not known; the control plane is newer")]
+    #[error("tenant `{tenant}` has the unknown state `{state}`; the control plane runs a newer version, so upgrade this process")]
     State { tenant: TenantId, state: i32 },
-    #[error("it goes back from revision {from} to {to} without saying so")]
+    #[error("the update goes back from revision {from} to {to} without announcing a reset")]
     Backwards { from: Revision, to: Revision },
-    #[error("it does not say of what, or of which revision, it tells")]
+    #[error("the update does not specify its subject or revision")]
     Incomplete,
-    #[error("a row cannot be read")]
+    #[error("a row of the update cannot be decoded")]
     Row(#[from] prost::DecodeError),
 }
 
@@ -218,7 +218,7 @@ fn block_format(told: &admin::Tenant) -> BlockFormat {
             tracing::warn!(
                 tenant,
                 format,
-                "a block format is not known here; blocks are native"
+                "this version does not support the tenant's block format; writing native blocks instead"
             );
             BlockFormat::Native
         }
@@ -231,7 +231,7 @@ fn readable(tenant: &str, values: &BTreeMap<String, String>) -> OverridesPatch {
     let mut patch = OverridesPatch::default();
     for (name, value) in values {
         if let Err(error) = patch.set(name, value) {
-            tracing::warn!(tenant, name, %error, "override has no effect here");
+            tracing::warn!(tenant, name, %error, "ignoring an override that this process cannot apply");
         }
     }
     patch

@@ -38,7 +38,7 @@ impl Metrics {
         };
         registry.register(
             "takt_control_view_revision",
-            "Revision of the view the data plane serves on",
+            "Revision of the control plane view that the data plane is using",
             metrics.revision.clone(),
         );
         registry.register(
@@ -48,17 +48,17 @@ impl Metrics {
         );
         registry.register(
             "takt_control_connected",
-            "1 while the control plane is followed",
+            "1 while this process is connected to the control plane and receiving updates, otherwise 0",
             metrics.connected.clone(),
         );
         registry.register(
             "takt_control_reconnects",
-            "How often the subscription had to be started again",
+            "Times that the subscription to the control plane was restarted",
             metrics.reconnects.clone(),
         );
         registry.register(
             "takt_control_view_damaged",
-            "Views on disk that were damaged and fetched anew",
+            "Saved control plane views that were damaged and had to be fetched again",
             metrics.damaged.clone(),
         );
         registry.register_collector(Box::new(metrics.age.clone()));
@@ -94,7 +94,7 @@ impl Collector for Age {
         let gauge = ConstGauge::new(age.as_secs_f64());
         let metric = encoder.encode_descriptor(
             "takt_control_view_age",
-            "How long ago the control plane confirmed the view",
+            "Time since the control plane last confirmed the view",
             Some(&Unit::Seconds),
             gauge.metric_type(),
         )?;

@@ -91,7 +91,7 @@ fn read(tenant: &TenantId, set: &PolicySet) -> Option<Policies> {
     let policies = set.policies.iter();
     let policies = policies.filter_map(|policy| Some((PolicyId(policy.id), policy.spec.as_ref()?)));
     Policies::new(policies).unwrap_or_else(|hindered| {
-        tracing::warn!(%tenant, %hindered, "every trace of the tenant is kept until its sampling policies can be carried out");
+        tracing::warn!(%tenant, %hindered, "cannot apply the tenant's sampling policies; keeping all of its traces until they can be applied");
         None
     })
 }

@@ -52,16 +52,16 @@ impl Format {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::JaegerProto => "a `PostSpansRequest` of Jaeger",
-            Self::JaegerThrift => "a `Batch` of Jaeger in binary Thrift",
-            Self::JaegerCompactCall => "Jaeger's `emitBatch` in compact Thrift",
-            Self::JaegerBinaryCall => "Jaeger's `emitBatch` in binary Thrift",
-            Self::JaegerSpanProto => "a span of Jaeger in protobuf",
-            Self::JaegerSpanJson => "a span of Jaeger in JSON",
-            Self::ZipkinJson => "an array of Zipkin's v2 spans in JSON",
-            Self::ZipkinProto => "a `ListOfSpans` of Zipkin in protobuf",
-            Self::ZipkinV1Json => "an array of Zipkin's v1 spans in JSON",
-            Self::ZipkinV1Thrift => "a list of Zipkin's v1 spans in Thrift",
+            Self::JaegerProto => "a Jaeger `PostSpansRequest`",
+            Self::JaegerThrift => "a Jaeger `Batch` in binary Thrift",
+            Self::JaegerCompactCall => "a Jaeger `emitBatch` call in compact Thrift",
+            Self::JaegerBinaryCall => "a Jaeger `emitBatch` call in binary Thrift",
+            Self::JaegerSpanProto => "a Jaeger span in protobuf",
+            Self::JaegerSpanJson => "a Jaeger span in JSON",
+            Self::ZipkinJson => "a JSON array of Zipkin v2 spans",
+            Self::ZipkinProto => "a Zipkin `ListOfSpans` in protobuf",
+            Self::ZipkinV1Json => "a JSON array of Zipkin v1 spans",
+            Self::ZipkinV1Thrift => "a Thrift list of Zipkin v1 spans",
         }
     }
 }
@@ -88,9 +88,9 @@ pub enum Error {
         "a span has more than {MAX_PARTS} tags, logs and references, or more than {MAX_JSON_SPAN} bytes of JSON"
     )]
     LargeSpan,
-    #[error("more than {MAX_WITHOUT_IDS} of its spans have no ids")]
+    #[error("more than {MAX_WITHOUT_IDS} spans in the request have no ids")]
     NoIds,
-    #[error("there is no room for it as OTLP")]
+    #[error("not enough memory is available to convert the request to OTLP")]
     NoRoom,
 }
 

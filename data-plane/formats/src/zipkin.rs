@@ -65,7 +65,7 @@ pub(crate) struct OtherVersion;
 impl<'de> Deserialize<'de> for OtherVersion {
     fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
         Err(serde::de::Error::custom(
-            "it is of the other version: `/api/v1/spans` takes `binaryAnnotations`, `/api/v2/spans` takes `localEndpoint`",
+            "the span is for the other Zipkin API version: send spans with `binaryAnnotations` to `/api/v1/spans` and spans with `localEndpoint` to `/api/v2/spans`",
         ))
     }
 }

@@ -67,8 +67,8 @@ impl From<Reject> for Stranger {
 
 /// What those hear who have more connections than they should where places are few.
 fn too_many_connections() -> Reject {
-    let text = "these credentials have most of the connections that this port takes, and the last ones are kept for others: \
-                send more requests over each";
+    let text = "too many connections with these credentials; the port's remaining connections are reserved for other clients. \
+                Reuse existing connections";
     Reject::new(Code::Exhausted, "CREDENTIAL_CONNECTIONS", text).retry_after(PAUSE)
 }
 
@@ -158,7 +158,7 @@ impl Gateway {
         let rate = rate.shared_by(view.distributors);
         if all > 0 && self.0.rates.take(&key, 1, 0, rate, Instant::now()).is_err() {
             let text = format!(
-                "more than {all} requests a second with the same credentials (`requests_per_second`)"
+                "rate limit exceeded: more than {all} requests per second with the same credentials (`requests_per_second`)"
             );
             let reject = Reject::new(Code::Exhausted, "CREDENTIAL_RATE_LIMITED", text);
             return Err(reject.retry_after(PAUSE));
@@ -211,7 +211,7 @@ impl Gateway {
         let asked = ask(&(shown.who.key, tenant.clone()), view.part(limits, rate));
         asked.map_err(|refused| {
             let text = format!(
-                "RATE_LIMITED: {bytes} bytes are more than these credentials may send to `{tenant}` now ({all} a second); \
+                "RATE_LIMITED: {bytes} bytes exceed the rate limit of these credentials for tenant `{tenant}` ({all} bytes/s); \
                  send less or raise `ingestion.credential_rate_limit_bytes`"
             );
             let reject = Reject::new(Code::Exhausted, "CREDENTIAL_RATE_LIMITED", text);

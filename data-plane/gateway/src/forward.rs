@@ -132,14 +132,14 @@ impl Forward {
             tracing::warn!(
                 url = self.settings.url,
                 why,
-                "who callers are cannot be asked"
+                "request to the forward authentication service failed"
             );
-            let text = "who you are cannot be found out just now";
+            let text = "cannot verify your credentials because the authentication service is unavailable; retry later";
             Reject::new(Code::Unavailable, "FORWARD_AUTH_UNAVAILABLE", text)
                 .retry_after(RETRY_AFTER)
         };
         let place = self.places.try_acquire();
-        let _place = place.map_err(|_| away(format!("{AT_ONCE} are being asked about")))?;
+        let _place = place.map_err(|_| away(format!("{AT_ONCE} authentication requests are already in progress")))?;
         let answer = request
             .send()
             .await
@@ -162,7 +162,7 @@ impl Forward {
                 })))
             }
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(None),
-            status => Err(away(format!("it answers with {status}"))),
+            status => Err(away(format!("the service responded with {status}"))),
         }
     }
 }

@@ -281,7 +281,7 @@ impl Gateway {
         (headers, peer, scope): (&HeaderMap, Option<&Peer>, Scope),
     ) -> Result<Allowed, Reject> {
         if policies.is_empty() {
-            let text = "you are known, and no access policy that is in force follows from it";
+            let text = "you are authenticated, but no active access policy applies to you; contact an administrator";
             return Err(denied("POLICY_MISSING", text));
         }
         let address = peer.map(|peer| peer.address);
@@ -289,7 +289,7 @@ impl Gateway {
         if policies.is_empty() {
             return Err(denied(
                 "ADDRESS_REFUSED",
-                "nothing is allowed from this address",
+                "your access policy does not allow requests from this IP address",
             ));
         }
         policies.retain(|policy| policy.scopes.iter().any(|has| has.allows(scope)));
@@ -301,7 +301,7 @@ impl Gateway {
             policies.retain(|policy| policy.scopes.contains(&Scope::TracesForward));
         }
         if policies.is_empty() {
-            let text = "`X-Takt-From-Cell` is for other cells: leave it out, or give the policy of the cell's token `traces:forward`";
+            let text = "only other cells may send `X-Takt-From-Cell`; remove the header, or add the scope `traces:forward` to the policy of the cell's token";
             return Err(denied("CELL_UNKNOWN", text));
         }
         if scope.of_installation() {
@@ -313,7 +313,7 @@ impl Gateway {
         }
         let tenants = self.tenants(headers, named, &policies)?;
         if scope == Scope::TracesWrite && tenants.len() > 1 {
-            let text = "spans can be written to one tenant at a time";
+            let text = "a request can write spans to only one tenant; name a single tenant in `X-Scope-OrgID`";
             return Err(Reject::new(Code::Invalid, "TENANT_INVALID", text));
         }
         for tenant in &tenants {
@@ -359,7 +359,7 @@ impl Gateway {
         let invalid = |text: String| Reject::new(Code::Invalid, "TENANT_INVALID", text);
         let meant = values.next().map(|value| value.to_str().unwrap_or("|"));
         if values.next().is_some() {
-            return Err(invalid("`X-Scope-OrgID` is there twice".to_owned()));
+            return Err(invalid("the `X-Scope-OrgID` header appears more than once; send it once".to_owned()));
         }
         let Some(meant) = meant.filter(|text| !text.is_empty()) else {
             let mut only = policies.iter().map(|policy| policy.only_tenant());
@@ -384,7 +384,7 @@ impl Gateway {
         {
             Some(other) => {
                 let text =
-                    format!("`X-Scope-OrgID` names `{other}`, and the credentials another tenant");
+                    format!("`X-Scope-OrgID` names `{other}`, but the credentials name a different tenant");
                 Err(denied("TENANT_OUT_OF_REALM", text))
             }
             None => Ok(meant),
@@ -435,7 +435,7 @@ fn stamps(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Result<Vec<Stamp>
     let forced = policies.iter().filter(reaches).map(|policy| &policy.stamps);
     let first = forced.min_by_key(|stamps| stamps.as_ref().is_none_or(|stamps| !stamps.is_empty()));
     let text =
-        "this token's policy has stamps that this version does not understand; use one without";
+        "this token's policy sets resource attributes (stamps) in a way that this version of Takt does not support; use a policy without stamps";
     let unfit = || denied("STAMPS_UNSUPPORTED", text);
     first.cloned().flatten().ok_or_else(unfit)
 }
@@ -459,7 +459,7 @@ fn sight(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Option<Sight> {
 }
 
 fn unfit(scope: Scope) -> Reject {
-    let text = format!("`{scope}` is not for tokens that see a part of a tenant's spans");
+    let text = format!("the scope `{scope}` cannot be used with a token that sees only some of a tenant's spans; use an unrestricted token");
     denied("SELECTORS_UNFIT", text)
 }
 
@@ -467,16 +467,16 @@ fn unfit(scope: Scope) -> Reject {
 fn unknown(reason: &'static str) -> Reject {
     let text = match reason {
         MISSING | "CERTIFICATE_UNKNOWN" => {
-            "who are you? show a token: `Authorization: Bearer …`, or `Basic` with tenant and token"
+            "authentication required: send `Authorization: Bearer …` with a token, or `Basic` with the tenant as user and the token as password"
         }
-        _ => "this token is not taken; the server's log has the reason",
+        _ => "invalid or expired token; the server's log has the reason",
     };
     Reject::new(Code::Unauthenticated, reason, text)
 }
 
 /// An answer that began by what was allowed before is not gone on with.
 fn changed() -> Reject {
-    let text = "what these credentials allow has changed meanwhile: ask again";
+    let text = "the permissions of these credentials changed during the request; retry the request";
     Reject::new(Code::Unavailable, "ACCESS_CHANGED", text).retry_after(CHECK_EVERY)
 }
 
@@ -485,15 +485,15 @@ fn denied(reason: &'static str, text: impl Into<String>) -> Reject {
 }
 
 fn out_of_realm(tenant: &TenantId) -> Reject {
-    let mut text = format!("this token does not reach the tenant `{tenant}`");
+    let mut text = format!("this token has no access to the tenant `{tenant}`");
     if *tenant == TenantId::single() {
-        text += ", to which everything belongs while `multitenancy` is off: its policy needs a realm with that name";
+        text += ", which owns all data while `multitenancy` is off; add a realm with that name to the token's policy";
     }
     denied("TENANT_OUT_OF_REALM", text)
 }
 
 fn no_tenant() -> Reject {
-    let text = "this token reaches several tenants; name one in `X-Scope-OrgID`, or as the user of `Basic`";
+    let text = "this token has access to several tenants; name one in `X-Scope-OrgID`, or as the user name in `Basic` authentication";
     Reject::new(Code::Unauthenticated, NO_TENANT, text)
 }
 

@@ -38,7 +38,7 @@ pub async fn pass(gateway: Gateway, request: Request, next: Next) -> Response {
         Some(Rule::Open | Rule::Guarded) => return next.run(request).await,
         Some(Rule::Needs(scope)) => scope,
         None => {
-            let text = format!("there is no `{path}`");
+            let text = format!("path `{path}` not found");
             let unknown = Reject::new(Code::NotFound, "PATH_UNKNOWN", text);
             if !ends {
                 discard(request.into_body()).await;

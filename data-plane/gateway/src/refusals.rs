@@ -47,7 +47,7 @@ impl Refusals {
         let counts = Family::default();
         registry.register(
             "takt_gateway_refused",
-            "Requests refused because of who sent them, by reason",
+            "Requests rejected by authentication or authorization, by reason",
             counts.clone(),
         );
         Self {
@@ -115,7 +115,7 @@ impl Gateway {
             address,
             tenant,
             %scope,
-            "a caller was refused; the same within a minute is only counted"
+            "request rejected by the gateway; repeats within a minute are counted but not logged"
         );
     }
 }
@@ -140,7 +140,7 @@ fn stranger(shown: &Result<Credentials, impl Sized>, peer: Option<&Peer>) -> Str
     let said = match shown {
         Ok(Credentials::Jwt(token)) => {
             let said = takt_oidc::said(token);
-            said.map(|(issuer, subject)| format!("unknown, says {issuer}:{subject}"))
+            said.map(|(issuer, subject)| format!("unknown, claims to be {issuer}:{subject}"))
         }
         Ok(Credentials::Nothing) => {
             let name = peer.and_then(|peer| peer.names.first());

@@ -303,7 +303,7 @@ async fn what_takes_its_time_ends_when_it_would_be_refused() {
             axum::routing::get(endless),
         );
     for (path, content, status, end) in [
-        ("/api/search", "", 401, "this token is not taken"),
+        ("/api/search", "", 401, "invalid or expired token"),
         ("/api/search/tags", "", 200, "may no longer"),
         (
             "/tempopb.StreamingQuerier/Search",

@@ -70,15 +70,15 @@ const PERMIT_BYTES: usize = 64 << 10;
 /// Why one attempt to store a block failed.
 #[derive(Debug, thiserror::Error)]
 enum WriteError {
-    #[error("its cut cannot be noted: {0}")]
+    #[error("cannot write the block's checkpoint to the journal: {0}")]
     Note(#[from] AppendError),
-    #[error("it cannot be encoded: {0}")]
+    #[error("cannot encode the block: {0}")]
     Encode(#[from] takt_block::Error),
-    #[error("the object store refused: {0}")]
+    #[error("cannot write the block to the object store: {0}")]
     Put(#[from] takt_store::Error),
-    #[error("its spans cannot be set aside: {0}")]
+    #[error("cannot write the block's spans to a quarantine file: {0}")]
     SetAside(#[from] std::io::Error),
-    #[error("the thread that encoded it ended: {0}")]
+    #[error("the block encoding thread stopped unexpectedly: {0}")]
     Thread(#[from] tokio::task::JoinError),
 }
 
@@ -142,13 +142,13 @@ impl BlockBuilder {
     pub async fn run(self, mut cuts: Cuts, tasks: Tasks) -> Result<(), Infallible> {
         let set_aside = self.set_aside.clone();
         if let Err(error) = takt_kit::blocking(move || set_aside.sweep()).await {
-            tracing::warn!(%error, "files of spans that were set aside may be left half written");
+            tracing::warn!(%error, "cannot clean up partly written files of quarantined spans");
         }
         let mut pause = RETRY_FIRST;
         while self.parts.log.is_shared()
             && let Err(error) = self.settle(&mut cuts).await
         {
-            tracing::warn!(%error, retry_in = ?pause, "a log is not read before it is known which of its blocks are stored");
+            tracing::warn!(%error, retry_in = ?pause, "cannot check which of the journal's blocks are already stored; retrying before reading the journal");
             if !wait(&mut pause, &tasks).await {
                 return Ok(());
             }
@@ -165,7 +165,7 @@ impl BlockBuilder {
         self.parts.live.begin(&cuts);
         while let Err(error) = self.take_back(&unsettled).await {
             self.store_away.store(true, Ordering::Relaxed);
-            tracing::warn!(%error, retry_in = ?pause, "no block is written before it is known which of an earlier run are stored");
+            tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks the previous run stored; retrying before writing new blocks");
             if !wait(&mut pause, &tasks).await {
                 return Ok(());
             }
@@ -196,7 +196,7 @@ impl BlockBuilder {
                 true => !store.void_block(&tenant, block).await?,
                 false => store.has_block(&tenant, block).await?,
             };
-            tracing::info!(%tenant, %block, is_stored, "an earlier run ended while it wrote a block");
+            tracing::info!(%tenant, %block, is_stored, "the previous run stopped while writing this block");
             if is_stored {
                 return Ok(Note::Stored(tenant, block));
             }
@@ -211,7 +211,7 @@ impl BlockBuilder {
         if !notes.is_empty()
             && let Err(error) = self.parts.log.note(notes).await
         {
-            tracing::warn!(%error, "what became of these blocks is not noted; the next start asks again");
+            tracing::warn!(%error, "cannot record the state of interrupted blocks in the journal; the next start checks them again");
         }
         Ok(())
     }
@@ -298,7 +298,7 @@ impl BlockBuilder {
             let mut is_begun = false;
             while let Err(error) = self.write(&tenant, &sealed, &mut is_begun, tasks).await {
                 self.parts.metrics.failures.inc();
-                tracing::warn!(%tenant, block = %sealed.cut.block, %error, retry_in = ?pause, "block not stored; its spans stay live");
+                tracing::warn!(%tenant, block = %sealed.cut.block, %error, retry_in = ?pause, "block not stored; its spans stay in the live store");
                 if !wait(&mut pause, tasks).await {
                     return tenant;
                 }
@@ -333,7 +333,7 @@ impl BlockBuilder {
                 let written = move || aside.write(&of, block, segment.columns());
                 let path = takt_kit::spawn_blocking(written).await??;
                 self.parts.metrics.set_aside.inc();
-                tracing::error!(%tenant, %block, path = %path.display(), %error, "a block cannot be written; its spans are in this file, for `takt send` to bring them back");
+                tracing::error!(%tenant, %block, path = %path.display(), %error, "cannot write a block; its spans are quarantined in this file, restore them with `takt send`");
             }
             // It was made void, by who has the log now; the log hears of that when it is written to.
             Err(error @ WriteError::Put(takt_store::Error::Taken(_))) if log.is_shared() => {
@@ -347,7 +347,7 @@ impl BlockBuilder {
         live.release(tenant, block);
         let mut pause = RETRY_FIRST;
         while let Err(error) = log.note(vec![Note::Stored(tenant.clone(), block)]).await {
-            tracing::warn!(%tenant, %block, %error, "it is not noted that a block is stored");
+            tracing::warn!(%tenant, %block, %error, "cannot record in the journal that a block is stored; retrying");
             if !wait(&mut pause, tasks).await {
                 break;
             }
@@ -422,7 +422,7 @@ impl BlockBuilder {
         match self.parts.log.forget(low).await {
             Ok(()) => *forgotten = low,
             Err(error) => {
-                tracing::warn!(%error, "the journal is not told what is in blocks and keeps it");
+                tracing::warn!(%error, "cannot truncate the journal; it keeps records that are already stored in blocks");
             }
         }
     }

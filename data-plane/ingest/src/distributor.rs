@@ -290,7 +290,7 @@ impl Distributor {
         let left_out = left_out.map_err(|refusal| match refusal {
             Refusal::TooManyTraces => too_many_traces(tenant, view),
             Refusal::Undecided => journal_refused(&AppendError::Failed(
-                "its bucket does not answer".to_owned(),
+                "the bucket is not responding".to_owned(),
             )),
             Refusal::Journal(error) => journal_refused(&error),
         })?;
@@ -343,7 +343,7 @@ fn within_rate(
         let rate = Rate::new(of_spans, of_spans.saturating_mul(BURST_SECONDS));
         ask(Of::Spans, spans, view.part(limits, rate)).map_err(|refused| {
             let text = format!(
-                "RATE_LIMITED: {spans} spans are more than user {tenant} may send now ({of_spans} a second); \
+                "RATE_LIMITED: {spans} spans exceed the span rate limit for user {tenant} ({of_spans} spans/s); \
                  send less or raise `ingestion.rate_limit_spans`"
             );
             rejected(refused, text)
@@ -376,12 +376,12 @@ fn examine(
         .map_err(|malformed| is_none(malformed.to_string()))?;
     if let (0, Some(field)) = (found.spans, found.unknown) {
         return Err(is_none(format!(
-            "it has no spans, and its field {field} is unknown"
+            "it has no spans and contains the unknown field {field}"
         )));
     }
     if !found.fits(&request, room) {
-        let message = "request has more spans, events, links or different attribute keys than fit into memory at once: \
-             send smaller batches, and keep what varies in the values of attributes, not in their keys";
+        let message = "request has too many spans, events, links or distinct attribute keys to fit into memory; \
+            send smaller batches, and put variable data in attribute values, not in attribute keys";
         return Err(Refused {
             reject: Reject::new(Code::Invalid, "REQUEST_TOO_LARGE", message),
             spans: found.spans,
@@ -415,7 +415,7 @@ fn at_face_value(body: Bytes) -> Bytes {
 fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
     let limit = view.limits(tenant).max_live_traces;
     let message = format!(
-        "tenant `{tenant}` has {limit} live traces, which is its limit (`ingestion.max_traces_per_user`)"
+        "tenant `{tenant}` has reached its limit of {limit} live traces; send fewer traces or raise `ingestion.max_traces_per_user`"
     );
     Reject::new(Code::Exhausted, "LIVE_TRACES_EXCEEDED", message).retry_after(RETRY_AFTER)
 }

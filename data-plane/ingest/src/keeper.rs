@@ -72,7 +72,7 @@ pub struct Keeper {
 
 /// Why a process cannot go on.
 #[derive(Debug, thiserror::Error)]
-#[error("the lane of log `{0}` has failed; the log says why")]
+#[error("ingestion from journal `{0}` failed; see the earlier errors")]
 pub struct LaneFailed(Name);
 
 #[derive(Debug)]
@@ -113,9 +113,9 @@ enum Unfinished {
     Take(#[from] OpenError),
     #[error(transparent)]
     End(#[from] AppendError),
-    #[error("its lane has failed")]
+    #[error("ingestion from the journal failed")]
     Failed,
-    #[error("the control plane does not take what was used")]
+    #[error("the control plane has not accepted the journal's usage report")]
     Unbilled,
 }
 
@@ -184,7 +184,7 @@ impl Shared {
         self.parts
             .control
             .report(own.meter.clone(), &own.groups.stages.build);
-        tracing::info!(log = %own.held.name(), "a log is begun");
+        tracing::info!(log = %own.held.name(), "started a new journal");
         Ok(own)
     }
 
@@ -241,7 +241,7 @@ impl Shared {
             let reopen = async {
                 loop {
                     if !census.is_open(&log) && own.held.reopen().await.is_ok() {
-                        tracing::warn!(%log, "somebody has deleted the marker of this log in the bucket; it is there again");
+                        tracing::warn!(%log, "the marker of this journal was deleted from the bucket; recreated it");
                         census.hold(&log);
                     }
                     sleep(TICK).await;
@@ -254,21 +254,21 @@ impl Shared {
                 () = own.groups.failed() => return Err(LaneFailed(log)),
                 () = tasks.stopped() => {
                     match self.finish(&own, tasks).await {
-                        Ok(()) => tracing::info!(%log, "the log has ended"),
-                        Err(why) => tracing::warn!(%log, %why, "the log is left to whoever takes it over"),
+                        Ok(()) => tracing::info!(%log, "journal closed"),
+                        Err(why) => tracing::warn!(%log, %why, "cannot close the journal; leaving it for another process to take over"),
                     }
                     census.let_go(&log);
                     return Ok(());
                 }
             }
-            tracing::warn!(%log, "another process has taken this one's log over; a new one is begun");
+            tracing::warn!(%log, "another process took over this process's journal; starting a new journal");
             self.parts.metrics.fenced.inc();
             census.let_go(&log);
             let next = loop {
                 match self.begin().await {
                     Ok(next) => break next,
                     Err(_) if tasks.is_stopped() => return Ok(()),
-                    Err(error) => tracing::warn!(%error, "no log can be begun; it is tried again"),
+                    Err(error) => tracing::warn!(%error, "cannot start a new journal; retrying"),
                 }
                 sleep(RETRY).await;
             };
@@ -328,7 +328,7 @@ impl Shared {
     }
 
     async fn take_over(&self, log: &Name, lanes: &Lanes, tasks: &Tasks) {
-        tracing::info!(%log, "taking a log over");
+        tracing::info!(%log, "taking over the journal of another process");
         self.parts.metrics.lanes.inc();
         // At once, or another could begin the same meanwhile.
         self.parts.census.hold(log);
@@ -340,10 +340,10 @@ impl Shared {
         match taken {
             Ok(()) => {
                 self.parts.metrics.takeovers.inc();
-                tracing::info!(%log, "a log that was taken over has ended");
+                tracing::info!(%log, "finished and closed a journal taken over from another process");
             }
             Err(why) => {
-                tracing::warn!(%log, %why, "a log that was taken over is left open");
+                tracing::warn!(%log, %why, "cannot finish a journal taken over from another process; it stays open");
                 // For a lane that has failed here will fail again, and two are not to take it from each other in turns.
                 let pause = match why {
                     Unfinished::Take(OpenError::Store(_))
@@ -452,7 +452,7 @@ impl Shared {
             loop {
                 sleep(SWEEP_EVERY).await;
                 if let Err(error) = census.bucket().sweep(self.parts.pipeline.clock.now()).await {
-                    tracing::warn!(%error, "what is left of old logs is not deleted");
+                    tracing::warn!(%error, "cannot delete the remaining objects of old journals");
                 }
             }
         };

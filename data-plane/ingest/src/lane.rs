@@ -151,7 +151,7 @@ impl Lane {
             return Ok(());
         }
         Err(format!(
-            "record {} of {} of the journal read again",
+            "replaying the journal: at record {} of {}",
             read.0, to.0
         ))
     }

@@ -59,42 +59,42 @@ impl DistributorMetrics {
         };
         registry.register(
             "tempo_distributor_push_duration_seconds",
-            "From a whole request to its acknowledgement",
+            "Time from receiving a complete request to acknowledging it",
             metrics.push_duration.clone(),
         );
         registry.register(
             "takt_distributor_handed_bytes",
-            "Bytes of spans that were handed to the process where their trace lives",
+            "Bytes of spans sent to the process that owns their trace",
             metrics.handed_bytes.clone(),
         );
         registry.register(
             "takt_distributor_diverted_pieces",
-            "Pieces of requests that their home did not take, and that went to the next seat",
+            "Parts of requests sent to another process because the owner of their traces did not accept them",
             metrics.diverted.clone(),
         );
         registry.register(
             "tempo_distributor_ingress_bytes",
-            "Bytes of spans that arrived, before limits",
+            "Bytes of spans received, before limits are applied",
             metrics.ingress_bytes.clone(),
         );
         registry.register(
             "tempo_distributor_bytes_received",
-            "Bytes of spans that were acknowledged",
+            "Bytes of spans accepted and acknowledged",
             metrics.received_bytes.clone(),
         );
         registry.register(
             "tempo_distributor_spans_received",
-            "Spans that were acknowledged",
+            "Spans accepted and acknowledged",
             metrics.received_spans.clone(),
         );
         registry.register(
             "tempo_discarded_spans",
-            "Spans not taken in, by reason; a request whose spans nobody has read counts as one",
+            "Spans rejected, by reason; a request rejected before its spans were counted counts as one",
             metrics.refused_spans.clone(),
         );
         registry.register(
             "takt_ingest_refused_bytes",
-            "Bytes of spans not taken in, by reason; of a request that nobody has unpacked, as they came",
+            "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size",
             metrics.refused_bytes.clone(),
         );
         metrics

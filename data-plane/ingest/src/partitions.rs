@@ -149,7 +149,7 @@ impl Keeper {
             let lanes = state.answering(partition).map(|lane| lane.is_read());
             let best = lanes.min_by_key(Result::is_err).unwrap_or_else(|| {
                 let why = state.troubles.get(&(Work::Read, partition)).cloned();
-                Err(why.unwrap_or_else(|| "it is being opened".to_owned()))
+                Err(why.unwrap_or_else(|| "still opening".to_owned()))
             });
             best.map_err(|why| format!("partition {partition}: {why}"))?;
         }
@@ -264,7 +264,7 @@ impl Keeper {
         }
         match ended {
             None => {}
-            Some(Ok(())) => tracing::info!(?work, partition, "a partition is given up"),
+            Some(Ok(())) => tracing::info!(?work, partition, "released a Kafka partition"),
             // It is being made; if it cannot be, that is said by who tries.
             Some(Err(why @ Ended::Kafka(takt_kafka::Error::Absent(_)))) => {
                 state.troubles.insert(job, why.to_string());
@@ -278,7 +278,7 @@ impl Keeper {
                         ?work,
                         partition,
                         why,
-                        "a partition is not worked on; it is tried again"
+                        "processing of a Kafka partition failed; retrying"
                     );
                 }
             }
@@ -350,7 +350,7 @@ impl Keeper {
                         // No answer needs what generators have yet to read.
                         found.extend((duty != Duty::Generate).then_some((duty, unread)));
                     }
-                    Err(error) => tracing::debug!(%error, "it is not known what is unread"),
+                    Err(error) => tracing::debug!(%error, "cannot determine which Kafka partitions have unread records"),
                 }
             }
             let partitions = &self.parts.partitions;

@@ -176,7 +176,7 @@ impl Refusals {
         if let Err(error) = read()
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %path.display(), "of traces that were refused before this start, not all are known");
+            tracing::warn!(%error, path = %path.display(), "cannot read the saved list of rejected traces; some earlier rejections will not be reported");
         }
     }
 
@@ -199,7 +199,7 @@ impl Refusals {
             let save = move || this.save(&path, since, |tenant| view.admit(tenant).is_err());
             if let Err(error) = takt_kit::blocking(save).await {
                 self.0.lock().is_unsaved = true;
-                tracing::warn!(%error, "which traces were refused is not saved; a restart would forget it");
+                tracing::warn!(%error, "cannot save the list of rejected traces; a restart would lose it");
             }
             if is_last {
                 return Ok(());

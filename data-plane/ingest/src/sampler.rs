@@ -97,7 +97,7 @@ pub struct Sampler {
 pub enum SampleError {
     #[error("the journal cannot be read")]
     Journal(#[from] ReadError),
-    #[error("the sampler's thread ended")]
+    #[error("the sampler thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
 }
 
@@ -201,7 +201,7 @@ impl Sampler {
         if copied > *self.forgotten.borrow()
             && let Err(error) = self.parts.arrivals.log.forget(copied).await
         {
-            tracing::debug!(%error, "the next start reads again what is copied");
+            tracing::debug!(%error, "cannot truncate the sampler's journal; the next start reads already sampled records again");
         }
         Ok(())
     }
@@ -212,7 +212,7 @@ impl Sampler {
         };
         let (window, view) = (Arc::clone(&self.window), self.parts.view.load());
         if let Err(error) = takt_kit::blocking(move || learned::save(&path, &window, &view)).await {
-            tracing::warn!(%error, "what sampling policies have learned is not saved; after a restart they would learn it again");
+            tracing::warn!(%error, "cannot save the learned state of sampling policies; after a restart they would have to learn it again");
         }
     }
 
@@ -393,7 +393,7 @@ impl Sampler {
             }
             if let Err(error) = appended {
                 self.parts.metrics.gone(records.len());
-                tracing::debug!(%error, "dropped spans cannot be brought back");
+                tracing::debug!(%error, "cannot store dropped spans; they cannot be restored later");
             }
         }
     }
@@ -415,7 +415,7 @@ impl Sampler {
         match forgotten {
             Ok(()) => self.forgotten.send_modify(|forgotten| *forgotten = copied),
             Err(error) => {
-                tracing::warn!(%error, "the journal is not told what was sampled and keeps it")
+                tracing::warn!(%error, "cannot truncate the sampler's journal; it keeps records that are already sampled")
             }
         }
     }
@@ -428,7 +428,7 @@ async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> boo
         && let Err(error) = intake.append_all(records.clone()).await
     {
         if error != AppendError::Busy {
-            tracing::warn!(%error, retry_in = ?pause, "the sampler waits for the journal; what arrives waits, too");
+            tracing::warn!(%error, retry_in = ?pause, "the sampler cannot write to the journal; retrying, and new spans wait until it succeeds");
         }
         tokio::select! {
             () = tasks.stopped() => return false,

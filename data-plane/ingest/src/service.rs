@@ -60,7 +60,7 @@ impl ingest_service_server::IngestService for IngestService {
                     ..wire::AppendResponse::default()
                 },
                 Err(Refusal::Undecided) => {
-                    return Err(Status::deadline_exceeded("the bucket does not answer"));
+                    return Err(Status::deadline_exceeded("the bucket is not responding"));
                 }
                 Err(Refusal::Journal(error)) => return Err(Status::unavailable(error.to_string())),
             },
@@ -80,7 +80,7 @@ impl ingest_service_server::IngestService for IngestService {
     ) -> Result<Response<wire::FlushResponse>, Status> {
         let flushed = self.distributor.lanes().flush_here().await;
         let flushed =
-            flushed.ok_or_else(|| Status::unavailable("recent spans are not in blocks yet"))?;
+            flushed.ok_or_else(|| Status::unavailable("recent spans have not been flushed to blocks yet"))?;
         let logs = lanes::names(&flushed);
         Ok(Response::new(wire::FlushResponse { logs }))
     }

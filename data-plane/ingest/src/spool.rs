@@ -79,7 +79,7 @@ impl Spool {
                 let mut sent = join_all(left.iter().map(send)).await.into_iter();
                 left.retain(|record| match sent.next() {
                     Some(Err(error @ AppendError::TooLarge { .. })) => {
-                        tracing::error!(%error, tenant = %record.tenant, "spans are lost that were acknowledged under a higher limit");
+                        tracing::error!(%error, tenant = %record.tenant, "acknowledged spans are lost: their record exceeds the current size limit, which is lower than when they were accepted");
                         false
                     }
                     Some(Ok(())) => false,
@@ -93,7 +93,7 @@ impl Spool {
                 }
             }
             if let Err(error) = log.forget(batch.next).await {
-                tracing::warn!(%error, "the disk is not told what the bucket has; after a crash that is sent again");
+                tracing::warn!(%error, "cannot truncate the local journal after uploading to the bucket; after a crash these records are uploaded again");
             }
             self.sent.send_replace(batch.next);
         }

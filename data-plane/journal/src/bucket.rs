@@ -189,7 +189,7 @@ impl FromStr for Name {
                 node: parts.next()?.to_owned(),
             })
         };
-        read().ok_or_else(|| format!("`{text}` is not the name of a log"))
+        read().ok_or_else(|| format!("`{text}` is not a valid journal name"))
     }
 }
 
@@ -496,7 +496,7 @@ impl Held {
                 }
                 Ok(_) => {
                     return Err(AppendError::Failed(format!(
-                        "some of its {} are in no block",
+                        "some of the journal's {} are not stored in a block yet",
                         topic.0
                     )));
                 }

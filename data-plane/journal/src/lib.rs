@@ -134,7 +134,7 @@ pub enum OpenError {
     #[error("journal `{0}` is in use by another process")]
     InUse(PathBuf),
     #[error(
-        "journal segment `{path}` begins with record {found}, and the one before it ends with {expected}: these are segments of two journals; move those away that do not belong here"
+        "journal segment `{path}` begins with record {found}, but the previous segment ends at {expected}: the directory mixes segments of two journals; move the other journal's segments out of it"
     )]
     Mixed {
         path: PathBuf,
@@ -142,37 +142,37 @@ pub enum OpenError {
         found: u64,
     },
     #[error(
-        "`{path}` is a journal segment of another version of Takt: start that one once more and stop it, so that its spans are in blocks"
+        "journal segment `{path}` was written by another version of Takt; start that version and stop it cleanly to flush its spans to blocks"
     )]
     Foreign { path: PathBuf },
     #[error(
-        "journal `{0}` holds spans that an earlier build of Takt has not stored: start that build once more and stop it, so that they are in blocks"
+        "journal `{0}` contains spans that an earlier build of Takt has not stored; start that build and stop it cleanly to flush them to blocks"
     )]
     Earlier(PathBuf),
-    #[error("the bucket of the journal cannot be used: {0}")]
+    #[error("cannot access the journal's bucket: {0}")]
     Store(#[from] object_store::Error),
     #[error(
-        "the object store lets several create the same object, so two processes could both believe that a log is theirs; use one that keeps `If-None-Match: *`"
+        "the object store does not enforce conditional writes, so two processes could write to the same journal; use an object store that supports `If-None-Match: *`"
     )]
     Unconditional,
     #[error(
-        "`{0}` was written by a newer version of Takt; it is left to a process of that version"
+        "`{0}` was written by a newer version of Takt; only a process of that version can read it"
     )]
     Newer(String),
-    #[error("all of this log is in blocks already")]
+    #[error("this journal is already closed; all of its spans are stored in blocks")]
     Ended,
 }
 
 /// Why something was not written. Nothing of it will be read, unless a bucket was [closed](Self::Closed) on while it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    #[error("record of {bytes} bytes is larger than the {limit} bytes the journal takes")]
+    #[error("record of {bytes} bytes is larger than the journal's limit of {limit} bytes; send smaller batches")]
     TooLarge { bytes: usize, limit: usize },
     #[error(
-        "the request has so many traces for such long resources that it cannot be cut by trace: send smaller batches"
+        "cannot split the request by trace: repeating its large resources for so many traces would make it too large; send smaller batches"
     )]
     Repetitive,
-    #[error("the journal's queue is full")]
+    #[error("the journal's write queue is full; retry later")]
     Busy,
     #[error("no space is left for the journal")]
     Full,
@@ -180,7 +180,7 @@ pub enum AppendError {
     Failed(String),
     #[error("the journal is closed")]
     Closed,
-    #[error("another process has taken the log over")]
+    #[error("another process has taken over the journal")]
     Fenced,
 }
 
@@ -195,11 +195,11 @@ pub enum ReadError {
         byte: u64,
         kind: &'static str,
     },
-    #[error("record {0:?} is gone: it had been forgotten")]
+    #[error("journal record {0:?} has already been deleted")]
     Gone(Offset),
-    #[error("the log is not followed any more")]
+    #[error("the journal is closed for reading")]
     Closed,
-    #[error("the thread that read the journal ended")]
+    #[error("the journal reader thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
 }
 

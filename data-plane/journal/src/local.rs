@@ -188,7 +188,7 @@ impl Journal {
         let oldest = segments.first().expect("one was made if need be");
         if cuts.mark() < oldest.first() {
             metrics.lost.inc();
-            tracing::error!(dir = %settings.dir.display(), from = cuts.mark().0, to = oldest.first().0, "the oldest records of the journal are missing: the spans in them that are in no block yet are lost");
+            tracing::error!(dir = %settings.dir.display(), from = cuts.mark().0, to = oldest.first().0, "the oldest journal records are missing; any of their spans not yet stored in a block are lost");
             cuts.apply(&Note::Mark(oldest.first()));
         }
         let newest = segments.last().expect("one was made if need be");
@@ -271,7 +271,7 @@ impl Journal {
             let gone = segments.remove(0);
             // A reader that holds it goes on reading; the space returns when it is done.
             if let Err(error) = gone.delete() {
-                tracing::warn!(path = %gone.path().display(), %error, "a journal segment that nobody needs was not deleted");
+                tracing::warn!(path = %gone.path().display(), %error, "cannot delete a journal segment that is no longer needed");
             }
         }
         self.gauge(&segments);
@@ -413,7 +413,7 @@ fn segments(dir: &Path, metrics: &Metrics) -> Result<(Vec<Arc<Segment>>, Vec<Not
         }
         if segment.first() > expected {
             metrics.lost.inc();
-            tracing::error!(path = %path.display(), from = expected.0, to = segment.first().0, "records that came before this journal segment are missing: the spans in them that are in no block yet are lost, unless their segment is brought back");
+            tracing::error!(path = %path.display(), from = expected.0, to = segment.first().0, "records before this journal segment are missing; any of their spans not yet stored in a block are lost unless you restore the missing segment");
         }
         segments.push(Arc::new(segment));
         notes.extend(noted);

@@ -26,32 +26,32 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_journal_records",
-            "Records acknowledged",
+            "Records written to the journal and acknowledged",
             metrics.records.clone(),
         );
         registry.register(
             "takt_journal_written_bytes",
-            "Bytes of acknowledged records",
+            "Bytes of records written to the journal and acknowledged",
             metrics.bytes.clone(),
         );
         registry.register(
             "takt_journal_groups",
-            "Writes: entries in a bucket, or on a disk each with one fsync where fsync is `always`",
+            "Batched journal writes: one entry in a bucket, or one disk write (with one fsync if fsync is `always`)",
             metrics.groups.clone(),
         );
         registry.register(
             "takt_journal_failures",
-            "Writes and syncs that failed",
+            "Failed journal writes and syncs",
             metrics.failures.clone(),
         );
         registry.register(
             "takt_journal_torn_tails",
-            "Torn writes cut off at start",
+            "Incomplete writes truncated from the journal at startup",
             metrics.torn.clone(),
         );
         registry.register(
             "takt_journal_damaged_parts",
-            "Parts that could not be read at start and were passed over",
+            "Unreadable parts of the journal that were skipped at startup",
             metrics.lost.clone(),
         );
         registry.register(
@@ -61,22 +61,22 @@ impl Metrics {
         );
         registry.register(
             "takt_journal_waiting_bytes",
-            "Bytes of records that wait for the bucket",
+            "Bytes of records waiting to be written to the bucket",
             metrics.waiting.clone(),
         );
         registry.register(
             "takt_journal_cached_bytes",
-            "Bytes of records in the bucket that are kept in memory for their readers",
+            "Bytes of journal records from the bucket that are cached in memory",
             metrics.cached.clone(),
         );
         registry.register(
             "takt_journal_put_bytes",
-            "Bytes of entries in the bucket, packed",
+            "Compressed bytes of journal entries written to the bucket",
             metrics.put_bytes.clone(),
         );
         registry.register(
             "takt_journal_hedges",
-            "Entries that were sent a second time because the bucket was slow",
+            "Journal entries sent a second time (hedged) because the bucket was slow",
             metrics.hedges.clone(),
         );
         metrics

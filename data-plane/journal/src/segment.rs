@@ -122,7 +122,7 @@ impl Segment {
                 return Err(OpenError::Foreign { path });
             }
             metrics.lost.inc();
-            tracing::error!(path = %path.display(), "a journal segment is damaged from its beginning on and is put aside: the spans in it that are in no block yet are lost");
+            tracing::error!(path = %path.display(), "a journal segment has a damaged header and is being quarantined; any of its spans not yet stored in a block are lost");
             takt_kit::file::rename(path, &path.with_extension(DAMAGED)).map_err(io)?;
             return Ok(None);
         };
@@ -137,10 +137,10 @@ impl Segment {
         }
         for lost in &lost {
             metrics.lost.inc();
-            tracing::error!(path = %path.display(), from_byte = lost.bytes.start, to_byte = lost.bytes.end, next_record = lost.next.0, was_synced = lost.was_synced, "a part of the journal cannot be read and is passed over: the spans in it that are in no block yet are lost");
+            tracing::error!(path = %path.display(), from_byte = lost.bytes.start, to_byte = lost.bytes.end, next_record = lost.next.0, was_synced = lost.was_synced, "skipping an unreadable part of the journal; any of its spans not yet stored in a block are lost");
         }
         if next.is_none() && state.bytes < length {
-            tracing::warn!(path = %path.display(), cut_bytes = length - state.bytes, "the journal ended in an unfinished write, which is cut off; unless the disk lost something, nobody was told that it was taken");
+            tracing::warn!(path = %path.display(), cut_bytes = length - state.bytes, "truncating an incomplete write at the end of the journal; the write was never acknowledged, unless the disk lost data");
             metrics.torn.inc();
             file.set_len(state.bytes).map_err(io)?;
             file.sync_all().map_err(io)?;
@@ -247,7 +247,7 @@ impl Segment {
                     }
                     match record::parse(offset, &payload) {
                         Some(Entry::Record(record)) => out.push(record),
-                        _ => return Err(damaged(at, "the record cannot be understood")),
+                        _ => return Err(damaged(at, "the record cannot be decoded")),
                     }
                     taken += HEADER + length;
                 }
@@ -481,7 +481,7 @@ impl Window {
         if left < length {
             return Err(io::Error::new(
                 io::ErrorKind::UnexpectedEof,
-                "an entry reaches past the end of its segment",
+                "a journal entry extends past the end of its segment",
             ));
         }
         let mut bytes = vec![0; length.max(READ_AHEAD.min(left))];

@@ -184,7 +184,7 @@ impl Work {
     fn run(mut self) {
         while catch_unwind(AssertUnwindSafe(|| self.serve())).is_err() {
             self.metrics.failures.inc();
-            tracing::error!("writing the journal panicked; it goes on in another segment");
+            tracing::error!("the journal writer panicked; continuing in a new segment");
             let newest = self.shared.segments.read().last().cloned();
             if let Some(newest) = newest {
                 self.take_back(&newest);
@@ -271,7 +271,7 @@ impl Work {
         match self.write(&items) {
             Ok(mut next) => {
                 if items.iter().any(Item::is_record) && std::mem::take(&mut self.refusing) {
-                    tracing::info!("the journal is written again");
+                    tracing::info!("the journal is writable again");
                 }
                 self.metrics.groups.inc();
                 for item in items {
@@ -292,7 +292,7 @@ impl Work {
         self.metrics.failures.inc();
         let refusal = refusal(error);
         if !std::mem::replace(&mut self.refusing, true) {
-            tracing::error!(%error, "the journal cannot be written; writers are refused until it can");
+            tracing::error!(%error, "the journal cannot be written; rejecting writes until it recovers");
         }
         for item in items {
             let _gone = item.done.send(Err(refusal.clone()));
@@ -397,7 +397,7 @@ impl Work {
     fn take_back(&mut self, segment: &Segment) {
         self.broken = true;
         if let Err(error) = segment.file().set_len(segment.bytes()) {
-            tracing::error!(%error, path = %segment.path().display(), "a refused write could not be taken back");
+            tracing::error!(%error, path = %segment.path().display(), "cannot remove a failed write from the journal segment");
         }
     }
 
@@ -465,7 +465,7 @@ impl Work {
         if let Some(Err(error)) = newest.map(|segment| self.disk.sync(segment.file())) {
             self.metrics.failures.inc();
             self.broken = true;
-            tracing::error!(%error, "late sync of the journal failed; a crash of the machine may lose what was acknowledged since the last one");
+            tracing::error!(%error, "background sync of the journal failed; a machine crash may lose spans acknowledged since the last successful sync");
         }
     }
 }

@@ -92,19 +92,19 @@ impl fmt::Debug for Sasl {
 pub enum Error {
     #[error(transparent)]
     Kafka(#[from] KafkaError),
-    #[error("Kafka does not answer")]
+    #[error("Kafka is not responding")]
     Silent,
-    #[error("topic `{0}` has no such partition yet")]
+    #[error("the partition does not exist in Kafka topic `{0}` yet")]
     Absent(String),
     #[error(
-        "the partition has not the records that it had: its topic was made anew, or has lost some"
+        "the partition no longer contains the records that Takt read earlier: the topic was recreated or has lost records"
     )]
     Replaced,
-    #[error("the partition ends earlier than it did")]
+    #[error("the end offset of the partition moved backwards")]
     Shorter,
-    #[error("its notes cannot be written: {0}")]
+    #[error("cannot write the partition's checkpoints: {0}")]
     Notes(#[from] AppendError),
-    #[error("the producer cannot go on: {0}")]
+    #[error("fatal Kafka producer error: {0}")]
     Fatal(String),
 }
 

@@ -27,7 +27,7 @@ impl Metrics {
             ),
             (
                 "tempo_distributor_kafka_write_bytes",
-                "Bytes of those, not packed",
+                "Uncompressed bytes of records that Kafka has acknowledged",
                 &metrics.written_bytes,
             ),
             (
@@ -37,17 +37,17 @@ impl Metrics {
             ),
             (
                 "takt_kafka_read_bytes",
-                "Bytes of records that were read, not packed",
+                "Uncompressed bytes of records read from Kafka",
                 &metrics.read_bytes,
             ),
             (
                 "takt_kafka_unreadable_records",
-                "Records that were passed over: their key is no tenant, or their value no request of Tempo's",
+                "Kafka records skipped because the key is not a tenant id or the value is not in Tempo's record format",
                 &metrics.unreadable,
             ),
             (
                 "takt_kafka_expired_records",
-                "Records that Kafka had deleted before they were read here",
+                "Records that Kafka deleted before this process read them",
                 &metrics.expired,
             ),
         ];
@@ -56,7 +56,7 @@ impl Metrics {
         }
         registry.register(
             "takt_kafka_waiting_bytes",
-            "Bytes of records that wait for brokers",
+            "Bytes of records waiting to be acknowledged by Kafka brokers",
             metrics.waiting.clone(),
         );
         metrics

@@ -105,7 +105,7 @@ impl Kafka {
         let mut new = Vec::new();
         match self.verify((topic, number), cuts.seen()).await {
             Err(replaced @ Error::Replaced) if notes.is_some() => {
-                tracing::error!(partition = number, %replaced, "a partition is read from its beginning");
+                tracing::error!(partition = number, %replaced, "reading the Kafka partition again from the beginning");
                 self.commit(topic, number, Offset(0)).await?;
                 cuts = Cuts::default();
                 new.push(Note::All(Cuts::default()));
@@ -206,7 +206,7 @@ impl Kafka {
             tracing::error!(
                 partition,
                 records,
-                "Kafka has deleted records before they were read; the topic's retention has to outlast every outage"
+                "Kafka deleted records before they were read; set the topic's retention longer than the longest expected outage"
             );
         }
     }
@@ -226,7 +226,7 @@ impl Partition {
                     // The next lane finds out what is left.
                     Err(failed @ (Error::Replaced | Error::Shorter)) => return Err(failed),
                     Err(error) => {
-                        tracing::debug!(%error, partition = self.number, "its end is not known");
+                        tracing::debug!(%error, partition = self.number, "cannot get the end offset of the Kafka partition");
                         doubted = doubted.or(seen);
                         sleep(ASK_EVERY).await;
                     }
@@ -289,7 +289,7 @@ impl Partition {
             match fetched {
                 Ok(message) => bytes += self.take(&message, &mut batch),
                 Err(error) => {
-                    tracing::debug!(%error, partition = self.number, "it is fetched again");
+                    tracing::debug!(%error, partition = self.number, "fetch from the Kafka partition failed; retrying");
                     is_out_of_range |=
                         error.rdkafka_error_code() == Some(RDKafkaErrorCode::AutoOffsetReset);
                 }
@@ -345,7 +345,7 @@ impl Partition {
                         partition = self.number,
                         offset = message.offset(),
                         why,
-                        "a record is passed over; `takt_kafka_unreadable_records_total` counts all"
+                        "skipping an unreadable Kafka record; `takt_kafka_unreadable_records_total` counts every skipped record"
                     );
                 }
                 length
@@ -395,7 +395,7 @@ impl Log for Partition {
         let batch = match self.fetch(from, max_bytes).await {
             Ok(batch) => batch,
             Err(error) => {
-                tracing::debug!(%error, partition = self.number, "it is read again");
+                tracing::debug!(%error, partition = self.number, "cannot read the Kafka partition; retrying");
                 sleep(FETCH_WITHIN).await;
                 let (records, next) = (Vec::new(), from);
                 Batch { records, next }

@@ -126,7 +126,7 @@ impl Kafka {
         }
         let answers = timeout(settings.write_timeout, join_all(answers)).await;
         let answers =
-            answers.map_err(|_| AppendError::Failed("Kafka does not answer".to_owned()))?;
+            answers.map_err(|_| AppendError::Failed("Kafka is not responding".to_owned()))?;
         let mut answers = answers.into_iter();
         answers.try_for_each(|answer| answer.unwrap_or(Err(AppendError::Closed)))
     }
@@ -248,7 +248,7 @@ impl Kafka {
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageSizeTooLarge) {
             tracing::error!(
                 bytes,
-                "Kafka refuses a record: raise `max.message.bytes` of the topic, or lower `ingest.kafka.producer_max_record_size_bytes` to that"
+                "Kafka rejected a record as too large; raise the topic's `max.message.bytes`, or lower `ingest.kafka.producer_max_record_size_bytes` to match it"
             );
         }
         Err(AppendError::Failed(format!("Kafka: {error}")))

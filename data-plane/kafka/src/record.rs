@@ -100,7 +100,7 @@ pub(crate) fn encode(
         // What a sampler has kept was acknowledged long ago, and cannot be refused.
         true if append.origin.is_some() && body.len() + ENTRY_MARGIN <= limit => {
             pack(body, limit).unwrap_or_else(|error| {
-                tracing::warn!(tenant = %append.tenant, %error, "kept spans are written as one entry: Takt finds them, Tempo has them under trace 0");
+                tracing::warn!(tenant = %append.tenant, %error, "cannot split sampled spans by trace, so they are written to Kafka as one entry; Takt reads them normally, but Tempo files them under trace id 0");
                 whole(vec![vec![0; 16]])
             })
         }
@@ -160,12 +160,12 @@ fn pack(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, AppendError>
 /// Why it is none of Tempo's or Takt's.
 pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let key = String::from_utf8_lossy(message.key().unwrap_or_default());
-    let tenant = TenantId::new(&key).map_err(|error| format!("its key: {error}"))?;
+    let tenant = TenantId::new(&key).map_err(|error| format!("the record key is not a valid tenant id: {error}"))?;
     let value = Bytes::copy_from_slice(message.payload().unwrap_or_default());
     let request = PushBytesRequest::decode(value).map_err(|error| error.to_string())?;
     let mut body = match <[Bytes; 1]>::try_from(request.traces) {
         Ok([one]) => one,
-        Err(traces) if traces.is_empty() => return Err("it has no `traces`".to_owned()),
+        Err(traces) if traces.is_empty() => return Err("the record has no `traces` field".to_owned()),
         Err(traces) => traces.concat().into(),
     };
     let header = |key| {
@@ -207,7 +207,7 @@ fn uncounted(body: &[u8]) -> Result<Vec<u8>, String> {
     let stamps = [stamp::uncounted()];
     // Tempo's entries have a span with both its ids for each resource, so none of them grows that much.
     if stamp::longest(body, &stamps) > 4 * body.len() {
-        return Err("it has resources without spans".to_owned());
+        return Err("the record has resources without spans".to_owned());
     }
     let stamped = stamp::stamp(body, &stamps).map_err(|error| error.to_string())?;
     Ok(stamped.request)

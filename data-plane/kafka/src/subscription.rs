@@ -113,7 +113,7 @@ impl Subscription {
     pub fn done(&mut self) {
         for (partition, offset) in std::mem::take(&mut self.given) {
             if let Err(error) = self.consumer.store_offset(&self.topic, partition, offset) {
-                tracing::debug!(%error, partition, "it is another's now, who reads these messages again");
+                tracing::debug!(%error, partition, "cannot store the offset of a reassigned Kafka partition; its new consumer reads these messages again");
             }
         }
     }
@@ -127,7 +127,7 @@ impl Subscription {
     fn warn(&self, error: &dyn fmt::Display) {
         if self.warnings.passes() {
             let (topic, last) = (&self.topic, self.context.last_error());
-            tracing::warn!(topic, %error, last, "a topic of Kafka cannot be read; it is tried again");
+            tracing::warn!(topic, %error, last, "cannot read a Kafka topic; retrying");
         }
     }
 }

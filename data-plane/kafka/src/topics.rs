@@ -96,7 +96,7 @@ impl Kafka {
                 let why = self.0.context.last_error();
                 let why = why.unwrap_or_else(|| error.to_string());
                 Some(format!(
-                    "Kafka does not say what topic `{name}` is ({why}); see `ingest.kafka`"
+                    "cannot get metadata for Kafka topic `{name}` ({why}); check `ingest.kafka`"
                 ))
             }
         };
@@ -104,7 +104,7 @@ impl Kafka {
         let seen = known.entry(topic).or_default();
         match (&seen.trouble, &trouble) {
             (None, Some(trouble)) => tracing::warn!("{trouble}"),
-            (Some(_), None) => tracing::info!(topic = name, "Kafka is as it should be"),
+            (Some(_), None) => tracing::info!(topic = name, "Kafka topic is available again"),
             _ => {}
         }
         (seen.at, seen.trouble) = (Some(Instant::now()), trouble);
@@ -118,7 +118,7 @@ impl Kafka {
             Some(seen) if !seen.leaders.is_empty() => Ok(()),
             seen => {
                 let trouble = seen.and_then(|seen| seen.trouble.clone());
-                Err(trouble.unwrap_or_else(|| "Kafka has not answered yet".to_owned()))
+                Err(trouble.unwrap_or_else(|| "Kafka has not responded yet".to_owned()))
             }
         }
     }
@@ -156,13 +156,13 @@ impl Kafka {
         let (settings, name, has) = (&self.0.settings, self.name(topic), self.partitions(topic));
         let lacks = |why: &str| {
             format!(
-                "topic `{name}` of Kafka has {has} partitions and needs {wanted}; make them, since {why}"
+                "Kafka topic `{name}` has {has} partitions and needs {wanted}; create them manually, because {why}"
             )
         };
         let Some(least) = settings.create_partitions else {
             return Err(lacks("`ingest.kafka.auto_create_topic_enabled` is off"));
         };
-        let refused = |error: &dyn std::fmt::Display| lacks(&format!("Kafka refuses to: {error}"));
+        let refused = |error: &dyn std::fmt::Display| lacks(&format!("Kafka rejected the request to create them: {error}"));
         let admin = Client::<AdminClient<Context>>::new(
             &client::common(&settings.connection),
             &self.0.context,
@@ -185,7 +185,7 @@ impl Kafka {
                 RDKafkaErrorCode::TopicAlreadyExists | RDKafkaErrorCode::InvalidPartitions,
             ))) => {}
             Some(Err((_, code))) => return Err(refused(&code)),
-            Some(Ok(_)) | None => tracing::info!(topic = name, "partitions are made in Kafka"),
+            Some(Ok(_)) | None => tracing::info!(topic = name, "created Kafka partitions"),
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ const SATURATED_PAUSE: Duration = Duration::from_millis(50);
 pub enum ConsumeError {
     #[error("the journal cannot be read")]
     Journal(#[from] ReadError),
-    #[error("the consumer's thread ended")]
+    #[error("the live store's consumer thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
 }
 
@@ -148,7 +148,7 @@ impl Live {
                 let truncated = appended.truncated_attributes as u64;
                 counters.attributes_truncated.inc_by(truncated);
                 if appended.left_out > 0 {
-                    tracing::error!(%tenant, offset = record.offset.0, left_out = appended.left_out, "a journal record takes more memory than any that is accepted; its spans are found without some of their attributes, events and links");
+                    tracing::error!(%tenant, offset = record.offset.0, left_out = appended.left_out, "a journal record exceeds the memory limit for one request; queries return its spans without some attributes, events and links");
                 }
                 counters.reversed.inc_by(appended.reversed_spans as u64);
                 covered + (appended.spans + appended.copies) as u64
@@ -157,7 +157,7 @@ impl Live {
             // pass wrongly or one written by other hands. It stays in the journal; the count says so.
             Err(error) => {
                 counters.malformed.inc();
-                tracing::error!(%tenant, offset = record.offset.0, %error, "a journal record is not an export request and cannot be found");
+                tracing::error!(%tenant, offset = record.offset.0, %error, "a journal record is not a valid OTLP export request; queries cannot return its spans");
                 covered
             }
         }

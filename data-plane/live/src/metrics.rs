@@ -52,17 +52,17 @@ impl Metrics {
         );
         registry.register(
             "takt_live_spans_copies",
-            "Spans left out because they were sent before",
+            "Spans skipped as duplicates of spans received earlier",
             metrics.copies.clone(),
         );
         registry.register(
             "tempo_distributor_attributes_truncated",
-            "Attributes cut to max_attribute_bytes",
+            "Attributes truncated to max_attribute_bytes",
             metrics.attributes_truncated.clone(),
         );
         registry.register(
             "takt_live_spans_reversed",
-            "Spans that end before they start and are taken to last no time",
+            "Spans that end before they start; their duration is treated as zero",
             metrics.reversed.clone(),
         );
         registry.register(
@@ -72,22 +72,22 @@ impl Metrics {
         );
         registry.register(
             "tempo_live_store_blocks_cut",
-            "Segments closed to become blocks",
+            "Live store segments closed to be flushed as blocks",
             metrics.blocks_cut.clone(),
         );
         registry.register(
             "takt_live_spans",
-            "Spans in memory",
+            "Spans held in memory by the live store",
             metrics.live_spans.clone(),
         );
         registry.register(
             "tempo_live_store_live_traces",
-            "Traces in memory",
+            "Traces held in memory by the live store",
             metrics.live_traces.clone(),
         );
         registry.register(
             "tempo_live_store_live_trace_bytes",
-            "Bytes of memory that live spans take",
+            "Bytes of memory used by spans in the live store",
             metrics.live_bytes.clone(),
         );
         metrics

@@ -71,17 +71,17 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_meter_reports",
-            "Reports of usage that the control plane took",
+            "Usage reports accepted by the control plane",
             metrics.reports.clone(),
         );
         registry.register(
             "takt_meter_last_report_timestamp_seconds",
-            "When the control plane took a report of usage last",
+            "When the control plane last accepted a usage report",
             metrics.last_report.clone(),
         );
         registry.register(
             "takt_meter_unkept",
-            "Times that usage of a tenant that the control plane does not know was not kept, as there were too many of them",
+            "Times that usage of a tenant unknown to the control plane was discarded because there were too many unknown tenants",
             metrics.unkept.clone(),
         );
         metrics
@@ -139,7 +139,7 @@ impl Meter {
         let saved = saved(path).unwrap_or_else(|error| {
             let aside = path.with_extension("damaged");
             let is_aside = takt_kit::file::rename(path, &aside).is_ok();
-            tracing::error!(%error, path = %path.display(), is_aside, "what tenants used and was not reported cannot be read, and is not billed");
+            tracing::error!(%error, path = %path.display(), is_aside, "cannot read saved usage that was not yet reported; this usage will not be billed");
             None
         });
         let is_new = saved.as_ref().is_none_or(|saved| saved.log != log.0);
@@ -186,7 +186,7 @@ impl Meter {
             None => from_the_start(&|_| Offset(0)),
             Some(Ok(counts)) => counts,
             Some(Err(error)) => {
-                tracing::error!(%error, "what tenants used and was not reported cannot be read, and is not billed");
+                tracing::error!(%error, "cannot read saved usage that was not yet reported; this usage will not be billed");
                 from_the_start(&|taken| *taken.log.watch().borrow())
             }
         };
@@ -212,7 +212,7 @@ impl Meter {
     /// Writes down where the count of a log begins, or what comes now would count as billed after a crash.
     fn begin_log(&self) {
         if let Err(error) = self.save_in_file() {
-            tracing::warn!(%error, "what tenants use cannot be written down");
+            tracing::warn!(%error, "cannot save tenant usage");
         }
     }
 

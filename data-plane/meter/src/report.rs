@@ -45,7 +45,7 @@ impl Meter {
                     every
                 }
                 Err(status) => {
-                    tracing::warn!(code = ?status.code(), message = status.message(), "the control plane does not take what was used; it is told again");
+                    tracing::warn!(code = ?status.code(), message = status.message(), "cannot report usage to the control plane; retrying");
                     RETRY.min(every)
                 }
             };
@@ -83,7 +83,7 @@ impl Meter {
         // Before it is sent: after a crash the same ranges go under the same epoch.
         if !self.write_down().await {
             return Err(Status::unavailable(
-                "it cannot be written down; a crash now would forget it",
+                "cannot save usage before reporting it; a crash now would lose it",
             ));
         }
         loop {
@@ -165,7 +165,7 @@ impl Meter {
     pub async fn write_down(&self) -> bool {
         let saved = self.save().await;
         if let Err(error) = &saved {
-            tracing::warn!(%error, "what tenants used cannot be written down; a crash now would forget it");
+            tracing::warn!(%error, "cannot save tenant usage; a crash now would lose it");
         }
         saved.is_ok()
     }

@@ -147,7 +147,7 @@ impl Peer {
         tokio::select! {
             biased;
             answer = Box::pin(call) => answer,
-            _ = is_silent.wait_for(|is| *is) => Err(Status::unavailable("it does not answer")),
+            _ = is_silent.wait_for(|is| *is) => Err(Status::unavailable("the peer process is not responding")),
         }
     }
 }
@@ -171,12 +171,12 @@ impl Peers {
         let (answering, silent) = (Gauge::default(), Gauge::default());
         registry.register(
             "takt_peers_answering",
-            "Other processes of the cluster that answer",
+            "Other processes in the cluster that are responding",
             answering.clone(),
         );
         registry.register(
             "takt_peers_silent",
-            "Other processes of the cluster that do not",
+            "Other processes in the cluster that are not responding",
             silent.clone(),
         );
         Self(Arc::new(Inner {
@@ -290,7 +290,7 @@ impl Peers {
         let why = match timeout(ANSWER_WITHIN, client.greet(greeting)).await {
             Ok(Ok(answer)) => return self.heard(&peer.address, &answer.into_inner().logs),
             Ok(Err(status)) => status.message().to_owned(),
-            Err(_) => "no answer in time".to_owned(),
+            Err(_) => "request timed out".to_owned(),
         };
         let known = self.0.known.lock();
         // It has been started anew meanwhile, or this process was asleep.
@@ -303,7 +303,7 @@ impl Peers {
             tracing::warn!(
                 address = &*peer.address,
                 why,
-                "a process of the cluster is silent"
+                "a process in the cluster is not responding"
             );
         }
     }
@@ -316,7 +316,7 @@ impl Peers {
         if let Some((peer, heard)) = self.0.known.lock().peers.get_mut(address) {
             *heard = Instant::now();
             if peer.is_silent.send_replace(false) {
-                tracing::info!(address, "a process of the cluster answers again");
+                tracing::info!(address, "a process in the cluster is responding again");
             }
         }
     }

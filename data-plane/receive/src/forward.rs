@@ -119,11 +119,11 @@ impl Forwarders {
         registry: &mut Registry,
     ) -> reqwest::Result<Self> {
         let (outcomes, mut queues) = (Outcomes::default(), BTreeMap::new());
-        registry.register("takt_forwarder_requests", "Copies of requests: `sent`, `failed`, `dropped` for want of room, not made of a `copy`, or for a forwarder that is `unknown`", outcomes.0.clone());
+        registry.register("takt_forwarder_requests", "Forwarded requests by outcome: `sent`, `failed`, `dropped` (queue full), `copy` (already a forwarded copy, so skipped) or `unknown` (no such forwarder)", outcomes.0.clone());
         let waiting = Family::<[(&str, String); 1], Gauge>::default();
         registry.register(
             "takt_forwarder_waiting_bytes",
-            "Bytes of copies that a forwarder has yet to send",
+            "Bytes of requests queued for a forwarder",
             waiting.clone(),
         );
         for (name, destination) in destinations {
@@ -169,7 +169,7 @@ impl Forwarders {
                     "",
                     "unknown",
                     tenant,
-                    &format!("`{name}` is not among the `forwarders` of this process"),
+                    &format!("forwarder `{name}` is not configured in `forwarders` on this process"),
                 );
                 continue;
             };
@@ -179,7 +179,7 @@ impl Forwarders {
             }
             if !queue.offer(tenant, request) {
                 self.outcomes
-                    .fail(name, "dropped", tenant, "too many wait for it");
+                    .fail(name, "dropped", tenant, "the forwarder's queue is full");
             }
         }
     }
@@ -239,7 +239,7 @@ impl Forwarder {
             tracing::warn!(
                 forwarder,
                 copies,
-                "copies that wait are lost, as the process stops"
+                "shutting down; requests still queued for the forwarder are lost"
             );
         }
         Ok(())
@@ -247,7 +247,7 @@ impl Forwarder {
 
     /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
     async fn deliver(&self, mut copy: Copy, own_turns: Arc<Semaphore>) {
-        let mut why = "it had no turn within a minute".to_owned();
+        let mut why = "no send slot became free within a minute".to_owned();
         let outcome = timeout(RETRY_FOR, async {
             // Its share is for one of the two: as it came, or as it is sent.
             let request = match self.select(std::mem::take(&mut copy.request)).await {
@@ -342,7 +342,7 @@ impl Forwarder {
         }
         let body = body.map_err(|error| (error.to_string(), true))?;
         let status = tonic::Status::from_header_map(body.trailers().unwrap_or(&head.headers));
-        let status = status.unwrap_or_else(|| tonic::Status::unknown("the answer is none of gRPC"));
+        let status = status.unwrap_or_else(|| tonic::Status::unknown("the response is not a valid gRPC response"));
         let passing = [
             Code::Unavailable,
             Code::ResourceExhausted,
@@ -410,7 +410,7 @@ impl Outcomes {
 
     fn fail(&self, forwarder: &str, outcome: &'static str, tenant: &TenantId, why: &str) {
         if (self.count(forwarder, outcome) + 1).is_power_of_two() {
-            tracing::warn!(forwarder, %tenant, why, "spans are not forwarded; `takt_forwarder_requests_total` counts all");
+            tracing::warn!(forwarder, %tenant, why, "forwarding spans failed; `takt_forwarder_requests_total` counts every failure");
         }
     }
 }

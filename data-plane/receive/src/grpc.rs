@@ -67,7 +67,7 @@ async fn export(
         (false, _) => Encoding::Identity,
         (true, Encoding::Identity) => {
             return Err(Refusal::Framing(
-                "it is compressed and `grpc-encoding` does not say how",
+                "the message is compressed, but `grpc-encoding` names no compression",
             ));
         }
         (true, encoding) => encoding,
@@ -114,16 +114,16 @@ fn named_encoding(headers: &HeaderMap) -> Result<Encoding, Refusal> {
 /// The one message of a unary call, and whether it is compressed.
 fn deframe(frame: &Bytes) -> Result<(bool, Bytes), Refusal> {
     let Some((&[flag, a, b, c, d], _)) = frame.split_first_chunk::<PREFIX>() else {
-        return Err(Refusal::Framing("it ends within the prefix"));
+        return Err(Refusal::Framing("the body ends inside the 5-byte message prefix"));
     };
     let is_packed = match flag {
         0 => false,
         1 => true,
-        _ => return Err(Refusal::Framing("its first byte is neither 0 nor 1")),
+        _ => return Err(Refusal::Framing("the compression flag (first byte) must be 0 or 1")),
     };
     let message = frame.slice(PREFIX..);
     if message.len() as u64 != u64::from(u32::from_be_bytes([a, b, c, d])) {
-        return Err(Refusal::Framing("its length is not what its prefix says"));
+        return Err(Refusal::Framing("the message length does not match its length prefix"));
     }
     Ok((is_packed, message))
 }

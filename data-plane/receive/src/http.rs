@@ -150,7 +150,7 @@ fn named_encoding(headers: &HeaderMap) -> Result<Encoding, Refusal> {
     })?;
     match named.next() {
         None => Ok(encoding),
-        Some(_) => Err(Refusal::Encoding("several at once".to_owned())),
+        Some(_) => Err(Refusal::Encoding("multiple encodings".to_owned())),
     }
 }
 

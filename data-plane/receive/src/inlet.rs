@@ -162,7 +162,7 @@ impl Inlet {
 
     fn warn(&self, why: &dyn std::fmt::Display) {
         if self.warnings.passes() {
-            tracing::warn!(transport = self.transport.name(), %why, "spans are refused; `takt_receive_refused_requests_total` counts all");
+            tracing::warn!(transport = self.transport.name(), %why, "rejecting spans; `takt_receive_refused_requests_total` counts every rejected request");
         }
     }
 }

@@ -65,27 +65,27 @@ impl Metrics {
         };
         registry.register(
             "tempo_receiver_accepted_spans",
-            "Spans that were acknowledged",
+            "Spans accepted and acknowledged",
             metrics.accepted_spans.clone(),
         );
         registry.register(
             "tempo_receiver_refused_spans",
-            "Spans that were refused, alone or with their request",
+            "Spans rejected, individually or as part of a rejected request",
             metrics.refused_spans.clone(),
         );
         registry.register(
             "takt_receive_refused_requests",
-            "Requests that were refused, by reason",
+            "Rejected requests, by reason",
             metrics.refused_requests.clone(),
         );
         registry.register(
             "takt_receive_connections",
-            "Connections that are open",
+            "Open connections to the receivers",
             metrics.connections.clone(),
         );
         registry.register(
             "takt_receive_refused_connections",
-            "Connections closed at once because too many were open",
+            "Connections closed immediately because the connection limit was reached",
             metrics.refused_connections.clone(),
         );
         registry.register_collector(Box::new(InFlight(in_flight)));
@@ -136,12 +136,12 @@ impl Collector for InFlight {
         for (name, help, bytes) in [
             (
                 "takt_receive_in_flight_bytes",
-                "Bytes of requests that are being received or appended",
+                "Bytes of requests currently being received or written to the journal",
                 self.0.used(),
             ),
             (
                 "takt_receive_in_flight_bytes_max",
-                "How many bytes of requests may be in flight",
+                "Limit on the total bytes of requests in flight",
                 self.0.limit(),
             ),
         ] {

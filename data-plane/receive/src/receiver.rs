@@ -358,7 +358,7 @@ impl Receiver {
     pub(crate) fn refused(&self, transport: Transport, refusal: &Refusal, sent: &Sent) {
         let reason = refusal.reject().reason;
         self.metrics().refused_request(transport, reason);
-        tracing::debug!(reason, %refusal, "export refused");
+        tracing::debug!(reason, %refusal, "export request rejected");
         // What another cell refuses, it counts.
         if let Some(tenant) = &sent.tenant
             && reason != CELL_REFUSED
@@ -470,9 +470,9 @@ fn wanted(stamps: &[Stamp], refused: u64) -> String {
         strict.map(|stamp| format!("`{}` is `{}`", stamp.key, stamp.values.join("` or `")));
     let all = strict.collect::<Vec<_>>().join(" and ");
     if all.is_empty() {
-        return format!("{refused} spans refused: their resource cannot be read");
+        return format!("{refused} spans rejected: their resource cannot be decoded");
     }
-    format!("{refused} spans refused: this token sends spans of resources whose {all}")
+    format!("{refused} spans rejected: this token may only send spans with a resource whose {all}")
 }
 
 fn from_json(json: &[u8], held: &mut Share) -> Result<Bytes, Refusal> {

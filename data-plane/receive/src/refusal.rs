@@ -9,13 +9,13 @@ use takt_model::IdError;
 pub(crate) enum Refusal {
     #[error("no org id")]
     NoTenant,
-    #[error("spans can be written to one tenant at a time")]
+    #[error("a request can write spans to only one tenant; name a single tenant in `X-Scope-OrgID`")]
     ManyTenants,
-    #[error("tenant id contains characters that are not ASCII")]
+    #[error("tenant id contains non-ASCII characters; check `X-Scope-OrgID`")]
     TenantNotAscii,
     #[error("{0}")]
     Tenant(IdError),
-    #[error("`{0}` is not served here, spans go to `{1}`")]
+    #[error("unknown path `{0}`; send spans to `{1}`")]
     Path(String, String),
     #[error("method `{0}` is not supported, use `POST`")]
     Method(http::Method),
@@ -28,15 +28,15 @@ pub(crate) enum Refusal {
         "content encoding `{0}` is not supported, use gzip, zstd, snappy, lz4, deflate, zlib or none"
     )]
     Encoding(String),
-    #[error("request is larger than {limit} bytes")]
+    #[error("request is larger than {limit} bytes; send smaller batches")]
     TooLarge { limit: usize },
-    #[error("request is larger than {limit} bytes once unpacked")]
+    #[error("request is larger than {limit} bytes after decompression; send smaller batches")]
     UnpackedTooLarge { limit: usize },
-    #[error("request did not arrive within {seconds} s")]
+    #[error("request body was not received within {seconds} s")]
     Slow { seconds: u64 },
-    #[error("connection broke while the request was read")]
+    #[error("connection was lost while reading the request")]
     Broken,
-    #[error("request cannot be unpacked as {encoding}: {error}")]
+    #[error("cannot decompress the request as {encoding}: {error}")]
     Corrupt {
         encoding: &'static str,
         error: std::io::Error,
@@ -50,9 +50,9 @@ pub(crate) enum Refusal {
     /// In a protocol that cannot say it of a part.
     #[error("{0}")]
     AllSpans(String),
-    #[error("request is not one gRPC message: {0}")]
+    #[error("request is not a single valid gRPC message: {0}")]
     Framing(&'static str),
-    #[error("too many bytes of requests are in flight: {0}")]
+    #[error("receiver is busy, retry later; too many request bytes are in flight: {0}")]
     Busy(shares::Refused),
     #[error("{0}")]
     Rejected(Reject),

@@ -49,7 +49,7 @@ mod tests {
         for several in [&["a", "b"][..], &["a|b"]] {
             assert_eq!(
                 named(several),
-                Err("spans can be written to one tenant at a time".to_owned())
+                Err("a request can write spans to only one tenant; name a single tenant in `X-Scope-OrgID`".to_owned())
             );
         }
         assert!(named(&["a/b"]).unwrap_err().contains("`/`"));

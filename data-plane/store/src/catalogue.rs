@@ -76,7 +76,7 @@ pub struct Tidied {
 /// Why a change was not made.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
-    #[error("block `{0}` was replaced or deleted meanwhile")]
+    #[error("block `{0}` was replaced or deleted by another operation")]
     Gone(BlockId),
     #[error(transparent)]
     Store(#[from] Error),
@@ -186,7 +186,7 @@ impl Catalogue {
                 Ok(entry.listed(None))
             }
             Err(error) if looks.succeeded.is_some() => {
-                tracing::warn!(%tenant, %error, "the blocks of others were not looked for");
+                tracing::warn!(%tenant, %error, "cannot poll for blocks written by other processes");
                 looks.failed = Some(now);
                 looks.why = error.to_string();
                 Ok(entry.listed(Some(&looks.why)))
@@ -368,7 +368,7 @@ impl Catalogue {
         match &made {
             Ok(()) => {
                 if let Err(error) = self.store.tell_tempo(&adds, &removed).await {
-                    tracing::warn!(%tenant, %error, "a Tempo would see blocks that were replaced, until they are deleted");
+                    tracing::warn!(%tenant, %error, "cannot mark replaced blocks as compacted for Tempo; a Tempo that uses this bucket still sees them until they are deleted");
                 }
             }
             // Nobody will ever count them; what cannot be deleted now is swept up later.
@@ -451,7 +451,7 @@ impl Catalogue {
                     verified => verified?,
                 }
             }
-            tracing::info!(%tenant, block = %meta.block, "a block can be read again");
+            tracing::info!(%tenant, block = %meta.block, "a previously unreadable block is readable again");
             adds.push(Meta::clone(&meta));
         }
         if adds.is_empty() {

@@ -44,7 +44,7 @@ const META: &str = "meta.json";
 /// Why the store could not do what was asked.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the object store cannot be used: {0}")]
+    #[error("cannot open the object store: {0}")]
     Open(#[source] object_store::Error),
     #[error("local storage `{path}`: {source}")]
     Directory {
@@ -64,19 +64,19 @@ pub enum Error {
     /// Shared by all who waited for the same read.
     #[error("{0}")]
     Shared(Arc<Error>),
-    #[error("the object store does not answer in time")]
+    #[error("the object store did not respond in time")]
     Slow,
     #[error(
-        "`{path}` cannot be read: {reason}; if it is damaged, delete it and `takt/index` of the tenant, which is then made anew"
+        "`{path}` cannot be read: {reason}; if it is damaged, delete it and the tenant's `takt/index`, and Takt rebuilds the index"
     )]
     Catalogue { path: String, reason: String },
-    #[error("block `{0}` exists, and is another one")]
+    #[error("a different block with id `{0}` already exists")]
     Taken(BlockId),
     #[error(
-        "block `{0}` is Tempo's, and those are left alone; once no Tempo works on this bucket any more, set `storage.adopt_tempo_blocks`"
+        "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
     )]
     Foreign(BlockId),
-    #[error("a decoding thread ended")]
+    #[error("a block decoding thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
 }
 
@@ -289,7 +289,7 @@ impl Store {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
             // Its objects would be looked for there.
             Ok(meta) if meta.tenant != *tenant || meta.block != block => StoredMeta::Unreadable(
-                format!("its meta says that it is `{}/{}`", meta.tenant, meta.block),
+                format!("the block's metadata belongs to a different block, `{}/{}`", meta.tenant, meta.block),
             ),
             Ok(mut meta) => {
                 meta.takt.stored = meta.is_foreign().then_some(stored);

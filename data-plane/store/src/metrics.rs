@@ -34,27 +34,27 @@ impl Metrics {
         );
         registry.register(
             "takt_store_blocks_opened",
-            "Indexes and footers of blocks read",
+            "Blocks opened by reading their index and footer",
             metrics.opens.clone(),
         );
         registry.register(
             "takt_store_polls",
-            "Looks for blocks of others",
+            "Polls of the object store for blocks written by other processes",
             metrics.polls.clone(),
         );
         registry.register(
             "takt_store_poll_failures",
-            "Looks for blocks that failed; what was known stays",
+            "Failed polls for blocks; the previous block list stays in use",
             metrics.poll_failures.clone(),
         );
         registry.register(
             "takt_store_blocks_unreadable",
-            "Blocks of another format, or damaged",
+            "Blocks that are damaged or in an unsupported format",
             metrics.unreadable.clone(),
         );
         registry.register(
             "tempodb_blocklist_length",
-            "Blocks of the tenants that were asked for lately",
+            "Blocks of recently accessed tenants",
             metrics.blocks.clone(),
         );
         metrics

@@ -106,7 +106,7 @@ impl Store {
         match Index::from_bytes(&bytes) {
             Ok(index) => Ok(Some((version, Arc::new(index)))),
             Err(NoIndex::Damaged(reason)) => {
-                tracing::error!(%path, reason, "the index of a tenant is damaged; all its blocks are looked at instead");
+                tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
                 Ok(None)
             }
             Err(NoIndex::Later(reason)) => Err(Error::Catalogue {

@@ -169,7 +169,7 @@ impl Files {
         let source = match identity(&self.path) {
             Ok(id) if id == self.id => return Ok(()),
             Ok(_) => std::io::Error::other(
-                "another directory stands here than at the start: if its disk is not mounted, mount it, else start again",
+                "the directory was replaced after Takt started; mount its disk if it is unmounted, otherwise restart Takt",
             ),
             Err(error) => error,
         };

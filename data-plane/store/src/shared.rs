@@ -191,7 +191,7 @@ impl Cache {
             Ok(()) => Write::Stored,
             Err(error) => {
                 let (cache, why) = (&self.settings.name, self.why(&error));
-                tracing::debug!(cache, why, "a cache is not written");
+                tracing::debug!(cache, why, "cannot write to a cache");
                 Write::Failed
             }
         }
@@ -204,7 +204,7 @@ impl Cache {
             let error = match within(PATIENCE, self.connect()).await {
                 Ok(client) => {
                     if answered.replace(true) != Some(true) {
-                        tracing::info!(cache, "a cache answers");
+                        tracing::info!(cache, "cache is reachable");
                     }
                     match timeout(RECONNECT_EVERY, self.use_until_broken(client)).await {
                         Ok(error) => error,
@@ -216,7 +216,7 @@ impl Cache {
             self.connection.store(None);
             if answered.replace(false) != Some(false) {
                 let why = self.why(&error);
-                tracing::warn!(cache, why, "questions do without a cache until it answers");
+                tracing::warn!(cache, why, "cache is unreachable; queries run without it until it recovers");
             }
             sleep(REST).await;
         }
@@ -245,7 +245,7 @@ impl Cache {
             }
             if !std::mem::replace(&mut is_told, true) {
                 let (cache, why) = (&self.settings.name, failures.borrow().clone());
-                tracing::warn!(cache, why, "some reads of a cache fail");
+                tracing::warn!(cache, why, "some reads from a cache are failing");
             }
             sleep(REST).await;
         }
@@ -278,6 +278,6 @@ async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| Err(format!("no answer within {limit:?}").into());
+    let late = |_| Err(format!("no response within {limit:?}").into());
     timeout(limit, Box::pin(call)).await.unwrap_or_else(late)
 }

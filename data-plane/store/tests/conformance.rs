@@ -49,7 +49,7 @@ async fn suite(store: Store) {
     store.put_block(&first).await.unwrap();
     let other = block(1, "a", 4);
     let taken = store.put_block(&other).await.unwrap_err().to_string();
-    assert!(taken.contains("is another one"), "{taken}");
+    assert!(taken.contains("a different block with id"), "{taken}");
     store.put_block(&first).await.unwrap();
 
     let catalogue = catalogue(&store);

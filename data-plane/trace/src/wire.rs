@@ -11,7 +11,7 @@ pub enum Malformed {
     FieldNumber,
     #[error("protobuf has a field of unknown wire type {0}")]
     WireType(u8),
-    #[error("protobuf has field {field} with wire type {found}, which it never has")]
+    #[error("protobuf field {field} has the unexpected wire type {found}")]
     Mismatch { field: u32, found: u8 },
     #[error("protobuf has a value nested deeper than {MAX_DEPTH} levels")]
     TooDeep,

@@ -287,7 +287,7 @@ async fn tells_its_age(data: &Server, away: Duration) -> anyhow::Result<f64> {
         "the view is {expected} s old and is said to be {age} s"
     );
     ensure!(
-        data.log().contains("control plane is away"),
+        data.log().contains("control plane is unreachable"),
         "the log does not say it"
     );
     Ok(age)

@@ -45,13 +45,13 @@ pub(crate) fn take(bytes: &[u8], traces: usize, spans: u64) -> Result<Aggregates
     let cells = input.many(count, |input| {
         let key = take_key(input)?;
         if key.service as usize > services.len() || key.name as usize >= names.len() {
-            return Err(input.damaged("a code is out of range"));
+            return Err(input.damaged("a dictionary code is out of range"));
         }
         Ok((key, take_cell(input, key.minute, traces)?))
     })?;
     let counts = cells.iter().flat_map(|(_, cell)| &cell.durations);
     if counts.map(|(_, count)| u64::from(*count)).sum::<u64>() != spans {
-        return Err(input.damaged("it does not count the spans of the block"));
+        return Err(input.damaged("its span count does not match the block"));
     }
     input.end()?;
     Ok(Aggregates {
@@ -79,7 +79,7 @@ fn take_cell(input: &mut In<'_>, minute: u32, traces: usize) -> Result<Cell, Err
     let durations = input.many(count, |input| Ok((input.byte()?, input.number32()?)))?;
     let count = input.count(11)?;
     if count > EXAMPLES || durations.iter().any(|(power, _)| *power >= 64) {
-        return Err(input.damaged("a cell has what none can have"));
+        return Err(input.damaged("an aggregate contains out-of-range values"));
     }
     let examples = input.many(count, |input| {
         let (trace, span) = (input.number32()?, SpanId(input.array()?));
@@ -92,7 +92,7 @@ fn take_cell(input: &mut In<'_>, minute: u32, traces: usize) -> Result<Cell, Err
                 start,
                 duration,
             }),
-            _ => Err(input.damaged("an example is none of the block")),
+            _ => Err(input.damaged("an exemplar refers to a span outside the block")),
         }
     })?;
     Ok(Cell {

@@ -131,7 +131,7 @@ impl Catalogue {
             this.codings.push(match input.byte()? {
                 0 => Coding::Plain,
                 1 => Coding::Dictionary,
-                _ => return Err(input.damaged("a coding is unknown")),
+                _ => return Err(input.damaged("a column has an unknown encoding")),
             });
         }
         input.end()?;
@@ -157,7 +157,7 @@ fn take_key(input: &mut In<'_>) -> Result<Key, Error> {
                     count: input.number()?,
                     place,
                 }),
-                _ => Err(input.damaged("a type is unknown")),
+                _ => Err(input.damaged("a column has an unknown type")),
             }
         })
         .collect::<Result<_, _>>()?;

@@ -57,7 +57,7 @@ pub(crate) fn take_scopes(bytes: &[u8]) -> Result<ScopeTable, Error> {
     let version = take_codes(&mut input, versions.len())?;
     let rows = name.len();
     if version.len() != rows {
-        return Err(input.damaged("names and versions differ in number"));
+        return Err(input.damaged("the number of names does not match the number of versions"));
     }
     let attrs = take_attrs(&mut input, rows)?;
     let dropped_attributes = take_sparse(&mut input, rows, In::number32)?;
@@ -103,7 +103,7 @@ pub(crate) fn take_dict(input: &mut In<'_>) -> Result<Dict, Error> {
     for code in 0..count {
         let entry = input.bytes()?;
         if dict.intern(entry) as usize != code {
-            return Err(input.damaged("a dictionary entry comes twice"));
+            return Err(input.damaged("a dictionary entry appears twice"));
         }
     }
     Ok(dict)
@@ -208,6 +208,6 @@ fn take_coded(input: &mut In<'_>, rows: usize, dict: &Dict) -> Result<Sparse<u32
         .all(|code| (*code as usize) < dict.len())
     {
         true => Ok(sparse),
-        false => Err(input.damaged("a code is out of range")),
+        false => Err(input.damaged("a dictionary code is out of range")),
     }
 }

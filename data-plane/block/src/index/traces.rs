@@ -184,7 +184,7 @@ impl Traces {
         let total = counts_at.last().copied().unwrap_or(0) as usize;
         let mut counts = input.many(total, |input| match input.number32()? {
             service if (service as usize) < services.len() => Ok((service, 0, 0)),
-            _ => Err(input.damaged("a code is out of range")),
+            _ => Err(input.damaged("a dictionary code is out of range")),
         })?;
         for (_, spans, _) in &mut counts {
             *spans = input.number32()?;
@@ -267,7 +267,7 @@ fn sums(input: &mut In<'_>, count: usize) -> Result<Vec<u32>, Error> {
         sum = sum
             .checked_add(input.number32()?)
             .filter(|sum| *sum < NO_ROW)
-            .ok_or_else(|| input.damaged("the rows exceed 32 bits"))?;
+            .ok_or_else(|| input.damaged("the row count exceeds 32 bits"))?;
         sums.push(sum);
     }
     Ok(sums)
@@ -279,7 +279,7 @@ fn take_roots(input: &mut In<'_>, first: &[u32]) -> Result<Vec<u32>, Error> {
         match (input.number32()?, spans.next()) {
             (0, _) => Ok(NO_ROW),
             (root, Some(spans)) if root <= spans => Ok(root - 1),
-            _ => Err(input.damaged("a root is outside its trace")),
+            _ => Err(input.damaged("a root span is outside its trace")),
         }
     })
 }

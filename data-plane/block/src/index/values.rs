@@ -356,7 +356,7 @@ fn count(input: &mut In<'_>, groups: usize) -> Result<Option<usize>, Error> {
     match input.byte()? {
         0 => Ok(None),
         1 => input.count(1 + groups).map(Some),
-        _ => Err(input.damaged("a list of values has an unknown form")),
+        _ => Err(input.damaged("a list of values has an unknown encoding")),
     }
 }
 

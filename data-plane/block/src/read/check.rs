@@ -20,7 +20,7 @@ pub(super) fn tail(meta: &Meta, sealed: &Sealed, footer: &Bytes) -> Result<(), E
         return Err(Error::index("header", "it belongs to another block"));
     }
     if header.data_size != meta.size || header.tail_size != footer.len() as u64 {
-        return Err(Error::Footer("its size is not the one the index says"));
+        return Err(Error::Footer("its size does not match the index"));
     }
     if header.tail_crc != crc32fast::hash(footer) {
         return Err(Error::Footer("its checksum does not match"));
@@ -38,29 +38,29 @@ pub(super) fn groups(
 ) -> Result<(), Error> {
     let damaged = |why| Err(Error::index("groups", why));
     if groups.len() != parquet.num_row_groups() {
-        return damaged("their number is not that of the footer");
+        return damaged("the number of row groups does not match the footer");
     }
     let (mut trace, mut row) = (0_u64, 0_u64);
     for (group, parquet) in groups.iter().zip(parquet.row_groups()) {
         if i64::from(group.rows) != parquet.num_rows() {
-            return damaged("a group has not the rows of the footer");
+            return damaged("the row count of a row group does not match the footer");
         }
         if group.pages.len() != layout.leaves.len() {
-            return damaged("a group has not the columns of the catalogue");
+            return damaged("the columns of a row group do not match the column catalogue");
         }
         trace += u64::from(group.traces);
         row += u64::from(group.rows);
         let at = usize::try_from(trace).unwrap_or(usize::MAX);
         if traces.first.get(at).copied().map(u64::from) != Some(row) {
-            return damaged("a group does not end with a trace");
+            return damaged("a row group does not end at a trace boundary");
         }
     }
     if row > meta.size / ROW_BYTES {
-        return damaged("the data cannot hold so many rows");
+        return damaged("the row count is too large for the size of the data");
     }
     match trace == traces.len() as u64 && row == u64::from(traces.rows()) {
         true => Ok(()),
-        false => damaged("traces are left over"),
+        false => damaged("the row groups do not cover all traces"),
     }
 }
 
@@ -71,11 +71,11 @@ pub(super) fn footer(parquet: &ParquetMetaData, layout: &Layout, meta: &Meta) ->
         .convert(&layout.written())
         .map_err(Error::FooterDecode)?;
     if schema.root_schema() != expected.root_schema() {
-        return Err(Error::Footer("its columns are not those of the index"));
+        return Err(Error::Footer("its columns do not match the index"));
     }
     for (at, group) in parquet.row_groups().iter().enumerate() {
         if group.num_columns() != layout.leaves.len() {
-            return Err(Error::Footer("a row group has not all columns"));
+            return Err(Error::Footer("a row group is missing columns"));
         }
         for leaf in 0..layout.leaves.len() {
             pages::of(parquet, meta.tail().start, at, leaf)?;

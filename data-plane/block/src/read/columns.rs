@@ -56,7 +56,7 @@ pub(super) struct Target<'a> {
 /// What is wrong with a column.
 type Why = &'static str;
 
-const NO_VALUE: Why = "a row names a value that is not there";
+const NO_VALUE: Why = "a row refers to a value that does not exist";
 
 /// The array of a leaf.
 pub(super) fn array<'a>(batch: &'a RecordBatch, leaf: &Leaf) -> Option<&'a ArrayRef> {
@@ -170,7 +170,7 @@ impl Target<'_> {
                 let Some(json) = objects[code as usize].get(&key.name) else {
                     continue;
                 };
-                let value = text::to_value(json).ok_or("a value has no known form")?;
+                let value = text::to_value(json).ok_or("a value has an unknown encoding")?;
                 if let Some(table) = self.table(scope) {
                     push(table.column_mut(&key.name), row, value);
                 }
@@ -186,7 +186,7 @@ fn parents(out: &SpanColumns, places: &Sparse<u32>) -> Result<Vec<u32>, Why> {
     for (row, place) in places.iter() {
         let at = out.trace[row as usize] as usize;
         if place >= traces.spans[at] {
-            return Err("a parent is outside its trace");
+            return Err("a parent span is outside its trace");
         }
         parent[row as usize] = traces.last_row[at] + 1 - traces.spans[at] + place;
     }

@@ -153,7 +153,7 @@ impl Opened {
         match reader.next() {
             Some(Ok(batch)) if batch.num_rows() == count => Ok(batch),
             Some(Err(error)) => Err(failed(error.into())),
-            Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it says")),
+            Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it declares")),
         }
     }
 }
@@ -207,7 +207,7 @@ impl Reading<'_> {
                     .and_then(|batch| columns::array(batch, leaf))
                     .map(Values::Array),
             };
-            let filled = values.ok_or("it was not decoded");
+            let filled = values.ok_or("the column was not decoded");
             let filled = filled.and_then(|values| target.leaf(leaf, values));
             filled.map_err(|why| Error::Data {
                 column: leaf.name.clone(),
@@ -245,7 +245,7 @@ impl Reading<'_> {
             let content = content(&self.unpacked(leaf, *seal, page)?);
             let taken = content.and_then(|content| take(page, content));
             taken
-                .ok_or_else(|| self.damaged(leaf, page, "a page has not the rows that it says"))?;
+                .ok_or_else(|| self.damaged(leaf, page, "a page does not have the number of rows that it declares"))?;
         }
         Ok(())
     }
@@ -257,7 +257,7 @@ impl Reading<'_> {
         }
         let is_packed = self.opened.packed[self.group][leaf];
         let plain = self.unpacker.unpack(stored, is_packed);
-        plain.ok_or_else(|| self.damaged(leaf, page, "a page does not unpack"))
+        plain.ok_or_else(|| self.damaged(leaf, page, "a page cannot be decompressed"))
     }
 
     fn damaged(&self, leaf: usize, page: &Page, why: &'static str) -> Error {

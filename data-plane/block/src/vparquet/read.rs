@@ -144,7 +144,7 @@ impl Footer {
             for at in 0..batch.len() {
                 let id = table.bytes(trace.id, at).try_into();
                 ids.push(TraceId(
-                    id.map_err(|_| Error::Traces("an id does not have 16 bytes"))?,
+                    id.map_err(|_| Error::Traces("a trace id is not 16 bytes long"))?,
                 ));
                 starts.push(table.number(trace.start, at));
                 let services = table.items(trace.services.list, at);
@@ -158,7 +158,7 @@ impl Footer {
         })?;
         if ids.len() != count as usize || !ids.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(Error::Traces(
-                "they are not all there once, in the order of their ids",
+                "trace ids are duplicated or not sorted",
             ));
         }
         let groups = self.meta.read_groups().min(count.max(1));
@@ -413,7 +413,7 @@ fn skip(column: &mut ColumnReader, rows: usize) -> Result<usize, ParquetError> {
 
 /// No checksum covers the footer or the headers of pages, and the `parquet` crate panics at some of what damage makes of them.
 fn guarded<T>(decode: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, ParquetError> {
-    let panicked = |_| Err(ParquetError::General("it does not decode".to_owned()));
+    let panicked = |_| Err(ParquetError::General("the Parquet data cannot be decoded".to_owned()));
     catch_unwind(AssertUnwindSafe(decode)).unwrap_or_else(panicked)
 }
 

@@ -106,7 +106,7 @@ impl<'a> Table<'a> {
                 values.for_each(|value| self.push_bytes(leaf, value.data()));
                 Vec::new()
             }
-            _ => return Err(general("it has a type that no column has")),
+            _ => return Err(general("the column has an unsupported type")),
         };
         let mut count = numbers.len().max(self.leaves[leaf.0].ends.len());
         self.leaves[leaf.0].numbers = numbers;
@@ -116,13 +116,13 @@ impl<'a> Table<'a> {
                 *items = levels.items(self.schema.lists[list.0].depth);
             }
             if items.count != count {
-                return Err(general("it has other items than the columns beside it"));
+                return Err(general("the column's item count does not match its sibling columns"));
             }
             count = items.ends.len();
         }
         match count == traces {
             true => Ok(()),
-            false => Err(general("it has fewer rows than its row group")),
+            false => Err(general("the column has fewer rows than its row group")),
         }
     }
 
@@ -179,7 +179,7 @@ impl<'a> Table<'a> {
                     (0..ends.len()).map(|at| ByteArray::from(bytes.slice(span_of(&ends, at))));
                 it.write_batch(&values.collect::<Vec<_>>(), definition, repetition)
             }
-            _ => Err(general("it has another type than the schema says")),
+            _ => Err(general("the column's type does not match the schema")),
         }
     }
 }

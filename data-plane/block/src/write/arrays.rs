@@ -96,7 +96,7 @@ impl Source<'_> {
     ) -> Result<ListArray, Error> {
         let encode = |error| Error::Encode(ParquetError::from(error));
         let DataType::List(element) = field.data_type() else {
-            return Err(Error::Layout("a list column is none"));
+            return Err(Error::Layout("a list column does not have a list type"));
         };
         let DataType::Struct(fields) = element.data_type() else {
             return Err(Error::Layout("a list column has no fields"));
@@ -122,7 +122,7 @@ impl Source<'_> {
         match leaf.what {
             What::Fixed(scope, fixed) => self.fixed(scope, fixed, rows),
             What::Attr(scope, key, kind) => self.attr(scope, key, kind, rows),
-            What::Overflow(_) => Err(Error::Layout("a JSON column is no text")),
+            What::Overflow(_) => Err(Error::Layout("a JSON column does not have a string type")),
         }
     }
 
@@ -218,7 +218,7 @@ impl Source<'_> {
                 let (values, nulls) = spread(&column.bool, &take);
                 Arc::new(BooleanArray::new(values.into(), nulls))
             }
-            Type::String | Type::Other => return Err(Error::Layout("a text column is none")),
+            Type::String | Type::Other => return Err(Error::Layout("a string column has a non-string type")),
         })
     }
 
@@ -241,7 +241,7 @@ impl Source<'_> {
             Held::Rows(rows, _) => Arc::new(UInt32Array::from((rows.of)(columns)[at].to_vec())),
             Held::Numbers(values) => numbers((values.of)(columns), &take),
             Held::Names(..) | Held::OfScope(..) | Held::Texts(..) => {
-                return Err(Error::Layout("a text column is none"));
+                return Err(Error::Layout("a string column has a non-string type"));
             }
         })
     }
@@ -350,7 +350,7 @@ impl<'a> Coded<'a> {
         for value in self.dict.iter() {
             bytes.extend_from_slice(value);
             let end = i32::try_from(bytes.len());
-            offsets.push(end.map_err(|_| Error::TooLarge("the texts of a column exceed 2 GiB"))?);
+            offsets.push(end.map_err(|_| Error::TooLarge("the strings of a column exceed 2 GiB"))?);
         }
         let values = StringArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), None)
             .map_err(|_| Error::NotText(name.to_owned()))?;

@@ -100,7 +100,7 @@ impl<S: Source> Worker<S> {
                 .is_empty()
         {
             return Err(Failure::Wrong(format!(
-                "nothing is stored of a tenant `{tenant}`"
+                "tenant `{tenant}` has no stored data"
             )));
         }
         Ok(())
@@ -137,7 +137,7 @@ impl<S: Source> Worker<S> {
             }
         }
         Err(Failure::Later(
-            "blocks change faster than traces can be taken out".to_owned(),
+            "blocks are changing faster than the traces can be removed from them".to_owned(),
         ))
     }
 
@@ -151,14 +151,14 @@ impl<S: Source> Worker<S> {
         // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
         let tidied = self.parts.catalogue.tidy(tenant, Duration::ZERO).await?;
         result.objects_deleted += tidied.deleted;
-        self.ensure_all_were_read(tenant, result, "taken out")
+        self.ensure_all_were_read(tenant, result, "removed")
             .await?;
         // Begun before, it may have them: a worker writes it, or has died.
         let mut unfinished = tidied.unfinished.iter();
         match unfinished.find(|(_, cut)| *cut <= began) {
             None => Ok(()),
             Some((block, _)) => Err(Failure::Later(format!(
-                "block `{block}` is not finished and may have the traces; it goes when nobody has written to it for a quarter of an hour"
+                "block `{block}` is unfinished and may contain the traces; it is deleted after 15 minutes without writes"
             ))),
         }
     }
@@ -175,8 +175,8 @@ impl<S: Source> Worker<S> {
             return Ok(());
         };
         Err(Failure::Wrong(format!(
-            "{} traces were {what} in all blocks that can be read, but {} cannot and may have them: delete `{tenant}/{}` from the \
-             store, and such blocks, or mend them and ask again ({})",
+            "{} traces were {what} in the readable blocks, but {} unreadable blocks may also contain them: repair or delete `{tenant}/{}` and any \
+             other unreadable blocks in the object store, then submit the request again ({})",
             result.traces,
             listed.unreadable.len(),
             first.block,
@@ -200,7 +200,7 @@ impl<S: Source> Worker<S> {
         };
         takt_kit::blocking(work).await.map_err(|error| {
             Failure::Later(format!(
-                "spans that were set aside may have the traces: {error}"
+                "cannot process quarantined spans, which may contain the traces: {error}"
             ))
         })
     }
@@ -259,7 +259,7 @@ impl<S: Source> Worker<S> {
             parts.push(part);
             if 2 * held > self.settings.memory_bytes {
                 return Err(Failure::Wrong(format!(
-                    "traces that lie in several blocks take {held} bytes of memory, more than half of `compaction.memory_bytes`: ask for a shorter time"
+                    "traces spread over several blocks need {held} bytes of memory, more than half of `compaction.memory_bytes`; use a shorter time range"
                 )));
             }
             progress.one();

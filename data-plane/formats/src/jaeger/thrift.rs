@@ -7,7 +7,7 @@ use crate::{Error, Parts, Request};
 
 pub(crate) fn call(input: &mut Input<'_>, request: &mut Request<'_>) -> Result<(), Error> {
     if input.read_message_begin()?.name != "emitBatch" {
-        return Err(Error::Thrift("it calls another method".to_owned()));
+        return Err(Error::Thrift("the Thrift message calls a method other than `emitBatch`".to_owned()));
     }
     fields(input, |input, field| match field {
         (1, Struct) => batch(input, request).map(|()| true),
@@ -31,7 +31,7 @@ pub(crate) fn batch(input: &mut Input<'_>, request: &mut Request<'_>) -> Result<
     // Anything that begins with a zero is an empty struct.
     has_spans
         .then_some(())
-        .ok_or_else(|| Error::Thrift("it has no list of spans".to_owned()))
+        .ok_or_else(|| Error::Thrift("the batch has no list of spans".to_owned()))
 }
 
 fn process(input: &mut Input<'_>) -> Result<Process, Error> {

@@ -19,7 +19,7 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "tempo_block_builder_flushed_blocks",
-            "Blocks stored",
+            "Blocks written to the object store",
             metrics.blocks.clone(),
         );
         registry.register(
@@ -34,12 +34,12 @@ impl Metrics {
         );
         registry.register(
             "takt_ingest_store_failures",
-            "Attempts to store a block that failed",
+            "Failed attempts to store a block",
             metrics.failures.clone(),
         );
         registry.register(
             "takt_ingest_blocks_set_aside",
-            "Blocks that could not be encoded; their spans are in files",
+            "Blocks that could not be encoded; their spans are quarantined in files",
             metrics.set_aside.clone(),
         );
         metrics

@@ -77,7 +77,7 @@ impl Distributor {
                         let Err(Refusal::Journal(error)) = sent else {
                             return sent;
                         };
-                        tracing::debug!(%tenant, %error, "spans go to the next seat");
+                        tracing::debug!(%tenant, %error, "the owner of the traces did not accept the spans; trying the next process");
                         self.metrics.diverted.inc();
                         self.deliver(peers, (tenant, view), piece, [tried, &[*home][..]].concat())
                             .await
@@ -108,7 +108,7 @@ impl Distributor {
         let homes = view.partitions_of(tenant, kafka.partitions(topic));
         if homes.is_empty() {
             return Err(AppendError::Failed(
-                "no partition takes spans yet".to_owned(),
+                "no Kafka partition accepts spans yet".to_owned(),
             ));
         }
         let (now, pieces) = (self.clock.now(), cut(spans, &homes).await);

@@ -175,7 +175,7 @@ async fn spans_with_bad_ids_are_refused_alone_and_the_sender_is_told_why() {
     assert_eq!((accepted.accepted_spans, accepted.rejected_spans), (1, 4));
     assert_eq!(
         accepted.reason.unwrap(),
-        "4 spans refused: 2 because trace ids must be 128 bit and not all zero, received 64 bits; \
+        "4 spans rejected: 2 because trace ids must be 128 bit and not all zero, received 64 bits; \
          2 because span ids must be 64 bit and not all zero, received 64 bits"
     );
     let stored = world.stored();
@@ -213,7 +213,7 @@ async fn a_request_of_bad_spans_only_leaves_no_record() {
     assert_eq!((accepted.accepted_spans, accepted.rejected_spans), (0, 1));
     assert_eq!(
         accepted.reason.unwrap(),
-        "1 span refused: 1 because trace ids must be 128 bit and not all zero, received 0 bits"
+        "1 span rejected: 1 because trace ids must be 128 bit and not all zero, received 0 bits"
     );
     assert_eq!(world.stored(), []);
 }

@@ -87,7 +87,7 @@ impl Verdict {
             1 => "span",
             _ => "spans",
         };
-        let mut text = format!("{refused} {spans} refused: ");
+        let mut text = format!("{refused} {spans} rejected: ");
         for (at, (fault, (count, _))) in self.faults.iter().enumerate() {
             let separator = if at == 0 { "" } else { "; " };
             // Writing to a string cannot fail.

@@ -19,22 +19,22 @@ impl Metrics {
         let registry = registry.sub_registry_with_prefix("takt_cluster");
         registry.register(
             "taken_lanes",
-            "Logs of other processes that this one is bringing into blocks",
+            "Journals of other processes that this process has taken over and is flushing to blocks",
             metrics.lanes.clone(),
         );
         registry.register(
             "unanswered_logs",
-            "Open logs that nobody answers for; answers are partial while there are any",
+            "Open journals that no process serves; query results are partial while there are any",
             metrics.unanswered.clone(),
         );
         registry.register(
             "takeovers",
-            "Logs of other processes that this one has ended",
+            "Journals of other processes that this process has taken over and closed",
             metrics.takeovers.clone(),
         );
         registry.register(
             "fenced",
-            "Times that another process took this one's log",
+            "Times that another process took over this process's journal",
             metrics.fenced.clone(),
         );
         metrics

@@ -38,9 +38,9 @@ pub(super) enum Ended {
     Kafka(#[from] takt_kafka::Error),
     #[error(transparent)]
     Missed(#[from] Missed),
-    #[error("another process has taken it over")]
+    #[error("another process has taken over the partition")]
     Fenced,
-    #[error("its lane has failed")]
+    #[error("ingestion from the partition failed")]
     Failed,
 }
 

@@ -31,17 +31,17 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "tempo_ingest_group_partition_lag",
-            "Records of a partition that this process has yet to read",
+            "Records in a partition that this process has not read yet",
             metrics.records.clone(),
         );
         registry.register(
             "tempo_ingest_group_partition_lag_seconds",
-            "How long ago the last record came that it has read, while there are more or Kafka does not answer",
+            "Age of the last record read from a partition, while unread records remain or Kafka is not responding",
             metrics.seconds.clone(),
         );
         registry.register(
             "takt_kafka_lane_restarts",
-            "Times that a partition had to be read anew: it was fenced, or something has failed",
+            "Times that reading a partition was restarted after a takeover by another process or a failure",
             metrics.restarts.clone(),
         );
         metrics

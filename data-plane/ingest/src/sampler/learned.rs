@@ -19,7 +19,7 @@ pub(super) fn load(path: &Path) -> Learned {
     };
     read().unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
-            tracing::warn!(%error, path = %path.display(), "sampling policies learn anew what is usual");
+            tracing::warn!(%error, path = %path.display(), "cannot read the learned state of sampling policies; they will learn their baselines again");
         }
         Learned::new()
     })

@@ -59,7 +59,7 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_sampler_spans_received",
-            "Spans that came to be sampled since the start, those that waited then among them",
+            "Spans received by the sampler since startup, including those that were waiting at startup",
             metrics.received.clone(),
         );
         registry.register(
@@ -74,42 +74,42 @@ impl Metrics {
         );
         registry.register(
             "takt_sampler_spans_waiting",
-            "Spans that are neither kept nor dropped yet",
+            "Spans waiting for a sampling decision",
             metrics.waiting.clone(),
         );
         registry.register(
             "takt_sampler_policy_traces",
-            "Traces that a policy kept or dropped, or would have as a shadow; of several that keep a trace, the one that keeps most",
+            "Traces that a policy kept or dropped, or would have in shadow mode; a trace kept by several policies counts for the one with the highest sample rate",
             metrics.by_policy.clone(),
         );
         registry.register(
             "takt_sampler_dropped_records_gone",
-            "Parts of requests with dropped spans that cannot be brought back, as the journal had no room for them",
+            "Batches of dropped spans that cannot be restored because they could not be written to the journal",
             metrics.gone.clone(),
         );
         registry.register(
             "takt_sampler_traces_waiting",
-            "Traces that are not decided yet",
+            "Traces waiting for a sampling decision",
             metrics.traces_waiting.clone(),
         );
         registry.register(
             "takt_sampler_waiting_bytes",
-            "Memory of traces that are not decided yet; at its bound, those of the tenant who has most are decided early",
+            "Memory used by traces waiting for a sampling decision; at the limit, traces of the tenant using the most are decided early",
             metrics.waiting_bytes.clone(),
         );
         registry.register(
             "takt_sampler_decisions_remembered",
-            "Traces of which it is known what becomes of spans that come late",
+            "Sampling decisions remembered so that they can be applied to late spans",
             metrics.remembered.clone(),
         );
-        registry.register("takt_sampler_traces_reviving", "Dropped traces that a late span has revived, and whose earlier spans are still to be brought back", metrics.reviving.clone());
-        registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped in spite of a late span, as too many of their tenant's were being revived", metrics.not_revived.clone());
+        registry.register("takt_sampler_traces_reviving", "Dropped traces that are now kept because of a late span, and whose earlier spans are not restored yet", metrics.reviving.clone());
+        registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped despite a late span, because too many of the tenant's traces were already being restored", metrics.not_revived.clone());
         registry.register(
             "takt_sampler_traces_held",
-            "Traces that waited longer than others, as the roots of such traces have come late",
+            "Traces whose sampling decision was delayed because the root spans of similar traces arrived late",
             metrics.held.clone(),
         );
-        registry.register("takt_sampler_spans_unjudged", "Spans whose traces are kept because the conditions of their tenant's policies take too long", metrics.unjudged.clone());
+        registry.register("takt_sampler_spans_unjudged", "Spans kept without evaluating sampling policies, because the tenant's policy conditions are too slow", metrics.unjudged.clone());
         metrics
     }
 
@@ -150,7 +150,7 @@ impl Metrics {
             tenant: self.of(tenant).name.clone(),
         };
         if self.unjudged.get_or_create_owned(&label).inc_by(spans) == 0 {
-            tracing::warn!(%tenant, "the conditions of sampling policies take too long, and traces are kept unjudged: simplify their regular expressions");
+            tracing::warn!(%tenant, "sampling policy conditions are too slow, so traces are kept without evaluating them; simplify the regular expressions in the policies");
         }
     }
 

@@ -185,7 +185,7 @@ impl Chain {
         self.objects.metrics.failures.inc();
         if let Some((_, said)) = &mut self.state.lock().under_way {
             if said.is_none() {
-                tracing::warn!(log = %self.objects.dir, error, "an entry is not stored; it is tried until it is");
+                tracing::warn!(log = %self.objects.dir, error, "cannot write a journal entry to the bucket; retrying until it succeeds");
             }
             *said = Some(error);
         }
@@ -283,7 +283,7 @@ impl Chain {
                 Ok(found) => break found,
                 Err(_) if self.state.lock().shut.is_some() => return Err(gone()),
                 Err(error) => {
-                    tracing::debug!(%error, "an entry is not read; it is tried until it is")
+                    tracing::debug!(%error, "cannot read a journal entry from the bucket; retrying until it succeeds")
                 }
             }
             sleep(READ_AGAIN).await;
@@ -310,11 +310,11 @@ impl State {
             Some((since, said)) if since.elapsed() >= STALLED_AFTER => {
                 // What the store said names buckets and hosts, which are no business of clients.
                 let how = if said.is_some() {
-                    "refuses"
+                    "is rejecting writes"
                 } else {
-                    "does not answer"
+                    "is not responding"
                 };
-                Err(AppendError::Failed(format!("its bucket {how}")))
+                Err(AppendError::Failed(format!("the bucket {how}")))
             }
             Some(_) | None => Ok(()),
         }

@@ -22,7 +22,7 @@ pub struct Follower {
 
 /// Notes were deleted, or are damaged, that a follower has not read.
 #[derive(Debug, thiserror::Error)]
-#[error("some notes of its block builder cannot be read any more")]
+#[error("some checkpoints of the block builder are deleted or unreadable")]
 pub struct Missed;
 
 impl Follower {
@@ -68,7 +68,7 @@ impl Follower {
             Ok(Found::Absent) if !is_written => return Ok(None),
             Ok(Found::Absent | Found::Damaged) | Err(OpenError::Newer(_)) => return Err(Missed),
             Err(error) => {
-                tracing::debug!(%error, "notes are not read; it is tried again");
+                tracing::debug!(%error, "cannot read the block builder's checkpoints; retrying");
                 return Ok(None);
             }
         };

@@ -150,7 +150,7 @@ impl Objects {
             self.store.put(&copy, bytes.into()).await
         };
         let copy = copied.await.map(|_| copy.to_string()).ok();
-        tracing::error!(%entry, copy, "an entry of the journal is missing or damaged: its spans are lost, and others may be stored twice");
+        tracing::error!(%entry, copy, "a journal entry is missing or damaged: its spans are lost, and other spans may be stored twice");
     }
 
     pub(super) async fn delete(&self, numbers: impl Iterator<Item = u64>) -> Result<(), Error> {

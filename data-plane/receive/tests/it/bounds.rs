@@ -192,7 +192,7 @@ async fn a_token_with_many_connections_leaves_one_to_the_others() {
     assert_eq!(status, "HTTP/1.1 429");
     let told = read_all(one_too_many).await;
     assert!(told.contains("retry-after: 1\r\n"), "{told}");
-    assert!(told.contains("most of the connections"), "{told}");
+    assert!(told.contains("too many connections with these credentials"), "{told}");
     let (_other, status) = connect(2).await;
     assert_eq!(status, "HTTP/1.1 200");
 }

@@ -148,7 +148,7 @@ fn read<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, String> {
     match version(text)? {
         VERSION => serde_json::from_slice(text).map_err(|error| error.to_string()),
         other => Err(format!(
-            "it is of version {other}, and this build reads {VERSION}"
+            "the file has format version {other}, but this build reads version {VERSION}"
         )),
     }
 }

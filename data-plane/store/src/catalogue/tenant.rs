@@ -136,7 +136,7 @@ impl Entry {
 
     pub(super) fn listed(&self, why: Option<&str>) -> Listed {
         let lacks = why.map(|why| {
-            format!("blocks that others wrote lately may be missing, since they cannot be looked for: {why}")
+            format!("blocks recently written by other processes may be missing, because polling the object store failed: {why}")
         });
         Listed {
             blocks: self.blocks(),
@@ -436,7 +436,7 @@ impl Entry {
                 StoredMeta::Void => _ = state.voids.insert(block),
                 StoredMeta::Unreadable(reason) => {
                     if !before.unreadable.contains_key(&block) {
-                        tracing::warn!(%block, reason, "answers lack a block: its meta cannot be read");
+                        tracing::warn!(%block, reason, "cannot read a block's metadata; query results omit the block");
                     }
                     state.unreadable.insert(block, reason);
                 }

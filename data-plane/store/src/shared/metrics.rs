@@ -45,9 +45,9 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let (reads, writes) = (Family::default(), Family::default());
-        let help = "Reads of shared caches: hit, miss, invalid, failed or away";
+        let help = "Reads from shared caches by outcome: `hit`, `miss`, `invalid`, `failed` or `away` (cache unreachable)";
         registry.register("tempodb_cache_requests", help, reads.clone());
-        let help = "Writes to shared caches: stored, too_large, dropped or failed";
+        let help = "Writes to shared caches by outcome: `stored`, `too_large`, `dropped` or `failed`";
         registry.register("takt_cache_writes", help, writes.clone());
         Self { reads, writes }
     }

@@ -188,7 +188,7 @@ impl Trial<'_> {
 
     /// Waits longer than every lease, and until the log of a process is another's.
     async fn taken_over(&self, of: usize) -> anyhow::Result<()> {
-        let taken = format!("taking a log over log=takt-{of}.");
+        let taken = format!("taking over the journal of another process log=takt-{of}.");
         let takeovers = || -> usize {
             let others = self.servers.iter().enumerate().filter(|(at, _)| *at != of);
             others.map(|(_, it)| it.log().matches(&taken).count()).sum()

@@ -180,7 +180,7 @@ fn json_that_is_no_request_is_refused_with_the_place() {
         .assert_eq(&error(&span(r#""traceId":"xyz""#)));
     expect!["resourceSpans[0].scopeSpans[0].spans[0].kind is not a number or name of this enum at line 1 column 59"]
         .assert_eq(&error(&span(r#""kind":"server""#)));
-    expect!["resourceSpans[0].scopeSpans[0].spans[0].startTimeUnixNano is not an unsigned integer of 64 bits at line 1 column 66"]
+    expect!["resourceSpans[0].scopeSpans[0].spans[0].startTimeUnixNano is not an unsigned 64-bit integer at line 1 column 66"]
         .assert_eq(&error(&span(r#""startTimeUnixNano":-1"#)));
     expect!["EOF while parsing an object at line 1 column 1"].assert_eq(&error("{"));
     expect!["trailing characters at line 1 column 4"].assert_eq(&error("{} {}"));

@@ -85,7 +85,7 @@ impl Trial {
         Ok(Outcome {
             spans: ledger.spans(),
             blocks: log.matches("block stored").count(),
-            unfinished: log.matches("ended while it wrote a block").count(),
+            unfinished: log.matches("stopped while writing this block").count(),
         })
     }
 }
