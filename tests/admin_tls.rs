@@ -168,7 +168,7 @@ async fn other_commands_trust_an_authority_that_they_are_told_of() {
             assert!(!tried.status.success(), "there is no token: {tried:?}");
             String::from_utf8([tried.stdout, tried.stderr].concat()).unwrap()
         };
-        let comes_so_far = |said: &str| said.contains("who are you?");
+        let comes_so_far = |said: &str| said.contains("authentication required");
         assert!(!comes_so_far(&said(None)), "{words:?}");
         let answer = said(Some("ours.ca"));
         assert!(comes_so_far(&answer), "{words:?}: {answer}");

@@ -158,7 +158,7 @@ async fn a_tenant_on_the_move_is_asked_in_both_cells_and_a_dead_one_is_its_own_a
     let answer = moving.get("/api/search?q=%7B%7D&limit=9999").await;
     let answer = answer.expect("an answer");
     let lacks = answer.partial.clone().expect("it says that it is partial");
-    assert!(lacks.contains("cell `second` does not answer"), "{lacks}");
+    assert!(lacks.contains("cell `second` is unavailable"), "{lacks}");
     let left = answer.json().expect("what is here")["traces"]
         .as_array()
         .map_or(0, Vec::len);
