@@ -151,7 +151,7 @@ async fn traces_live_in_one_place_and_a_dead_process_is_missed_taken_over_and_bi
     c.kill().expect("it runs");
     std::fs::remove_dir_all(c.data("")).expect("its disk goes with it");
     let (found, partial) = count(&a, "").await.expect("an answer");
-    assert!(found < spans && partial.is_some_and(|it| it.contains("the log `c.")));
+    assert!(found < spans && partial.is_some_and(|it| it.contains("journal `c.")));
     finds(&a, "", spans).await;
     let billed = eventually(SOON, || async {
         let open = world.bucket.names().await;

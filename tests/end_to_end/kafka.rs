@@ -134,7 +134,7 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
     let (found, why) = count(&frontend, "").await.expect("an answer");
     assert!(
         found < spans
-            && why.is_some_and(|it| it.contains("no process answers for partition 0, partition 1"))
+            && why.is_some_and(|it| it.contains("no reachable process serves partition 0, partition 1"))
     );
     b.run().await.expect("it reads its partitions again");
     finds(&frontend, "", spans).await;
@@ -191,7 +191,7 @@ async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in
         }
     };
     assert!(
-        found < sent(requests) && why.contains("reading is behind for partition"),
+        found < sent(requests) && why.contains("the live store is lagging on partition"),
         "{why}"
     );
     let lag = "tempo_ingest_group_partition_lag{";

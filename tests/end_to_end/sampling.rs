@@ -255,7 +255,7 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     assert!(
         count["message"]
             .to_string()
-            .contains("with a confidence of 95 %"),
+            .contains("at 95 % confidence"),
         "{count}"
     );
     let counted = count["series"][0]["value"].as_f64();
@@ -450,7 +450,7 @@ async fn a_query_that_samplers_cannot_ask_is_refused_when_it_is_written() {
     let rule = ["--rule", "{traceql: {query: '{ } >> { }'}}"];
     let error = super::complaint(&server, &[&create[..], &rule].concat());
     assert!(
-        error.contains("policy `below`: a policy asks each span"),
+        error.contains("policy `below`: a sampling policy evaluates each span"),
         "{error}"
     );
 }

@@ -41,7 +41,7 @@ impl Client {
             .filter(|part| part.rejected_spans > 0)
         {
             Some(part) => Err(format!(
-                "{} spans are refused: {}",
+                "the server rejected {} spans: {}",
                 part.rejected_spans, part.error_message
             )),
             None => Ok(()),
@@ -76,7 +76,7 @@ impl Client {
                 share: told["share"].as_f64(),
             })),
             _ => Err(format!(
-                "it can be read, and is said to be {}",
+                "the trace is readable, but its sampling outcome is {} instead of kept or dropped",
                 told["outcome"]
             )),
         }
@@ -110,7 +110,7 @@ impl Client {
         {
             StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(()),
             status => Err(format!(
-                "tenant `{from}` asks for it and gets {status}; without `multitenancy.enabled` all tenants are one"
+                "tenant `{from}` requested another tenant's trace and got {status} instead of 403 or 404; check that `multitenancy.enabled` is set"
             )),
         }
     }
@@ -129,7 +129,7 @@ impl Client {
             .filter_map(|line| line.rsplit(' ').next()?.parse().ok())
             .reduce(u64::saturating_add);
         bytes.ok_or_else(|| {
-            "`/usage_metrics` has nothing of the tenant: give it `cost_attribution.dimensions`"
+            "`/usage_metrics` has no usage for the tenant; set the tenant's `cost_attribution.dimensions`"
                 .to_owned()
         })
     }

@@ -114,7 +114,7 @@ impl Canary {
         let grown = || async {
             match client.metered(tenant).await?.saturating_sub(before) {
                 grown if grown == sent => Ok(()),
-                grown => Err(format!("{grown} bytes are metered, of {sent}")),
+                grown => Err(format!("the server metered {grown} bytes, but the canary sent {sent}")),
             }
         };
         checks.until(Check::Metering, grown).await
@@ -158,8 +158,8 @@ impl Canary {
         };
         let search = || async {
             match (client.is_found(probe).await?, weight > 0.0) {
-                (false, true) => Err("it is not found".to_owned()),
-                (true, false) => Err("it is found, though it was dropped".to_owned()),
+                (false, true) => Err("search did not find the trace".to_owned()),
+                (true, false) => Err("search found the trace, although sampling dropped it".to_owned()),
                 _ => Ok(()),
             }
         };
@@ -169,7 +169,7 @@ impl Canary {
             let is_right = (counted - expected).abs() <= expected * 1e-4;
             is_right
                 .then_some(())
-                .ok_or_else(|| format!("{counted} spans are counted, and not {expected}"))
+                .ok_or_else(|| format!("the metrics query counted {counted} spans, expected {expected}"))
         };
         checks.until(Check::Metrics, count).await;
         checks.note(

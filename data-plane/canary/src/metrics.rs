@@ -31,12 +31,12 @@ impl Metrics {
         };
         registry.register(
             "takt_canary_failures",
-            "Checks that did not pass in time",
+            "Canary checks that did not pass before their timeout",
             metrics.failures.clone(),
         );
         registry.register(
             "takt_canary_freshness_seconds",
-            "How long after a trace was sent a check passed",
+            "Time from sending a canary trace until a check passed",
             metrics.freshness.clone(),
         );
         metrics

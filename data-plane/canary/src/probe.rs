@@ -127,7 +127,7 @@ fn text(key: &str, value: String) -> KeyValue {
 pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
     if sent.len() != found.len() {
         return Err(format!(
-            "{} spans come back, of {}",
+            "the trace was read back with {} spans, but {} were sent",
             found.len(),
             sent.len()
         ));
@@ -147,7 +147,7 @@ pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
                 .all(|attribute| found.attributes.contains(attribute))
     };
     match sent.iter().zip(found).find(is_changed) {
-        Some((sent, found)) => Err(format!("{sent:?} comes back as {found:?}")),
+        Some((sent, found)) => Err(format!("a span was sent as {sent:?} but read back as {found:?}")),
         None => Ok(()),
     }
 }
@@ -162,14 +162,14 @@ impl Told {
             share > 0.0
         };
         match (self.is_kept, is_within, shares) {
-            (true, false, _) => Err(format!("it is kept, and is not among a share of {share}")),
-            (false, true, _) => Err(format!("it is dropped, and is among a share of {share}")),
+            (true, false, _) => Err(format!("the trace was kept, but a sample rate of {share} should have dropped it")),
+            (false, true, _) => Err(format!("the trace was dropped, but a sample rate of {share} should have kept it")),
             (false, false, _) => Ok(0.0),
             (true, true, [told]) if three_digits(told.unwrap_or(1.0)) == three_digits(share) => {
                 Ok(1.0 / told.unwrap_or(1.0))
             }
             (true, true, _) => Err(format!(
-                "it is kept with a share of {share}, and its spans say {shares:?}"
+                "the trace was kept at a sample rate of {share}, but its spans record the rates {shares:?}"
             )),
         }
     }

@@ -34,9 +34,9 @@ impl fmt::Debug for Scope<'_> {
 /// Why an evaluation ended before its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Stopped {
-    #[error("the evaluation was stopped before its end")]
+    #[error("query evaluation was cancelled before it finished")]
     Cancelled,
-    #[error("the evaluation needs more memory than it may use")]
+    #[error("query evaluation exceeded its memory limit")]
     OverBudget,
 }
 

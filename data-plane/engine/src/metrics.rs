@@ -82,10 +82,10 @@ pub struct MetricsOptions {
 pub enum Refusal {
     #[error("metrics group by {0} values not yet supported")]
     GroupBy(usize),
-    #[error("the interval must end after its start and have at least one step and at most 2^24")]
+    #[error("the time range must end after it starts and contain between 1 and 2^24 steps")]
     Interval,
     #[error(
-        "`bound` is known of `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and not together with `sample`"
+        "the `bound` hint works only with `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and cannot be combined with the `sample` hint"
     )]
     Bound,
     #[error(transparent)]

@@ -194,7 +194,7 @@ impl Generator {
     /// Goes on from the last checkpoint.
     async fn recall(&mut self) {
         let checkpoint = self.last_checkpoint().await.unwrap_or_else(|error| {
-            tracing::error!(%error, "the last checkpoint of metrics cannot be read; counters begin at 0, with the spans that come from now on");
+            tracing::error!(%error, "cannot read the metrics generator's last checkpoint; counters restart at 0 and count only new spans");
             self.sources.iter_mut().for_each(|it| it.recent = it.shown);
             Checkpoint::default()
         });
@@ -310,7 +310,7 @@ impl Generator {
     fn note_refusal(&mut self, error: AppendError) -> Result<(), AppendError> {
         self.shared.parts.metrics.failed_checkpoints.inc();
         if self.refused.replace(Instant::now()).is_none() {
-            tracing::warn!(%error, "metrics from spans cannot be written down; no samples are sent meanwhile");
+            tracing::warn!(%error, "cannot write the metrics generator's checkpoint; no samples are sent until a write succeeds");
         }
         if error != AppendError::Full {
             return Err(error);
@@ -353,7 +353,7 @@ impl Generator {
                 .append_all(vec![Append::of(&TenantId::single(), now, packed.into())])
                 .await?;
             if let Err(error) = log.forget(at).await {
-                tracing::debug!(%error, "earlier checkpoints stay until the next");
+                tracing::debug!(%error, "cannot delete old metrics generator checkpoints; retrying after the next checkpoint");
             }
         }
         (self.offsets, self.was_used, self.refused) = (offsets, self.is_used, None);
@@ -363,7 +363,7 @@ impl Generator {
             && let Err(error) = queue.append_all(samples).await
         {
             self.shared.parts.metrics.unqueued.inc_by(count);
-            tracing::warn!(%error, "samples are not queued for remote write; the next ones have their counts");
+            tracing::warn!(%error, "cannot queue samples for remote write; the next samples will include their counts");
         }
         Ok(())
     }
@@ -410,7 +410,7 @@ impl Source {
             self.next = self.next.max(self.recent);
         } else if let Some(counted) = counted.filter(|it| *it < mark) {
             let records = mark.0 - counted.0;
-            tracing::warn!(records, "records are gone that no metrics were made from");
+            tracing::warn!(records, "journal records were deleted before the metrics generator read them; their spans are missing from the metrics");
         }
         self.release();
     }
@@ -427,7 +427,7 @@ impl Source {
         if std::mem::replace(&mut self.forgotten, before) < before
             && let Err(error) = self.log.forget(before).await
         {
-            tracing::debug!(%error, "the journal is not told what is counted, and keeps it");
+            tracing::debug!(%error, "cannot release journal records that the metrics generator has processed; the journal keeps them for now");
         }
     }
 }

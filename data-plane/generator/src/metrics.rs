@@ -14,47 +14,47 @@ use takt_model::TenantId;
 const OF_TENANTS: [(&str, &str); 11] = [
     (
         "tempo_metrics_generator_bytes_received",
-        "Bytes that were read of tenants who want metrics",
+        "Bytes read for tenants that have the metrics generator enabled",
     ),
     (
         "tempo_metrics_generator_registry_collections",
-        "Times that the series of a tenant were collected",
+        "Number of times a tenant's series were collected",
     ),
     (
         "tempo_metrics_generator_registry_series_added",
-        "Series that have begun",
+        "Series created by the metrics generator",
     ),
     (
         "tempo_metrics_generator_registry_series_removed",
-        "Series that have ended",
+        "Series removed by the metrics generator",
     ),
     (
         "tempo_metrics_generator_spans_received",
-        "Spans that were read of tenants who want metrics",
+        "Spans read for tenants that have the metrics generator enabled",
     ),
     (
         "takt_generator_repeated_requests",
-        "Requests that had come before, and were not counted again",
+        "Duplicate requests that the metrics generator skipped",
     ),
     (
         "tempo_metrics_generator_registry_series_limited",
-        "Updates that went to `metric_overflow`",
+        "Series updates redirected to the `metric_overflow` series because a limit was reached",
     ),
     (
         "tempo_metrics_generator_registry_label_values_limited",
-        "Updates of which a label had one value too many",
+        "Series updates in which a label exceeded its limit of distinct values",
     ),
     (
         "tempo_metrics_generator_registry_spans_sanitized",
-        "Spans whose name has parts that vary",
+        "Spans whose name was sanitized because it contains variable parts, such as ids",
     ),
     (
         "tempo_metrics_generator_metrics_generation_skipped_processor_pushes",
-        "Requests with spans that their sender did not want counted",
+        "Requests whose sender asked to skip metrics generation",
     ),
     (
         "tempo_metrics_generator_active_processors_update_failed",
-        "Times that the overrides of a tenant could not be read, so that no metrics are made",
+        "Number of times a tenant's overrides were invalid, which stops metrics generation for that tenant",
     ),
 ];
 
@@ -62,15 +62,15 @@ const OF_TENANTS: [(&str, &str); 11] = [
 const BARE: [(&str, &str); 3] = [
     (
         "tempo_metrics_generator_processor_service_graphs_edges",
-        "Calls that were counted",
+        "Calls between services (edges) counted for the service graph",
     ),
     (
         "tempo_metrics_generator_processor_service_graphs_expired_edges",
-        "Calls of which one half never came",
+        "Service graph edges that expired before the matching client or server span arrived",
     ),
     (
         "tempo_metrics_generator_processor_service_graphs_dropped_spans",
-        "Halves of calls that had no memory to wait in",
+        "Spans dropped from the service graph because there was no memory to store them until their matching span arrived",
     ),
 ];
 
@@ -151,40 +151,40 @@ impl Metrics {
         }
         registry.register(
             "tempo_metrics_generator_spans_discarded",
-            "Spans that were not counted",
+            "Spans that the metrics generator discarded without counting them",
             metrics.discarded.clone(),
         );
         registry.register(
             "tempo_metrics_generator_registry_active_series",
-            "Series that are made from spans",
+            "Active series generated from spans",
             metrics.series.clone(),
         );
         registry.register(
             "takt_generator_memory_bytes",
-            "What series and halves of calls may come to take, of `metrics_generator.max_memory`",
+            "Memory reserved for series and incomplete service graph edges, limited by `metrics_generator.max_memory`",
             metrics.bytes.clone(),
         );
         registry.register(
             "tempo_metrics_generator_registry_collections_failed",
-            "Times that counts could not be written down, so that no samples were sent",
+            "Collections that sent no samples because the checkpoint could not be written",
             metrics.failed_checkpoints.clone(),
         );
         registry.register(
             "takt_generator_unqueued_requests",
-            "Requests of remote write that the disk did not take",
+            "Remote write requests that could not be written to the queue on disk",
             metrics.unqueued.clone(),
         );
         registry.register(
             "takt_generator_queue_bytes",
-            "What the queue of remote write holds",
+            "Size of the remote write queue in bytes",
             metrics.queued_bytes.clone(),
         );
         registry.register(
             "takt_generator_waiting_requests",
-            "Requests of remote write that wait for an endpoint",
+            "Remote write requests waiting to be sent to an endpoint",
             metrics.waiting.clone(),
         );
-        registry.register("takt_generator_requests", "Requests of remote write: `delivered`, `retried`, `refused` for good, or `dropped` from a full queue", metrics.requests.clone());
+        registry.register("takt_generator_requests", "Remote write requests by outcome: `delivered`, `retried`, `refused` (rejected permanently) or `dropped` (the queue was full)", metrics.requests.clone());
         metrics
     }
 

@@ -176,7 +176,7 @@ impl Queue {
         let batch = match self.taken.log.read(self.next, BATCH_BYTES).await {
             Ok(batch) => batch,
             Err(error) => {
-                tracing::error!(%error, "samples that wait for remote write cannot be read, and are lost");
+                tracing::error!(%error, "cannot read samples from the remote write queue; these samples are lost");
                 self.next = end;
                 return;
             }
@@ -242,7 +242,7 @@ impl Queue {
     ) {
         let endpoint = self.senders[*number].endpoint.name.clone();
         if let Some(why) = why.filter(|_| self.warnings[*number].passes()) {
-            tracing::warn!(endpoint, %tenant, outcome, why, "samples are not delivered; `takt_generator_requests_total` counts all");
+            tracing::warn!(endpoint, %tenant, outcome, why, "remote write did not deliver samples; `takt_generator_requests_total` counts every failure");
         }
         let labels = metrics::Outcome { endpoint, outcome };
         self.metrics
@@ -309,7 +309,7 @@ impl Queue {
         match noted.and(self.taken.log.forget(first).await) {
             Ok(()) => self.noted = progress,
             Err(error) => {
-                tracing::debug!(%error, "it is not noted what is delivered; it is tried again")
+                tracing::debug!(%error, "cannot save the remote write progress; retrying")
             }
         }
     }

@@ -44,7 +44,7 @@ impl Scraped {
         // Their counters would seem to go back.
         states.retain(|state| state.lock().is_current);
         if has_any && states.is_empty() {
-            let text = "spans from before the last start are still being counted; try again";
+            let text = "the metrics generator is still processing spans from before the last restart; try again shortly";
             return Err(Reject::new(Code::Unavailable, "GENERATOR_BEHIND", text));
         }
         let pieces = states
@@ -75,7 +75,7 @@ impl Iterator for Scrape {
     fn next(&mut self) -> Option<Self::Item> {
         match &mut *self.0.lock() {
             Some(rest) => rest.next().map(Ok),
-            None => Some(Err(io::Error::other("later scrapes have taken its place"))),
+            None => Some(Err(io::Error::other("this scrape was aborted because newer scrapes replaced it"))),
         }
     }
 }

@@ -44,21 +44,21 @@ impl Metric {
     pub(crate) fn about(self) -> (&'static str, Type, &'static str) {
         use Type::{Counter, Gauge, Histogram};
         match self {
-            Self::Calls => ("traces_spanmetrics_calls_total", Counter, "Spans"),
+            Self::Calls => ("traces_spanmetrics_calls_total", Counter, "Number of spans"),
             Self::Latency => (
                 "traces_spanmetrics_latency",
                 Histogram,
-                "Seconds that spans take",
+                "Span duration in seconds",
             ),
             Self::Size => (
                 "traces_spanmetrics_size_total",
                 Counter,
-                "Bytes of spans, as OTLP",
+                "Total size of spans in bytes, encoded as OTLP",
             ),
             Self::TargetInfo => (
                 "traces_target_info",
                 Gauge,
-                "What a resource says of itself",
+                "Resource attributes of a service that sends spans, as labels",
             ),
             Self::Requests => (
                 "traces_service_graph_request_total",
@@ -73,24 +73,24 @@ impl Metric {
             Self::ServerSeconds => (
                 "traces_service_graph_request_server_seconds",
                 Histogram,
-                "How long calls take for the server",
+                "Duration of calls between services in seconds, measured at the server",
             ),
             Self::ClientSeconds => (
                 "traces_service_graph_request_client_seconds",
                 Histogram,
-                "How long calls take for the client",
+                "Duration of calls between services in seconds, measured at the client",
             ),
             Self::MessagingSeconds => (
                 "traces_service_graph_request_messaging_system_seconds",
                 Histogram,
-                "How long messages wait for their consumer",
+                "Time in seconds that messages wait between producer and consumer",
             ),
             Self::ConnectionInfo => (
                 "traces_service_graph_connection_info",
                 Gauge,
-                "One service has called another",
+                "Present for each pair of services where one has called the other",
             ),
-            Self::HostInfo => ("traces_host_info", Gauge, "A host has sent spans"),
+            Self::HostInfo => ("traces_host_info", Gauge, "Present for each host that has sent spans"),
         }
     }
 

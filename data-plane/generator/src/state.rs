@@ -251,5 +251,5 @@ impl Drop for Entry {
 
 fn unreadable(tenant: &TenantId, why: &str, metrics: &Metrics) {
     metrics.of(tenant).failed_updates.inc();
-    tracing::error!(%tenant, why, "no metrics are made from spans: an override under `metrics_generator` cannot be read");
+    tracing::error!(%tenant, why, "metrics generation is stopped for this tenant: an override under `metrics_generator` is invalid");
 }

@@ -162,7 +162,7 @@ fn written(form: Form, message: &impl Serialize) -> Result<Written, Failure> {
 }
 
 pub(crate) fn unwritable(error: impl std::fmt::Display) -> Failure {
-    Failure::Internal(format!("the answer cannot be written as JSON: {error}"))
+    Failure::Internal(format!("cannot encode the response as JSON: {error}"))
 }
 
 /// A trace as found: OTLP bytes (`TracesData`), how it was found, and what is missing from it.
@@ -195,7 +195,7 @@ pub(crate) fn no_trace(missing: &[String]) -> Response {
     let mut body = String::new();
     if !missing.is_empty() {
         let missing = missing.join("; ");
-        body = format!("the trace is not in what can be read, but not everything can: {missing}");
+        body = format!("trace not found, but some data could not be read, so the trace may exist: {missing}");
     }
     with_missing(text(StatusCode::NOT_FOUND, body), missing)
 }

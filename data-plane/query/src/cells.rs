@@ -55,7 +55,7 @@ pub(crate) struct Spans(pub(crate) Bytes);
 impl Read for Spans {
     fn read(body: Bytes, is_json: bool) -> Result<Self, String> {
         match is_json {
-            true => Err("it answers with JSON where protobuf is asked for".to_owned()),
+            true => Err("the response is JSON, but protobuf was requested".to_owned()),
             false => Ok(Self(body)),
         }
     }
@@ -143,7 +143,7 @@ impl Frontend {
         }
         let places = cells.reads(tenants)?;
         if !places.elsewhere.is_empty() && !self.sees_all(tenants) {
-            let text = "tokens that see a part of the spans can ask for tenants of this cell only";
+            let text = "a token that is restricted to some spans can only query tenants in this cell";
             return Err(Reject::new(Code::Denied, "SELECTORS_UNFIT", text).into());
         }
         Ok(places)
@@ -237,7 +237,7 @@ async fn ask<T: Read>(
     let (head, body) = answer.into_parts();
     let name = cell.name();
     let unavailable = |why: String| {
-        let text = format!("cell `{name}` does not answer: {why}");
+        let text = format!("the request to cell `{name}` failed: {why}");
         Failure::from(Reject::new(Code::Unavailable, "CELL_UNAVAILABLE", text))
     };
     // In memory twice while it is read.
@@ -247,7 +247,7 @@ async fn ask<T: Read>(
     let body = read.await.map_err(|why| match why {
         Unread::Held(failure) => failure,
         Unread::TooLarge | Unread::Slow | Unread::Broken => {
-            unavailable("its answer broke off".to_owned())
+            unavailable("its response was incomplete or timed out".to_owned())
         }
     })?;
     let said = |name: &str| {
@@ -282,6 +282,6 @@ fn refused(cell: &str, status: StatusCode, body: &[u8]) -> Failure {
         _ => Code::Unavailable,
     };
     let text = String::from_utf8_lossy(body);
-    let text = format!("cell `{cell}` answers with {status}: {}", text.trim());
+    let text = format!("cell `{cell}` responded with {status}: {}", text.trim());
     Reject::new(code, "CELL_REFUSED", text).into()
 }

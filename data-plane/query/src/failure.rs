@@ -30,14 +30,14 @@ pub enum Failure {
     QueueFull,
     /// The places that are left are kept for other callers of the tenant.
     #[error(
-        "{0} queries with these credentials are under way, and the places that are left (`query.max_outstanding_per_tenant`) are kept for others"
+        "{0} queries are already running with these credentials, and the remaining slots (`query.max_outstanding_per_tenant`) are reserved for other callers; retry when some have finished"
     )]
     QueueShare(usize),
-    #[error("the query needs more memory than is left: {0}")]
+    #[error("not enough free memory for the query: {0}")]
     Memory(#[from] Exhausted),
     /// The tenant, or one of its callers, has its share of the memory of all queries, and the rest is kept for others.
     #[error(
-        "the queries of {whose} hold {held} bytes of memory, of a share of {share}, and what is left is kept for others: ask again when some of them are done, or for a shorter time"
+        "the queries of {whose} use {held} bytes of memory, their fair share is {share} bytes, and the rest is reserved for others; retry when some have finished, or narrow the time range"
     )]
     OverShare {
         whose: Whose,
@@ -45,14 +45,14 @@ pub enum Failure {
         share: usize,
     },
     /// As the two before, for somebody who must not hear how much there is.
-    #[error("there is no memory left for this query now: ask again, or for a shorter time")]
+    #[error("not enough free memory for this query right now; retry later, or narrow the time range")]
     NoRoom,
     #[error(
-        "the query needs more than the {0} bytes of memory that one query may take: ask for a shorter time, fewer groups or fewer attributes"
+        "the query needs more than the {0} bytes of memory allowed per query; narrow the time range, or use fewer groups or attributes"
     )]
     QueryTooLarge(usize),
     #[error(
-        "the query reads more than {0} bytes, which is the tenant's limit (`read.max_bytes_per_query`): ask for a shorter time or for less"
+        "the query reads more than {0} bytes, which is the tenant's limit (`read.max_bytes_per_query`); narrow the time range or make the query more selective"
     )]
     ReadsTooMuch(u64),
     #[error("unable to process request in the configured timeout")]
@@ -70,7 +70,7 @@ pub enum Failure {
     /// A querier had no room.
     #[error("{0}")]
     Busy(String),
-    #[error("a querier (`query.queriers`) cannot be asked: {0}")]
+    #[error("the request to a querier (`query.queriers`) failed: {0}")]
     Querier(String),
     /// A defect of ours: stored spans that cannot be encoded, a worker that died.
     #[error("{0}")]

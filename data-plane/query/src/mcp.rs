@@ -81,8 +81,7 @@ impl ServerHandler for Server {
         ServerConfig::new(capabilities)
             .with_server_info(Implementation::new("tempo", "0.1.0"))
             .with_instructions(
-                "Distributed traces, asked for in TraceQL. Read `docs-traceql` before writing a query; \
-                 find out names and values with `get-attribute-names` and `get-attribute-values`.",
+                "Query distributed traces with TraceQL. Read `docs-traceql` before you write a query. Use `get-attribute-names` and `get-attribute-values` to discover attribute names and values.",
             )
     }
 
@@ -105,7 +104,7 @@ impl ServerHandler for Server {
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let Some(tool) = Tool::named(&request.name) else {
-            let message = format!("there is no tool `{}`", request.name);
+            let message = format!("unknown tool `{}`", request.name);
             return Err(ErrorData::invalid_params(message, None));
         };
         let metrics = self.state.frontend.metrics();
@@ -137,7 +136,7 @@ impl ServerHandler for Server {
             .iter()
             .find(|listed| listed.uri == request.uri)
         else {
-            let message = format!("there is no resource `{}`", request.uri);
+            let message = format!("unknown resource `{}`", request.uri);
             return Err(ErrorData::resource_not_found(message, None));
         };
         let contents = ResourceContents::text(listed.document.text(), listed.uri)
@@ -178,7 +177,7 @@ impl Server {
         let partial = response.headers().get(PARTIAL_HEADER).cloned();
         let text = match body::to_bytes(response.into_body(), usize::MAX).await {
             Ok(body) => String::from_utf8_lossy(&body).into_owned(),
-            Err(error) => return failed(format!("the answer broke off: {error}")),
+            Err(error) => return failed(format!("cannot read the full response: {error}")),
         };
         if status != StatusCode::OK {
             return failed(format!(
@@ -188,7 +187,7 @@ impl Server {
         }
         let mut result = result(tool, text, "json");
         if let Some(missing) = partial.as_ref().and_then(|value| value.to_str().ok()) {
-            let note = format!("This answer is not complete: {missing}");
+            let note = format!("This result is incomplete: {missing}");
             result.content.push(ContentBlock::text(note));
         }
         result

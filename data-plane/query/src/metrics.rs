@@ -82,52 +82,52 @@ impl Metrics {
         let tempo = registry.sub_registry_with_prefix("tempo");
         tempo.register_with_unit(
             "request_duration",
-            "Time to answer HTTP requests",
+            "Time taken to serve HTTP requests",
             Unit::Seconds,
             metrics.requests.clone(),
         );
         let frontend = tempo.sub_registry_with_prefix("query_frontend");
         frontend.register(
             "queries",
-            "Queries answered or cancelled",
+            "Queries completed or cancelled",
             metrics.queries.clone(),
         );
         frontend.register(
             "queries_within_slo",
-            "Queries that count as good: all but failures of the server",
+            "Queries that count as successful for the SLO: all except those that failed with a server error",
             metrics.queries_within_slo.clone(),
         );
         frontend.register(
             "bytes_inspected",
-            "Bytes of columns that queries read",
+            "Bytes of column data read by queries",
             metrics.bytes_inspected.clone(),
         );
         frontend.register(
             "queue_length",
-            "Queries under way",
+            "Queries in progress",
             metrics.queue_length.clone(),
         );
         frontend.register(
             "discarded_requests",
-            "Queries refused because too many were under way",
+            "Queries rejected because too many were already in progress",
             metrics.discarded.clone(),
         );
         frontend.register(
             "mcp_calls",
-            "Calls of tools over MCP",
+            "MCP tool calls",
             metrics.mcp_calls.clone(),
         );
         let own = registry.sub_registry_with_prefix("takt_query");
         own.register_with_unit(
             "memory",
-            "Memory queries hold",
+            "Memory in use by queries",
             Unit::Bytes,
             metrics.memory.clone(),
         );
-        own.register("behind", "Queries that went on before the live store had read everything acknowledged before them", metrics.behind.clone());
+        own.register("behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans", metrics.behind.clone());
         own.register(
             "traces_mended",
-            "Traces that sampling had kept in part, and whose other spans were brought back",
+            "Traces that sampling kept only in part and whose dropped spans were restored",
             metrics.mended.clone(),
         );
         metrics.register_jobs(own);
@@ -138,22 +138,22 @@ impl Metrics {
         for (name, help, counter) in [
             (
                 "job_cache_hits",
-                "Jobs answered from what was found before",
+                "Query jobs served from the job cache",
                 &self.job_cache_hits,
             ),
             (
                 "job_cache_misses",
-                "Jobs that had to be run, of those that can be kept",
+                "Cacheable query jobs that were not in the job cache and had to run",
                 &self.job_cache_misses,
             ),
             (
                 "job_retries",
-                "Jobs tried again after a failure",
+                "Query jobs retried after a failure",
                 &self.job_retries,
             ),
             (
                 "job_hedges",
-                "Jobs run a second time beside themselves because they took long",
+                "Slow query jobs for which a duplicate (hedged) job was started",
                 &self.job_hedges,
             ),
         ] {

@@ -108,7 +108,7 @@ impl Params {
             Invalid::parameter(
                 name,
                 format!(
-                    "`{text}` is neither Unix seconds, milliseconds or nanoseconds nor RFC 3339"
+                    "`{text}` is not a Unix timestamp (seconds, milliseconds or nanoseconds) or an RFC 3339 time"
                 ),
             )
         })?;
@@ -206,7 +206,7 @@ mod tests {
                 .moment("start")
                 .unwrap_err()
                 .to_string(),
-            "invalid start: `soon` is neither Unix seconds, milliseconds or nanoseconds nor RFC 3339"
+            "invalid start: `soon` is not a Unix timestamp (seconds, milliseconds or nanoseconds) or an RFC 3339 time"
         );
     }
 }

@@ -65,7 +65,7 @@ impl Search {
     ) -> Result<Self, Failure> {
         let Body::Search(pipeline) = &query.body else {
             return Err(Invalid::rule(
-                "this is a metrics query: ask /api/metrics/query_range or /api/metrics/query",
+                "this is a metrics query: send it to /api/metrics/query_range or /api/metrics/query",
             )
             .into());
         };
@@ -104,7 +104,7 @@ impl Metrics {
     ) -> Result<Self, Failure> {
         let Body::Metrics(expr) = &query.body else {
             return Err(Invalid::rule(
-                "invalid TraceQL query: not a metrics query: end it with `| rate()` or another metrics function, or ask /api/search",
+                "invalid TraceQL query: not a metrics query: end it with `| rate()` or another metrics function, or send it to /api/search",
             )
             .into());
         };

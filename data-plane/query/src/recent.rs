@@ -170,10 +170,10 @@ impl Frontend {
             };
             let which = match lag {
                 0 => "the newest spans".to_owned(),
-                lag => format!("spans of the last {lag} s"),
+                lag => format!("spans from the last {lag} s"),
             };
             running.lacks(match logs.iter().any(|log| log.duty().is_some()) {
-                true => format!("reading is behind for {what}, or Kafka does not answer, so {which} may be missing"),
+                true => format!("the live store is lagging on {what} or Kafka is unreachable, so {which} may be missing"),
                 false => format!("the live store is still reading {what}, so {which} may be missing"),
             });
         }
@@ -283,7 +283,7 @@ async fn account(
         running.lacks(unanswered(&account.missing));
     } else if account.is_unsure {
         running.lacks(
-            "the bucket does not say which logs there are, so recent spans may be missing"
+            "the list of journals in the bucket could not be confirmed, so recent spans may be missing"
                 .to_owned(),
         );
     }
@@ -299,7 +299,7 @@ async fn account(
 fn unanswered(logs: &[Name]) -> String {
     let logs = named(&logs.iter().collect::<Vec<_>>());
     format!(
-        "no process answers for {logs}, so recent spans are missing until another has taken over"
+        "no reachable process serves {logs}, so recent spans are missing until another process takes over"
     )
 }
 
@@ -314,8 +314,8 @@ fn named(logs: &[&Name]) -> String {
     let names: Vec<String> = logs.iter().take(NAMED).map(name).collect();
     let (what, names) = match logs {
         [first, ..] if first.duty().is_some() => ("", names.join(", ")),
-        [_] => ("the log ", names.join(", ")),
-        _ => ("the logs ", names.join(", ")),
+        [_] => ("journal ", names.join(", ")),
+        _ => ("journals ", names.join(", ")),
     };
     match logs.len().saturating_sub(NAMED) {
         0 => format!("{what}{names}"),

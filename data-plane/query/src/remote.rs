@@ -54,7 +54,7 @@ impl Querier {
             shown
         });
         let endpoint = Endpoint::from_shared(address.to_owned())
-            .map_err(|error| format!("`{address}` is no address of a querier: {error}"))?
+            .map_err(|error| format!("`{address}` is not a valid querier address: {error}"))?
             .connect_timeout(Duration::from_secs(5))
             .tcp_nodelay(true);
         Ok(Self {
@@ -100,7 +100,7 @@ impl Querier {
         let answer = client.run(request);
         let answer = tokio::time::timeout(self.timeout, answer)
             .await
-            .map_err(|_| Failure::Querier("it took too long to answer".to_owned()))?
+            .map_err(|_| Failure::Querier("it did not respond in time".to_owned()))?
             .map_err(failure)?;
         self.missed.store(0, Ordering::Relaxed);
         let answer = answer.into_inner();

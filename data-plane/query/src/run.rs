@@ -43,7 +43,7 @@ pub(crate) use dispatch::Dispatch;
 /// Found traces are there as they were found, as a message, and as its text, which is longer.
 const COPIES: usize = 5;
 
-const LOOKED_NEAR: &str = "traces were not looked for in all blocks yet, so parts that lie far apart may count as traces of their own";
+const LOOKED_NEAR: &str = "not all blocks have been checked for other parts of these traces yet, so parts of one trace that are far apart in time may be treated as separate traces";
 
 /// A query under way.
 #[derive(Debug)]

@@ -28,10 +28,10 @@ use crate::request::trace::TraceById;
 
 /// `with (dropped=true)` asks for what was dropped.
 const HINT: &str = "dropped";
-const SPLIT: &str = "it was judged in two parts, and one was dropped; that follows unless a policy has vetoed it, or dropped traces do not stay";
-const REVIVING: &str = "it was dropped, and kept for a late span; the earlier ones follow";
+const SPLIT: &str = "this trace was sampled in two parts and one part was dropped, which will be restored unless a drop policy matched it or dropped traces are not retained";
+const REVIVING: &str = "this trace was first dropped and then kept because of a late span, and its earlier spans are still being restored";
 const GONE: &str =
-    "its earlier spans were dropped, and dropped traces do not stay (`sampling.dropped_retention`)";
+    "the earlier spans of this trace were dropped and cannot be restored, because dropped traces are not retained (`sampling.dropped_retention`)";
 
 /// Where dropped traces are stored, and those that were refused.
 #[derive(Debug, Clone)]
@@ -67,11 +67,11 @@ impl Frontend {
     /// All of this is about whole traces, and about those of one tenant.
     pub(crate) fn one<'a>(&self, tenants: &'a [TenantId]) -> Result<&'a TenantId, Failure> {
         let [tenant] = tenants else {
-            return Err(Invalid::rule("ask for one tenant at a time").into());
+            return Err(Invalid::rule("this endpoint accepts only one tenant per request").into());
         };
         if !self.sees_all(tenants) {
             return Err(Invalid::rule(
-                "what sampling did is shown to those only who see all spans of the tenant",
+                "viewing sampling results requires access to all of the tenant's spans",
             )
             .into());
         }
@@ -82,7 +82,7 @@ impl Frontend {
     pub(crate) fn all_here(&self, tenants: &[TenantId]) -> Result<(), Failure> {
         match self.cells().reads(tenants)?.elsewhere.first() {
             Some((cell, _)) => Err(Invalid::rule(format!(
-                "the tenant has spans in cell `{}`, which samples by itself: ask there",
+                "the tenant has spans in cell `{}`, which does its own sampling; send the request to that cell",
                 cell.name()
             ))
             .into()),
@@ -114,7 +114,7 @@ impl Frontend {
             Ok(read) => read.spans?,
             Err(error) => {
                 return Some(format!(
-                    "whether spans of it were dropped is not known: {error}"
+                    "cannot determine whether sampling dropped spans of this trace: {error}"
                 ));
             }
         };

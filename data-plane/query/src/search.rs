@@ -23,7 +23,7 @@ use crate::run::{Run, Sum};
 use page::Page;
 
 /// Said of questions about whole traces.
-pub(crate) const EACH_ALONE: &str = "several cells were asked, and each looks at its own spans: what this query asks about other spans of the same trace is not seen across them";
+pub(crate) const EACH_ALONE: &str = "the query ran in several cells and each cell sees only its own spans, so conditions that involve several spans of a trace do not match across cells";
 
 /// A search under way.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl Frontend {
         let places = self.places(tenants, Route::Search)?;
         let is_several = places.cells() > 1;
         if request.page.is_some() && is_several {
-            let text = "an answer of several cells has no pages: ask for a shorter time, or for more traces";
+            let text = "pagination is not supported for a search across several cells; narrow the time range or raise `limit`";
             return Err(Invalid::parameter("page", text).into());
         }
         let window = request.window.range();
@@ -157,7 +157,7 @@ impl SearchRun {
         let mut next_page = None;
         if more {
             missing.push(format!(
-                "the limit of {} traces is reached, and there may be more",
+                "the limit of {} traces was reached, and there may be more",
                 self.limit
             ));
             next_page = hits.last().map(|last| Page {
@@ -175,7 +175,7 @@ impl SearchRun {
         for other in self.elsewhere.answers(&mut missing).await? {
             if join::traces(&mut message, other.message, (order, limit), self.copies) && !more {
                 missing.push(format!(
-                    "the limit of {limit} traces is reached, and there are more"
+                    "the limit of {limit} traces was reached, and there are more"
                 ));
             }
             self.warnings.extend(other.warnings);

@@ -31,11 +31,11 @@ pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// The one that asks for an end of the confidence interval.
 const BOUND: &str = "bound";
 const WEIGHED: &str =
-    "traces are sampled, so these are estimates: each span counts for as many as it stands for";
-const SALTED: &str = "a sampling policy has a `hash_salt`: what it keeps has no weight, so counts are too low by what it drops";
-const NO_CHANCE: &str = "no sampling policy keeps a share of all traces: those that none would keep are not counted, nor within any bound";
+    "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
+const SALTED: &str = "a sampling policy sets `hash_salt`, so the traces it keeps cannot be weighted and counts do not include the traces it drops";
+const NO_CHANCE: &str = "no sampling policy keeps a fraction of all traces, so traces that match no policy are missing from the counts and the confidence intervals";
 const GAPS: &str =
-    "where too few traces were kept to bound a quantile there is no value: take a longer step";
+    "steps with too few kept traces to compute a confidence interval for the quantile have no value: use a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
 
@@ -185,13 +185,13 @@ impl Frontend {
             (Some(_), true) => return Err(Invalid::rule(SALTED)),
             (Some(_), _) if !places.elsewhere.is_empty() => {
                 return Err(Invalid::rule(
-                    "other cells tell no `bound`: ask each by itself",
+                    "the `bound` hint is not supported for queries that involve other cells; query each cell separately",
                 ));
             }
             (Some(Static::String(name)), _) if Bound::named(name).is_some() => {
                 has_quantile(query).then_some(GAPS)
             }
-            (Some(_), _) => return Err(Invalid::rule(r#"`bound` is "lower" or "upper""#)),
+            (Some(_), _) => return Err(Invalid::rule(r#"the `bound` hint must be "lower" or "upper""#)),
         };
         let is_short = is_weighed && sets.any(|set| !set.give_all_a_chance(self.now()));
         let said = said.into_iter().chain(is_short.then_some(NO_CHANCE));
@@ -208,14 +208,14 @@ impl Frontend {
         if places.cells() < 2 || !places.copies {
             return Ok(places);
         }
-        let why = "one gets copies of what the other has, and they would count twice";
+        let why = "one cell receives copies of another cell's spans, which would be counted twice";
         let homes = self.cells().homes(tenants)?;
         if homes.cells() > 1 {
             let text =
-                format!("the tenants are in several cells, and {why}: ask for one at a time");
+                format!("the tenants are in several cells, and {why}; query one tenant at a time");
             return Err(Invalid::rule(text).into());
         }
-        missing.push(format!("`routing.read_also` was left out: {why}"));
+        missing.push(format!("the cells in `routing.read_also` were skipped: {why}"));
         Ok(homes)
     }
 
@@ -302,7 +302,7 @@ impl MetricsRun {
         let question = Arc::clone(self.run.question());
         let read = move |context: &QueryContext| {
             let Question::Metrics(metrics) = &*question else {
-                return Err(Failure::Internal("series are asked of a search".to_owned()));
+                return Err(Failure::Internal("internal error: time series were requested from a search query".to_owned()));
             };
             let (mut found, mut held) = (Found::nothing(&question), context.lease());
             let (mut bytes, mut is_cut) = (0, false);
@@ -327,7 +327,7 @@ impl MetricsRun {
         let context = self.run.context();
         let (found, is_cut, held) = self.frontend.workers().run(context, read).await?;
         if is_cut {
-            missing.push("of attributes with many values, another cell tells the most frequent ones only: others may be counted too low".to_owned());
+            missing.push("another cell returned only the most frequent values of attributes with many values, so counts of the other values may be too low".to_owned());
         }
         if let Sum::All(sum) = &mut self.run.sum {
             sum.add(found);
@@ -409,7 +409,7 @@ impl MetricsRun {
         let (start, step) = (self.request.aligned().start.0, self.request.step);
         let make = move |context: &QueryContext| {
             let Question::Metrics(metrics) = &*question else {
-                return Err(Failure::Internal("series are asked of a search".to_owned()));
+                return Err(Failure::Internal("internal error: time series were requested from a search query".to_owned()));
             };
             partials.iter_mut().for_each(Partial::settle);
             let mut series = with_scope(TimeRange::ALL, None, context, |scope| {
@@ -503,7 +503,7 @@ fn error_of_weights(partials: &[Partial]) -> Option<String> {
         .filter_map(|partial| partial.sampling.error_of_weights());
     let percent = 100.0 * errors.reduce(f64::max)?;
     Some(format!(
-        r#"the estimated number of matching spans is within {percent:.1} % with a confidence of 95 %; counts and quantiles are bounded step by step `with (bound="lower")` and "upper""#
+        r#"the estimated number of matching spans is within {percent:.1} % at 95 % confidence; for the confidence interval of counts and quantiles at each step, add `with (bound="lower")` or `with (bound="upper")`"#
     ))
 }
 
@@ -514,11 +514,11 @@ fn lacks(partial: &Partial) -> Vec<String> {
         lacks.push(match partial.bounds.groups_per_head {
             // One of them has the totals.
             Some(most) => format!(
-                "an attribute has more values than the {} that are compared, so its most frequent ones may be left out: compare fewer spans",
+                "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
                 most - 1
             ),
             None => format!(
-                "there are more groups than the {} that are counted, and some are left out: group by something with fewer values",
+                "the query exceeds the limit of {} groups, so some groups are missing: group by an attribute with fewer values",
                 partial.bounds.groups
             ),
         });
@@ -526,16 +526,16 @@ fn lacks(partial: &Partial) -> Vec<String> {
     let sampling = partial.sampling;
     if sampling.skipped > 0 {
         let error = sampling.relative_error().map_or_else(
-            || "how far off it may be is unknown".to_owned(),
+            || "the margin of error is unknown".to_owned(),
             |error| {
                 format!(
-                    "counts are within {:.2} % with a confidence of 95 %",
+                    "counts are within {:.2} % at 95 % confidence",
                     error * 100.0
                 )
             },
         );
         lacks.push(format!(
-            "the query asks for a sample: {} of {} spans were looked at, and {error}",
+            "the query requested sampling: {} of {} spans were read, and {error}",
             sampling.sampled,
             sampling.sampled + sampling.skipped
         ));

@@ -98,7 +98,7 @@ impl Frontend {
                     };
                     sources.blocks.retain(|meta| !at_hand.contains(&meta.block));
                 }
-                Err(error) => running.lacks(format!("no stored span is in this answer: {error}")),
+                Err(error) => running.lacks(format!("spans in object storage are missing from this result: {error}")),
             }
             match self.seen() {
                 Some(seen) => {

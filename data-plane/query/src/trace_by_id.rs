@@ -29,7 +29,7 @@ use crate::work::{Lease, QueryContext, in_order};
 pub use views::DiffRefusal;
 
 pub(crate) const HELD_BACK: &str =
-    "sampling has decided about this trace, and its earlier spans follow once they are due";
+    "sampling has decided about this trace, but its earlier spans are still buffered and will appear later";
 
 /// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
 #[derive(Debug, Clone, Default)]
@@ -127,12 +127,12 @@ impl Frontend {
             });
         }
         if !is_complete {
-            missing.push("blocks outside the time asked for were not looked at, and may hold more of the trace".to_owned());
+            missing.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
         }
         // It is by the spans that must not be seen, too.
         let is_oversized = sees_all && sources.trace.is_oversized;
         if is_oversized {
-            missing.push(format!("the trace has reached its limit of {limit} bytes, and spans that came later may have been refused"));
+            missing.push(format!("the trace has reached its size limit of {limit} bytes, so later spans may have been rejected"));
         }
         if sees_all && sources.trace.is_held_back {
             missing.push(HELD_BACK.to_owned());
@@ -238,7 +238,7 @@ impl Frontend {
                 };
                 let decoded = Decoder::default().append(&mut columns, &spans, &all);
                 decoded.map_err(|error| {
-                    Failure::Unreadable(format!("another cell's spans do not decode: {error}"))
+                    Failure::Unreadable(format!("cannot decode the spans from another cell: {error}"))
                 })?;
                 live_fragment(&columns, id, context)
             };
@@ -411,7 +411,7 @@ fn assemble(
     let kinds = seen.iter().map(|(id, kind, ..)| (*id, *kind)).collect();
     if shared_spans::occur(&kinds) {
         proto = shared_spans::tell_apart(&proto)
-            .map_err(|error| Failure::Internal(format!("stored spans do not decode: {error}")))?;
+            .map_err(|error| Failure::Internal(format!("cannot decode stored spans: {error}")))?;
     }
     Ok((proto, cut_at))
 }

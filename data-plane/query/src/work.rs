@@ -72,7 +72,7 @@ impl Workers {
             }
         });
         done.await
-            .map_err(|error| Failure::Internal(format!("a worker died: {error}")))?
+            .map_err(|error| Failure::Internal(format!("a query worker stopped unexpectedly: {error}")))?
     }
 }
 

@@ -167,7 +167,7 @@ struct Courier<T> {
 /// Why one request came to nothing.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("no answer")]
+    #[error("no response from the endpoint")]
     Silence(#[source] reqwest::Error),
     #[error("{status}: {body}")]
     Status {
@@ -220,7 +220,7 @@ impl<T: Send + Sync + 'static> Courier<T> {
                     queue = self.route.name,
                     %tenant,
                     count,
-                    "not delivered"
+                    "cannot deliver alerts or recorded samples; dropping them"
                 );
                 return;
             };

@@ -83,7 +83,7 @@ impl<E: Evaluator> Desk<E> {
             let outcome = outcome.await;
             self.parts.metrics.evaluated(outcome.is_ok());
             if let Err(failure) = &outcome {
-                tracing::warn!(%tenant, group = spec.name, rule = rule.name(), %failure, "a rule was not evaluated");
+                tracing::warn!(%tenant, group = spec.name, rule = rule.name(), %failure, "rule evaluation failed");
             }
             group.standing(index).health = Health {
                 evaluated_at: Some(at),

@@ -33,6 +33,6 @@ pub enum EvaluationError {
     #[error(transparent)]
     Failed(Box<dyn Error + Send + Sync>),
     /// Nothing is concluded from a part: what is missing could be what matters.
-    #[error("the answer is partial: {0}")]
+    #[error("the query result is partial: {0}")]
     Partial(String),
 }

@@ -48,20 +48,20 @@ pub struct Health {
 pub enum Failure {
     #[error(transparent)]
     Evaluation(#[from] EvaluationError),
-    #[error("no answer within {0:?}")]
+    #[error("the query did not finish within {0:?}")]
     TimedOut(Duration),
     #[error(
-        "the window of the query is longer than `read.max_metrics_duration` allows, {}",
+        "the query's time range is longer than `read.max_metrics_duration` allows ({})",
         format_duration(*.0)
     )]
     WindowTooLong(Duration),
-    #[error("{found} series, and the limit of the group is {limit}")]
+    #[error("the rule returned {found} series, but the group's limit is {limit}")]
     TooManySeries { found: usize, limit: usize },
-    #[error("two series have the labels {0}")]
+    #[error("the rule returned two series with the same labels: {0}")]
     SameLabels(Labels),
-    #[error("there is nowhere to write to: `ruler.remote_write_url` is not set")]
+    #[error("cannot write the recording rule's samples: `ruler.remote_write_url` is not set")]
     NowhereToWrite,
-    #[error("the queue of `{0}` is full")]
+    #[error("the delivery queue for `{0}` is full")]
     QueueFull(&'static str),
 }
 

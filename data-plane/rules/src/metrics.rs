@@ -51,43 +51,43 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_rules_groups",
-            "Rule groups that are evaluated",
+            "Rule groups being evaluated",
             metrics.groups.clone(),
         );
         registry.register(
             "takt_rules_evaluations",
-            "Evaluations of single rules, by how they ended",
+            "Rule evaluations by outcome",
             metrics.evaluations.clone(),
         );
         registry.register(
             "takt_rules_group_duration_seconds",
-            "How long it took to evaluate a group",
+            "Time taken to evaluate a rule group",
             metrics.group_seconds.clone(),
         );
         registry.register(
             "takt_rules_iterations_missed",
-            "Moments at which a group should have been evaluated and the one before was not done",
+            "Scheduled rule group evaluations that were skipped because the previous one was still running",
             metrics.missed.clone(),
         );
         let queues = &metrics.queues;
         registry.register(
             "takt_rules_queue_length",
-            "Notices or points that wait to be delivered",
+            "Alert notifications or recorded samples waiting to be delivered",
             queues.waiting.clone(),
         );
         registry.register(
             "takt_rules_delivered",
-            "Notices or points that were taken by their endpoint",
+            "Alert notifications or recorded samples accepted by their endpoint",
             queues.delivered.clone(),
         );
         registry.register(
             "takt_rules_lost",
-            "Notices or points that were given up: refused, tried for too long, or no room in the queue",
+            "Alert notifications or recorded samples dropped because they were rejected, retries timed out or the queue was full",
             queues.lost.clone(),
         );
         registry.register(
             "takt_rules_delivery_retries",
-            "Requests to an endpoint that failed and were sent again",
+            "Delivery requests that failed and were retried",
             queues.retries.clone(),
         );
         metrics

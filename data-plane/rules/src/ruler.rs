@@ -263,7 +263,7 @@ impl<E: Evaluator> Ruler<E> {
         self.lent -= 1;
         let now = self.desk.now();
         let group = group.or_else(|| {
-            tracing::error!(tenant = %key.0, group = key.1, "an evaluation panicked; the group stays as it was");
+            tracing::error!(tenant = %key.0, group = key.1, "a rule group evaluation panicked; the group keeps its previous state");
             self.board.0.read().get(key).map(|shown| shown.group.clone())
         });
         if let Some(slot) = self.slots.get_mut(key) {

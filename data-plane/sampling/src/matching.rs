@@ -95,7 +95,7 @@ impl Compare {
 
 impl Operand {
     fn read(text: &String, as_a: MatchDatatype) -> Result<Self, String> {
-        let wrong = || format!("`{text}` cannot be compared");
+        let wrong = || format!("`{text}` is not a valid value for the data type of the comparison");
         Ok(match as_a {
             MatchDatatype::Unspecified | MatchDatatype::String => Self::Text(text.clone()),
             MatchDatatype::Integer => Self::Integer(text.parse().map_err(|_| wrong())?),

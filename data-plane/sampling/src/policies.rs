@@ -17,7 +17,7 @@ use crate::traffic::{Slot, Traffic};
 
 /// A policy that is not carried out, so that the whole set is not: nothing is dropped because of a set that is known in part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("policy `{policy}` is not carried out: {why}")]
+#[error("policy `{policy}` cannot be applied: {why}")]
 pub struct Hindered {
     pub policy: String,
     pub why: String,
@@ -112,7 +112,7 @@ impl Policies {
             .filter(|(_, spec)| spec.stage() != PolicyStage::Head)
         {
             let rule = match carried_out::missing(spec) {
-                Some(missing) => Err(format!("{missing} is not built yet")),
+                Some(missing) => Err(format!("{missing} is not supported yet")),
                 None => reader.policy(id, spec),
             };
             let name = spec.name.clone();

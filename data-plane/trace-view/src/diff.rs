@@ -31,7 +31,7 @@ pub enum Refusal {
     /// Every reported span carries its path from the root, so depth costs memory squared.
     #[error("the spans of the traces are nested too deeply to be compared")]
     TooDeep,
-    #[error("the comparison cannot be written as JSON: {0}")]
+    #[error("cannot encode the trace comparison as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
 

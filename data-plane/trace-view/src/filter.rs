@@ -135,7 +135,7 @@ fn one_filter(query: Query) -> Result<Filter, Unfit> {
         return Err(Unfit::NotOneFilter("a metrics query"));
     };
     if query.order.is_some() {
-        return Err(Unfit::NotOneFilter("an order of traces"));
+        return Err(Unfit::NotOneFilter("a query with `order by`"));
     }
     match (stages.pop(), stages.is_empty()) {
         (Some(Stage::Spansets(Spansets::Filter(filter))), true) => Ok(filter),

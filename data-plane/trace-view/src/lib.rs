@@ -18,7 +18,7 @@ use pruning::{Pruned, Pruning};
 /// Why a trace cannot be looked at.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("stored spans do not decode: {0}")]
+    #[error("cannot decode stored spans: {0}")]
     Encoding(String),
     #[error(transparent)]
     Stopped(#[from] Stopped),
@@ -60,12 +60,12 @@ impl View {
             match pruning.apply(&mut trace) {
                 Pruned::Nothing => {}
                 Pruned::Before => missing.push(
-                    "the trace was pruned before it was stored: some of its spans are summaries, and what they stand for is not kept".to_owned(),
+                    "the trace was pruned before it was stored: some of its spans are summaries, and the original spans are not available".to_owned(),
                 ),
                 Pruned::Now => {
                     proto = trace.encode_to_vec();
                     missing.push(
-                        "like spans were pruned into summaries for this answer: ask with `span_pruning=false` for all of them".to_owned(),
+                        "similar spans were replaced by summary spans in this response: set `span_pruning=false` to get all spans".to_owned(),
                     );
                 }
             }

@@ -147,7 +147,7 @@ impl Parser<'_> {
             Token::Attribute => Expr::Field(attribute::field(lexeme.text)),
             Token::Quoted | Token::Raw => {
                 let text = string(lexeme.text).ok_or_else(|| {
-                    self.unexpected_instead_of("a string with escapes that Go knows")
+                    self.unexpected_instead_of("a string with valid Go escape sequences")
                 })?;
                 Expr::Static(Static::String(text))
             }

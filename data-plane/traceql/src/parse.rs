@@ -24,7 +24,7 @@ pub fn parse_search(query: &str) -> Result<Pipeline, ParseError> {
     match parse(query)?.body {
         Body::Search(pipeline) => Ok(pipeline),
         Body::Metrics(_) => Err(ParseError::Unsupported(
-            "metrics queries where traces are selected are".to_owned(),
+            "metrics queries in place of a trace search are".to_owned(),
         )),
     }
 }
@@ -37,18 +37,18 @@ pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
     let Query { body, order, hints } = parse(query)?;
     let more = |what: &str| Err(ParseError::Unsupported(what.to_owned()));
     let mut stages = match body {
-        Body::Metrics(_) => return more("metrics queries where a filter is asked for are"),
+        Body::Metrics(_) => return more("metrics queries in place of a span filter are"),
         Body::Search(Pipeline { stages }) => stages,
     };
     if order.is_some() || !hints.is_empty() {
-        return more("hints and orders where a filter is asked for are");
+        return more("hints and `order by` in a span filter are");
     }
     match (stages.pop(), stages.is_empty()) {
         (Some(Stage::Spansets(Spansets::Filter(filter))), true) => Ok(filter),
         (Some(Stage::Spansets(_)), true) => {
-            more("operators between spansets where a filter is asked for are")
+            more("spanset operators in a span filter are")
         }
-        _ => more("pipelines where a filter is asked for are"),
+        _ => more("pipelines in a span filter are"),
     }
 }
 
@@ -83,7 +83,7 @@ impl Parser<'_> {
             Part::Pipeline(pipeline) => Body::Search(pipeline),
             Part::Metrics(expr) => Body::Metrics(expr),
             Part::Number(_) | Part::Scalar(_) | Part::ScalarPipeline => {
-                return Err(self.unexpected_instead_of("a comparison, which makes it a filter"));
+                return Err(self.unexpected_instead_of("a comparison, to turn the expression into a filter"));
             }
         };
         let mut query = Query {

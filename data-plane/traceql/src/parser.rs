@@ -138,7 +138,7 @@ impl<'a> Parser<'a> {
 
     pub(crate) fn too_much(&self) -> ParseError {
         let problem = Problem::TooMuch(
-            "the expression is too deep or too long: it may have 1000 operators and 100 parentheses within each other; for many values write =~ `one|two|three`",
+            "the expression is too deep or too long: the limits are 1000 operators and 100 levels of parentheses; to match many values, write =~ `one|two|three`",
         );
         self.problem(self.peek(), problem)
     }
@@ -147,7 +147,7 @@ impl<'a> Parser<'a> {
     pub(crate) fn pattern(&mut self, at: Lexeme<'_>, text: &str) -> Result<Pattern, ParseError> {
         if self.pattern_bytes > MAX_PATTERN_BYTES {
             let problem =
-                Problem::TooMuch("these are too many regular expressions, or too large ones");
+                Problem::TooMuch("the query has too many regular expressions, or they are too large");
             return Err(self.problem(at, problem));
         }
         let (pattern, bytes) = Pattern::compile(text);

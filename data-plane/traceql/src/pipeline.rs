@@ -44,7 +44,7 @@ impl Parser<'_> {
     /// Stages with `|` between them.
     pub(crate) fn pipeline(&mut self) -> Result<Part, ParseError> {
         if self.at_word("coalesce") {
-            return Err(self.unexpected_instead_of("something to coalesce"));
+            return Err(self.unexpected_instead_of("a spanset before `coalesce()`"));
         }
         let mut stages = match self.parts()? {
             Part::Spansets(spansets) => vec![Stage::Spansets(spansets)],
@@ -73,7 +73,7 @@ impl Parser<'_> {
                 Part::Scalar(_) => return Ok(Part::ScalarPipeline),
                 Part::Number(_) => return Err(self.unexpected_instead_of("a comparison")),
                 Part::ScalarPipeline | Part::Pipeline(_) | Part::Metrics(_) => {
-                    return Err(self.unexpected_at(start, Expected::Any("a stage")));
+                    return Err(self.unexpected_at(start, Expected::Any("a pipeline stage")));
                 }
             }
         }
@@ -191,7 +191,7 @@ impl Parser<'_> {
                 left: Box::new(left),
                 right: Box::new(right),
             })),
-            _ => Err(self.unexpected_at(start, Expected::Any("spans, as `{ … }` gives them"))),
+            _ => Err(self.unexpected_at(start, Expected::Any("a spanset, such as `{ … }`"))),
         }
     }
 
@@ -220,7 +220,7 @@ impl Parser<'_> {
 }
 
 const PART: &str =
-    "spans (`{ … }`), an aggregate, `(`, or after a `|` a stage or a metrics function";
+    "a spanset (`{ … }`), an aggregate, `(`, or, after `|`, a pipeline stage or a metrics function";
 
 fn starts_spansets(token: Token) -> bool {
     matches!(token, Token::OpenBrace | Token::OpenParen | Token::Not)

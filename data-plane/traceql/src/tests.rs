@@ -193,7 +193,7 @@ fn regular_expressions_have_a_common_budget() {
     for (count, pattern) in [(70, r"\pL"), (200, "a")] {
         let said = say(&many(count, pattern, " || "));
         assert!(
-            said.ends_with("too many regular expressions, or too large ones"),
+            said.ends_with("too many regular expressions, or they are too large"),
             "{said}"
         );
     }

@@ -129,9 +129,9 @@ pub(crate) fn lex(query: &str) -> Result<Vec<Lexeme<'_>>, ParseError> {
             Err(()) => {
                 let first: String = text.chars().take(1).collect();
                 let expected = Expected::Any(match first.as_str() {
-                    "'" => "text in double quotes or backquotes",
-                    "\"" | "`" => "text with a quote at its end",
-                    _ => "a token of the language",
+                    "'" => "a string in double quotes or backquotes",
+                    "\"" | "`" => "a string with a closing quote",
+                    _ => "a valid TraceQL token",
                 });
                 let problem = Problem::Unexpected {
                     token: first,

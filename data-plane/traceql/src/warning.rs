@@ -29,7 +29,7 @@ impl Warnings {
     pub(crate) fn judge(&mut self, logic: &Logic, tree: &impl Display) {
         if logic.and && logic.or && self.0.len() < MOST {
             self.0.push(format!(
-                "`&&` and `||` bind equally, from left to right; this was read as: {tree}"
+                "`&&` and `||` have the same precedence and group from left to right; the query was parsed as: {tree}"
             ));
         }
     }

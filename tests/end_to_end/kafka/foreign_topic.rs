@@ -236,7 +236,7 @@ async fn an_hour_of_lag_is_told_from_the_first_answer_on_and_nothing_is_too_old(
     let behind = eventually(SOON, || async {
         let (found, why) = count(&door, "").await?;
         let why = why.unwrap_or_else(|| panic!("{found} spans are taken for all"));
-        ensure!(found > 0 && why.contains("spans of the last 36"), "{why}");
+        ensure!(found > 0 && why.contains("spans from the last 36"), "{why}");
         Ok(())
     });
     behind.await.expect("it says by how many seconds");

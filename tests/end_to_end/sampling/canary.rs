@@ -42,7 +42,7 @@ async fn it_passes_with_and_without_sampling() {
     assert!(
         canary(&server, &["--metered"])
             .1
-            .contains("give it `cost_attribution.dimensions`")
+            .contains("set the tenant's `cost_attribution.dimensions`")
     );
     let by_service = r#"cost_attribution.dimensions={"resource.service.name": "service"}"#;
     ctl(

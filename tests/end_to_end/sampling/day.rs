@@ -113,7 +113,7 @@ async fn no_policies_are_tried_on_a_time_whose_dropped_traces_are_gone() {
         answer.expect("an answer").text().await.expect("a body")
     };
     // It is one of two, and then one beside a hundred.
-    assert!(ask(100).await.contains("ask for a time within"));
+    assert!(ask(100).await.contains("choose a time range within"));
     assert!(ask(86_400).await.contains(r#""seen":{"traces":100,"#));
     let longer = "sampling.dropped_retention=87600h";
     ctl(

@@ -97,5 +97,5 @@ async fn the_index_tells_what_became_of_each_trace_and_reads_no_block() {
         .get("/api/sampling/decisions?ids=1&ids=2,nope")
         .await;
     let wrong = wrong.expect("an answer").text();
-    assert!(wrong.contains("`nope` is no trace id"), "{wrong}");
+    assert!(wrong.contains("`nope` is not a valid trace id"), "{wrong}");
 }

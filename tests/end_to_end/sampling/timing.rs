@@ -89,12 +89,12 @@ async fn an_error_does_not_wait_and_what_came_before_it_follows_once() {
     send_span(&server, 2, true).await;
     let told = becomes(&server, "kept", 1).await;
     assert_eq!(told["trace"]["missingParents"], 1);
-    assert!(told["missing"].to_string().contains("earlier spans follow"));
+    assert!(told["missing"].to_string().contains("earlier spans are still buffered"));
     let trace = get(&server, &format!("/api/v2/traces/{TRACE}")).await;
     assert!(
         trace["message"]
             .to_string()
-            .contains("earlier spans follow"),
+            .contains("earlier spans are still buffered"),
         "{trace}"
     );
 
@@ -201,7 +201,7 @@ async fn asking_for_a_trace_that_is_being_revived_changes_nothing_of_its_weight(
     assert!(
         count["message"]
             .to_string()
-            .contains("no sampling policy keeps a share of all"),
+            .contains("no sampling policy keeps a fraction of all"),
         "{count}"
     );
 }
@@ -231,14 +231,14 @@ async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
     );
     assert!(refused.contains("QUERY_INVALID"), "{refused}");
     send_span(&server, 2, false).await;
-    let told = lacks("judged in two parts").await;
+    let told = lacks("sampled in two parts").await;
     assert!(
         told["outcome"] == "kept" && told["policy"].is_null(),
         "{told}"
     );
     send_span(&server, 3, true).await;
-    lacks("earlier spans were dropped").await;
-    let gone = "earlier spans were dropped";
+    lacks("earlier spans of this trace were dropped").await;
+    let gone = "earlier spans of this trace were dropped";
     assert_eq!(says(&server, TRACE, gone).await, [true; 3]);
 
     for name in ["errors", "half"] {

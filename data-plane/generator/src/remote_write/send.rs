@@ -69,7 +69,7 @@ impl Sender {
         let _turn = self.turns.acquire().await;
         let body = self.body(offset).await;
         let body = body.map_err(|error| {
-            Failure::ForGood(format!("it cannot be read from the queue: {error}"))
+            Failure::ForGood(format!("cannot read the request from the remote write queue: {error}"))
         })?;
         let request = self
             .client
@@ -142,7 +142,7 @@ impl Sender {
         let status = answer.status();
         if status.is_success() {
             return match self.endpoint.version == Version::Two && !answer.headers().contains_key(WRITTEN) {
-                true => Err(Failure::ForNow("the receiver does not know remote write 2.0; set `protobuf_message: prometheus.WriteRequest`".to_owned(), Duration::ZERO)),
+                true => Err(Failure::ForNow("the receiver does not support remote write 2.0; set `protobuf_message: prometheus.WriteRequest`".to_owned(), Duration::ZERO)),
                 false => Ok(()),
             };
         }

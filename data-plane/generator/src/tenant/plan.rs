@@ -191,7 +191,7 @@ impl<'a> Section<'a> {
     fn number<T: FromStr>(self, name: &str) -> Result<T, String> {
         self.text(name)
             .parse()
-            .map_err(|_| format!("`{name}` is no number"))
+            .map_err(|_| format!("`{name}` is not a number"))
     }
 
     fn duration(self, name: &str) -> Option<Duration> {

@@ -99,7 +99,7 @@ impl FromRequest<ApiState> for Query {
         if is_empty && !headers.contains_key(TRANSFER_ENCODING) {
             return Ok(query);
         }
-        let words = "a query is posted as a form, with the content type `application/x-www-form-urlencoded`\n";
+        let words = "a POST query must be a form with the content type `application/x-www-form-urlencoded`\n";
         Err(answer::text(StatusCode::UNSUPPORTED_MEDIA_TYPE, words))
     }
 }
@@ -109,14 +109,14 @@ async fn posted(form: Body, held: &mut Lease) -> Result<String, Failure> {
     let read = read_body(form, MAX_FORM_BYTES, FORM_WITHIN, |bytes| held.hold(bytes)).await;
     let form = read.map_err(|why| match why {
         Unread::TooLarge => {
-            Invalid::rule(format!("the form has more than {MAX_FORM_BYTES} bytes")).into()
+            Invalid::rule(format!("the form in the request body is larger than {MAX_FORM_BYTES} bytes")).into()
         }
         Unread::Slow | Unread::Broken => {
-            Invalid::rule("the form ended early, or took too long to come").into()
+            Invalid::rule("the form in the request body was incomplete or took too long to arrive").into()
         }
         Unread::Held(failure) => failure,
     })?;
-    String::from_utf8(form.into()).map_err(|_| Invalid::rule("the form is not UTF-8").into())
+    String::from_utf8(form.into()).map_err(|_| Invalid::rule("the form in the request body is not valid UTF-8").into())
 }
 
 /// A request after tenancy and before its own rules.

@@ -165,7 +165,7 @@ fn ids(asked: &QueryRequest) -> Result<Vec<TraceId>, Failure> {
     let ids: Vec<_> = ids.take(MOST_IDS + 1).collect();
     if ids.is_empty() || ids.len() > MOST_IDS {
         return Err(Invalid::rule(format!(
-            "give `ids`: up to {MOST_IDS} trace ids with commas between them"
+            "`ids` must be a comma-separated list of up to {MOST_IDS} trace ids"
         ))
         .into());
     }
@@ -174,7 +174,7 @@ fn ids(asked: &QueryRequest) -> Result<Vec<TraceId>, Failure> {
 
 fn trace(id: &str) -> Result<TraceId, Failure> {
     TraceId::parse(id)
-        .map_err(|error| Invalid::rule(format!("`{id:.64}` is no trace id: {error}")).into())
+        .map_err(|error| Invalid::rule(format!("`{id:.64}` is not a valid trace id: {error}")).into())
 }
 
 async fn document(asked: &QueryRequest, told: &impl Serialize) -> Result<Response, Failure> {

@@ -70,19 +70,19 @@ pub(super) const RESOURCES: [Listed; 7] = [
     Listed {
         uri: "docs://traceql/basic",
         name: "TraceQL Basic Docs",
-        about: "Spans, attributes, intrinsics, literals and operators, and which other documents there are.",
+        about: "Spans, attributes, intrinsics, literals and operators, with pointers to the other TraceQL documents.",
         document: Document::Basic,
     },
     Listed {
         uri: "docs://traceql/aggregates",
         name: "TraceQL Aggregates Docs",
-        about: "Pipelines over the spans found: counts, sums, groups, selection, order.",
+        about: "Pipelines over matching spans: counts, sums, grouping, selecting attributes and ordering.",
         document: Document::Aggregates,
     },
     Listed {
         uri: "docs://traceql/structural",
         name: "TraceQL Structural Docs",
-        about: "Queries about how spans hang together: parents, children, siblings, and traces without something.",
+        about: "Queries on the relationships between spans: parents, children, siblings, and traces that lack a span.",
         document: Document::Structural,
     },
     Listed {
@@ -94,13 +94,13 @@ pub(super) const RESOURCES: [Listed; 7] = [
     Listed {
         uri: "docs://config/overview",
         name: "Takt Config Overview",
-        about: "Which section of the configuration decides what.",
+        about: "The sections of the configuration file and what each one controls.",
         document: Document::ConfigOverview,
     },
     Listed {
         uri: "docs://config/reference",
         name: "Takt Config Reference",
-        about: "Every field of the configuration with its default, its unit and its reason.",
+        about: "Every configuration field with its default, unit and purpose.",
         document: Document::ConfigReference,
     },
 ];

@@ -60,29 +60,29 @@ impl Tool {
     const fn about(self) -> &'static str {
         match self {
             Self::Search => {
-                "Find traces by a TraceQL query. Answers with the newest traces that match, their root, duration and matching spans."
+                "Search for traces with a TraceQL query. Returns the newest matching traces, each with its root span, duration and matching spans."
             }
             Self::MetricsInstant => {
-                "Compute one value for each series of a TraceQL metrics query, over the whole time from start to end. Enough for most questions about rates, errors and latency."
+                "Compute one value for each series of a TraceQL metrics query over the whole time range. Use this for most questions about rates, errors and latency."
             }
             Self::MetricsRange => {
-                "Compute series over time from a TraceQL metrics query, to see when something changed."
+                "Compute time series from a TraceQL metrics query. Use this to see when something changed."
             }
             Self::GetTrace => "Get all spans of one trace by its id.",
             Self::TraceDiff => {
-                "Compare two complete traces. The answer is a summary, with every change attached if that is at most 64 KiB; ask for trace-patch-v0 to have every change at any size."
+                "Compare two complete traces. Returns a summary, plus the full list of changes if it is at most 64 KiB. Use the format trace-patch-v0 to get all changes regardless of size."
             }
             Self::AttributeNames => {
-                "List the attributes that spans have, by scope. Ask this before writing a query with attributes you have not seen."
+                "List attribute names by scope. Call this before you write a query with attributes that you have not seen yet."
             }
             Self::AttributeValues => {
-                "List the values of one attribute, named with its scope: resource.service.name gives all services."
+                "List the values of one attribute. Include the scope in the name: for example, resource.service.name lists all services."
             }
             Self::DocsTraceql => {
-                "Read how to write TraceQL: basic for searches, aggregates for pipelines, structural for relations between spans, metrics for series."
+                "Read the TraceQL documentation: basic for searches, aggregates for pipelines, structural for relationships between spans, metrics for time series."
             }
             Self::DocsConfig => {
-                "Read how Takt is configured: overview says which section decides what, reference lists every field with its default."
+                "Read Takt's configuration documentation: overview describes each section, reference lists every field with its default."
             }
         }
     }
@@ -111,10 +111,10 @@ impl Tool {
     }
 
     fn arguments(self) -> Vec<Argument> {
-        const START: &str = "From when, in RFC 3339; an hour ago if left out.";
-        const END: &str = "Until when, in RFC 3339; now if left out.";
+        const START: &str = "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
+        const END: &str = "End of the time range, in RFC 3339 format. Defaults to now.";
         const ID: &str = "A trace id in hex.";
-        const SEARCHED: &str = "Where to look for that trace, in RFC 3339; give both ends or none.";
+        const SEARCHED: &str = "Start or end of the time range in which to look for the trace, in RFC 3339 format. Set both or neither.";
         let queried = || {
             vec![
                 Argument::required("query", "The TraceQL query."),
@@ -132,12 +132,12 @@ impl Tool {
                 Argument::optional("base_end", SEARCHED),
                 Argument::optional("compare_start", SEARCHED),
                 Argument::optional("compare_end", SEARCHED),
-                Argument::optional("format", "Which document; the composed one if left out.")
+                Argument::optional("format", "The output format. Defaults to the composed format: a summary with the changes attached.")
                     .one_of(Format::ALL.map(Format::name)),
             ],
             Self::AttributeNames => vec![Argument::optional(
                 "scope",
-                "One of span, resource, event, link, instrumentation, intrinsic; all if left out.",
+                "One of span, resource, event, link, instrumentation, intrinsic. Defaults to all scopes.",
             )],
             Self::AttributeValues => vec![
                 Argument::required(
@@ -146,15 +146,15 @@ impl Tool {
                 ),
                 Argument::optional(
                     "filter-query",
-                    "Only values of spans that match this: one spanset filter with && and ||, such as { resource.service.name = \"cart\" }.",
+                    "Return only values from spans that match this filter. Must be one spanset filter, which may use && and ||, such as { resource.service.name = \"cart\" }.",
                 ),
             ],
             Self::DocsTraceql => vec![
-                Argument::required("name", "Which document.")
+                Argument::required("name", "The name of the document to read.")
                     .one_of(Document::TRACEQL.map(|(name, _)| name)),
             ],
             Self::DocsConfig => vec![
-                Argument::required("name", "Which document.")
+                Argument::required("name", "The name of the document to read.")
                     .one_of(Document::CONFIG.map(|(name, _)| name)),
             ],
         }
@@ -370,7 +370,7 @@ impl<'a> Given<'a> {
             .ok_or_else(|| {
                 let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
                 format!(
-                    "there is no document {name:?}; there are {}",
+                    "unknown document {name:?}; the available documents are {}",
                     names.join(", ")
                 )
             })
@@ -384,7 +384,7 @@ fn get(path: &str, parameters: &[(&str, String)]) -> Result<Step, String> {
         .collect();
     let uri: Uri = format!("{path}?{}", pairs.join("&"))
         .parse()
-        .map_err(|error| format!("the question is too long for an address: {error}"))?;
+        .map_err(|error| format!("the query is too long to fit in a URL: {error}"))?;
     let request = Request::builder().uri(uri).body(Body::empty());
     request.map(ask).map_err(|error| error.to_string())
 }

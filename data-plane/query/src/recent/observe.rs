@@ -98,7 +98,7 @@ impl Frontend {
             let told = told.ok().and_then(Result::ok);
             let told = told.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
             told.unwrap_or_else(|| Observed {
-                missing: vec!["a process of the cluster does not answer".to_owned()],
+                missing: vec!["a process in the cluster did not respond".to_owned()],
                 ..Observed::default()
             })
         });

@@ -98,7 +98,7 @@ impl Frontend {
         let missing: Vec<&Name> = needed.iter().filter(|it| !answered.contains(it)).collect();
         if !missing.is_empty() {
             running.lacks(format!(
-                "no process answers for {}, so recent spans are missing",
+                "no reachable process serves {}, so recent spans are missing",
                 named(&missing)
             ));
         }

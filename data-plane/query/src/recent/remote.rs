@@ -77,7 +77,7 @@ impl Frontend {
         let open = async {
             let mut open = client(&peer).open(request).await?.into_inner();
             let opened = open.message().await?;
-            Ok((opened.ok_or_else(|| Status::internal("no snapshot"))?, open))
+            Ok((opened.ok_or_else(|| Status::internal("the peer did not return a snapshot of its recent spans"))?, open))
         };
         let (opened, open) = match timeout(wait.saturating_add(OPENS_WITHIN), peer.call(open))
             .await
@@ -85,7 +85,7 @@ impl Frontend {
         {
             Ok(opened) => opened,
             Err(status) => {
-                tracing::debug!(address = &*peer.address, %status, "a process does not tell its recent spans");
+                tracing::debug!(address = &*peer.address, %status, "cannot get recent spans from a peer");
                 return None;
             }
         };
@@ -215,7 +215,7 @@ impl Remote {
         };
         let mut client = client(peer);
         let answer = timeout(self.session.timeout, peer.call(client.ask(request))).await;
-        match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))) {
+        match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the peer did not respond in time"))) {
             Ok(answer) if answer.get_ref().answer.is_some() => {
                 return Ok(answer.into_inner().answer);
             }
@@ -228,12 +228,12 @@ impl Remote {
                 return Err(crate::remote::failure(status));
             }
             Err(status) => {
-                tracing::debug!(address = &*peer.address, %status, "a process has stopped answering")
+                tracing::debug!(address = &*peer.address, %status, "a peer stopped responding during a query")
             }
             Ok(_) => {}
         }
         context.lacks(format!(
-            "the process with {logs} stopped answering, so recent spans are missing"
+            "the process that serves {logs} stopped responding, so recent spans are missing"
         ));
         Ok(None)
     }

@@ -8,11 +8,11 @@ use std::str::CharIndices;
 pub(crate) enum LogfmtError {
     #[error("unexpected `{character}` at position {position}")]
     Unexpected { character: char, position: usize },
-    #[error("a quoted value is not closed")]
+    #[error("a quoted value has no closing quote")]
     Unclosed,
     /// As in Go's logfmt, which Tempo reads tags with.
     #[error(
-        "`{0}` is not quoted as JSON quotes: write `\\\\` for a backslash, or leave the quotes out"
+        "`{0}` is not a valid JSON string: write `\\\\` for a backslash, or remove the quotes"
     )]
     Quoted(String),
 }

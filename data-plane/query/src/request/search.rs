@@ -154,7 +154,7 @@ fn legacy(
         return Err(Invalid::parameter(
             "tags",
             format!(
-                "at most {MAX_TAGS} tags and {most} bytes can be searched for at once; these are {} and {bytes}",
+                "a search accepts at most {MAX_TAGS} tags and {most} bytes, but this one has {} tags and {bytes} bytes",
                 tags.len()
             ),
         ));
@@ -245,7 +245,7 @@ mod tests {
             ("tags=a%3Db+a%3Dc", "invalid tags: tag a has been set twice"),
             (
                 "tags=a%3D%22b",
-                "invalid tags: a quoted value is not closed",
+                "invalid tags: a quoted value has no closing quote",
             ),
             ("limit=0", "invalid limit: must be a positive number"),
             (

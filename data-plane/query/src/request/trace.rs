@@ -237,7 +237,7 @@ mod tests {
             ),
             (
                 "span_pruning=1&span_pruning_group_by=a,[b",
-                "invalid span pruning config: invalid glob pattern at group_by_attributes[1]: \"[b\": `[` is not closed by `]`",
+                "invalid span pruning config: invalid glob pattern at group_by_attributes[1]: \"[b\": `[` has no closing `]`",
             ),
         ] {
             assert_eq!(viewed(query), Err(refusal.to_owned()), "{query}");

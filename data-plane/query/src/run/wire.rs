@@ -93,7 +93,7 @@ pub(crate) fn request_of(question: &Question, skip: &[Number]) -> proto::RunRequ
 pub(crate) fn job(request: proto::RunRequest, frontend: &Frontend) -> Result<Job, Failure> {
     let part = request.part.as_ref().ok_or_else(|| missing("part"))?;
     let meta = Meta::from_json(&part.meta)
-        .map_err(|error| Invalid::rule(format!("the block's meta cannot be read: {error}")))?;
+        .map_err(|error| Invalid::rule(format!("cannot read the block's metadata: {error}")))?;
     let first = part.first_group as usize;
     let groups = first..first.saturating_add(part.groups as usize);
     let (question, skip) = question(request, frontend)?;
@@ -126,7 +126,7 @@ pub(crate) fn question(
 }
 
 fn missing(what: &str) -> Invalid {
-    Invalid::rule(format!("a job needs its {what}"))
+    Invalid::rule(format!("the query job is missing its {what}"))
 }
 
 fn search_question(
@@ -206,7 +206,7 @@ fn tag_question(asked: proto::TagQuestion) -> Question {
 }
 
 fn list_question(asked: proto::ListQuestion) -> Result<Question, Failure> {
-    let unknown = |what: &str| Invalid::rule(format!("there is no tag or scope `{what}`"));
+    let unknown = |what: &str| Invalid::rule(format!("unknown tag or scope `{what}`"));
     let of = match asked.of.ok_or_else(|| unknown(""))? {
         list_question::Of::NamesIn(scope) if scope.is_empty() => Of::Names(None),
         list_question::Of::NamesIn(scope) => Of::Names(Some(
@@ -285,7 +285,7 @@ pub(crate) fn done(response: proto::RunResponse, question: &Question) -> Result<
         }
         _ => {
             return Err(Failure::Querier(
-                "its answer does not fit the question".to_owned(),
+                "its response does not match the type of the query".to_owned(),
             ));
         }
     };
@@ -490,7 +490,7 @@ fn group(group: Group) -> proto::Group {
 
 fn from_group(message: proto::Group) -> Result<Group, Failure> {
     use proto::group::Kind;
-    let odd = || Failure::Querier("its numbers have no places".to_owned());
+    let odd = || Failure::Querier("its response contains malformed metrics data".to_owned());
     let kind = message.kind();
     let numbers = message.numbers.len();
     let of_means = if kind == Kind::Means { numbers } else { 0 };

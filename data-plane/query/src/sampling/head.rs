@@ -98,7 +98,7 @@ async fn strategy(State(state): State<ApiState>, headers: HeaderMap, uri: Uri) -
         let params = Params::parse(uri.query().unwrap_or_default());
         let service = params
             .get("service")
-            .ok_or_else(|| Invalid::rule("name the service that asks: `?service=NAME`"))?;
+            .ok_or_else(|| Invalid::rule("the `service` parameter is required: add `?service=NAME`"))?;
         Ok(json!(for_jaeger(
             head.strategy(Some(service), state.frontend.now())
         )))
@@ -184,7 +184,7 @@ async fn rules(State(state): State<ApiState>, headers: HeaderMap) -> Response {
             }
             if records.len() > MOST_RULES {
                 return Err(Invalid::rule(format!(
-                    "the policies for SDKs come to more than {MOST_RULES} rules of X-Ray: name operations together with their services"
+                    "the SDK sampling policies expand to more than {MOST_RULES} X-Ray rules; add a service name to each policy that names an operation"
                 )));
             }
         }
@@ -247,13 +247,13 @@ async fn targets(State(state): State<ApiState>, headers: HeaderMap, body: Bytes)
         let report = serde_json::from_slice::<Report>(&body);
         let report = report.map_err(|error| {
             Invalid::rule(format!(
-                "the body is no request of `GetSamplingTargets`: {error}"
+                "the body is not a valid `GetSamplingTargets` request: {error}"
             ))
         })?;
         let (asked, now) = (report.sampling_statistics_documents, state.frontend.now());
         if asked.len() > MOST_TARGETS {
             return Err(Invalid::rule(format!(
-                "ask about {MOST_TARGETS} rules at most"
+                "a request can contain at most {MOST_TARGETS} rules"
             )));
         }
         let mut strategies = BTreeMap::new();

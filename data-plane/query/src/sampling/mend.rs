@@ -69,7 +69,7 @@ impl Frontend {
 
     async fn turn_of(&self, tenant: TenantId, before: Compared) -> (TenantId, Compared) {
         let compared = self.mend_of(&tenant, &before).await.unwrap_or_else(|error| {
-            tracing::warn!(%tenant, %error, "nobody has looked for traces that are kept in part; it is tried again");
+            tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
             before
         });
         (tenant, compared)
@@ -104,7 +104,7 @@ impl Frontend {
                 false => Ok(false),
             };
             if !mended.unwrap_or_else(|error| {
-                tracing::warn!(%tenant, block = %meta.block, %error, "traces are kept in part; it is tried again");
+                tracing::warn!(%tenant, block = %meta.block, %error, "cannot restore the dropped spans of partly kept traces; retrying");
                 false
             }) {
                 compared.remove(&meta.block);

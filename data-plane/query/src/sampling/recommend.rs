@@ -212,23 +212,23 @@ fn reason(
         Recommendation::Start(millis) => (
             differ,
             format!(
-                "Begin to sample: keep errors, what takes longer than {millis} ms, one trace an hour of each pattern of calls, and 10 % of the rest."
+                "Start sampling: keep traces with errors, traces longer than {millis} ms, one trace an hour for each call pattern, and 10 % of the rest."
             ),
         ),
         Recommendation::Errors => (
             differ,
-            format!("Keep traces with an error: the policies of now drop {differ}."),
+            format!("Keep traces with an error: the current policies drop {differ} of them."),
         ),
         Recommendation::Debug => (
             differ,
             format!(
-                "Keep traces that their senders flagged for debugging: the policies of now drop {differ}."
+                "Keep traces that the sender flagged for debugging: the current policies drop {differ} of them."
             ),
         ),
         Recommendation::Slow(millis) => (
             differ,
             format!(
-                "Keep traces that take longer than {millis} ms: the policies of now drop {differ}."
+                "Keep traces that take longer than {millis} ms: the current policies drop {differ} of them."
             ),
         ),
         Recommendation::Share => {
@@ -239,7 +239,7 @@ fn reason(
             (
                 hopeless,
                 format!(
-                    "Keep 1 % of the rest: metrics miss the traces that no policy would keep, which are {hopeless}."
+                    "Keep 1 % of the remaining traces: {hopeless} traces have no chance of being kept by any policy, so metrics do not count them."
                 ),
             )
         }
@@ -252,22 +252,22 @@ fn reason(
             (
                 lost,
                 format!(
-                    "Keep one trace {often} of each pattern of calls: the policies of now lose {lost}."
+                    "Keep one trace {often} for each call pattern: the current policies lose {lost} of these patterns."
                 ),
             )
         }
         Recommendation::Anomalies => (
             tried.traces(|class| !class.outcomes[0].is_kept),
-            "Keep more while an operation is slower, fails more or calls less than usual."
+            "Keep more traces while an operation is slower, fails more often or makes fewer calls than usual."
                 .to_owned(),
         ),
         Recommendation::HealthChecks => (
             differ,
-            format!("Drop health checks that went well: the policies of now keep {differ}."),
+            format!("Drop successful health checks: the current policies keep {differ} of them."),
         ),
     };
     (count > 0).then(|| match tried.slices() {
         1 => reason,
-        _ => format!("{reason} The numbers are estimated from parts of the time."),
+        _ => format!("{reason} The numbers are estimated from samples of the time range."),
     })
 }

@@ -115,7 +115,7 @@ impl Frontend {
         // Nothing is written for one who is being purged.
         let is_there = self.view().admit(&tenant).is_ok();
         if is_there && let Err(error) = self.bring_back(&tenant, wanted).await {
-            tracing::warn!(%tenant, %error, "revived traces lack their earlier spans; it is tried again");
+            tracing::warn!(%tenant, %error, "cannot restore the earlier spans of traces that were kept because of a late span; retrying");
         } else {
             arrivals.revived(&tenant, &traces);
         }
@@ -219,7 +219,7 @@ impl Frontend {
             if self.view().admit(tenant).is_ok()
                 && let Err(error) = self.catalogue().replace(tenant, None, vec![block]).await
             {
-                tracing::warn!(%tenant, %block, %error, "it is not noted that a block is taken back");
+                tracing::warn!(%tenant, %block, %error, "cannot remove the block of an aborted restore from the catalogue");
             }
             self.store().delete_block(tenant, block).await?;
             return Err(failure);
@@ -249,7 +249,7 @@ impl Frontend {
                     .is_none()
             {
                 return Err(Failure::Unreadable(format!(
-                    "trace {id} was deleted while it was being brought back; ask again for the others"
+                    "trace {id} was deleted while it was being restored; repeat the request for the other traces"
                 )));
             }
         }

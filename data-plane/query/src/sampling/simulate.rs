@@ -113,7 +113,7 @@ impl Frontend {
 fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
     let too_large = || {
         Invalid::rule(format!(
-            "a set has at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
+            "a policy set can have at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
         ))
     };
     // Beside what is written of a policy, it has a few numbers.
@@ -121,7 +121,7 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
         return Err(too_large());
     }
     let set = PolicySet::decode(set).map_err(|error| {
-        Invalid::rule(format!("the body is no `takt.admin.v1.PolicySet`: {error}"))
+        Invalid::rule(format!("the body is not a valid `takt.admin.v1.PolicySet`: {error}"))
     })?;
     let specs = || {
         set.policies
@@ -163,7 +163,7 @@ impl Simulated {
         let (seen, kept) = (tried.counts(|_| true), kept_by(0));
         if tried.stale * STALE_ONE_IN > rounded(seen.traces as f64 * tried.share) {
             return Err(Invalid::rule(
-                "policies are tried on all traces, and what was dropped that long ago is gone: ask for a time within `sampling.dropped_retention`",
+                "a backtest needs all traces, but the dropped traces from this time range have expired; choose a time range within `sampling.dropped_retention`",
             ));
         }
         let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {

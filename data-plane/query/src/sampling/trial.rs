@@ -149,7 +149,7 @@ impl Frontend {
         match view.limits(tenant).dropped_retention {
             _ if view.sampling.of(tenant).is_none() => Ok(UnixNano::MIN),
             Duration::ZERO => Err(Invalid::rule(
-                "policies are tried on all traces, and the dropped ones are gone: raise `sampling.dropped_retention` above 0",
+                "a backtest needs all traces, but dropped traces are not retained; set `sampling.dropped_retention` above 0",
             )),
             retention => Ok(self.now().minus(retention).minus(GRACE)),
         }

@@ -31,7 +31,7 @@ impl Page {
         let broken = || {
             Invalid::parameter(
                 "page",
-                "this is no page token: take the one that the answer before came with, as it is"
+                "not a valid page token; pass the token from the previous response unchanged"
                     .to_owned(),
             )
         };
@@ -42,7 +42,7 @@ impl Page {
         if number(&token[48..])? != fingerprint {
             return Err(Invalid::parameter(
                 "page",
-                "the token belongs to another search: query, window and order must stay the same from page to page".to_owned(),
+                "the token belongs to another search; the query, time range and order must be the same for every page".to_owned(),
             ));
         }
         Ok(Self {

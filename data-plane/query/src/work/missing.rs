@@ -34,7 +34,7 @@ impl Missing {
     }
 
     pub(super) fn unlisted(&mut self, block: BlockId, reason: &str) {
-        let reason = format!("the meta of block `{block}` cannot be read: {reason}");
+        let reason = format!("the metadata of block `{block}` cannot be read: {reason}");
         self.unlisted.insert(block, reason);
     }
 
@@ -51,7 +51,7 @@ impl Missing {
             }
             Err(failure) if failure.is_of_a_block() => {
                 self.unread.entry(block).or_insert_with(|| {
-                    tracing::warn!(%block, error = &failure as &dyn std::error::Error, "an answer lacks a block: it cannot be read");
+                    tracing::warn!(%block, error = &failure as &dyn std::error::Error, "cannot read a block; the query result is partial");
                     failure.to_string()
                 });
                 Ok(None)
@@ -65,16 +65,16 @@ impl Missing {
             let blocks = self.unread.len();
             let reason = reason(self.unread.values());
             return Err(Failure::Unreadable(format!(
-                "none of the {blocks} blocks asked can be read, the first because: {reason}"
+                "none of the {blocks} blocks that the query needs can be read; first error: {reason}"
             )));
         }
         let mut told = self.reasons.clone();
         let reason = reason(self.unread.values().chain(self.unlisted.values()));
         match self.unread.len() + self.unlisted.len() {
             0 => {}
-            1 => told.push(format!("one block is left out: {reason}")),
+            1 => told.push(format!("one block was skipped: {reason}")),
             blocks => told.push(format!(
-                "{blocks} blocks are left out, the first because: {reason}"
+                "{blocks} blocks were skipped, the first because: {reason}"
             )),
         }
         Ok(told)
@@ -107,12 +107,12 @@ mod tests {
         let mut missing = Missing::default();
         assert!(missing.given(block(1), broken()).unwrap().is_none());
         let told = missing.told().unwrap();
-        assert!(told[0].starts_with("one block is left out: x"), "{told:?}");
+        assert!(told[0].starts_with("one block was skipped: x"), "{told:?}");
         assert!(told[0].len() < 400, "a reason may be long");
         assert!(missing.given(block(2), Ok(())).unwrap().is_some());
         missing.given(block(3), broken()).unwrap();
         missing.unlisted(block(4), "odd");
-        assert!(missing.told().unwrap()[0].starts_with("3 blocks are left out"));
+        assert!(missing.told().unwrap()[0].starts_with("3 blocks were skipped"));
         assert!(
             missing
                 .given::<()>(block(5), Err(Failure::Cancelled))
@@ -128,6 +128,6 @@ mod tests {
         }
         assert!(missing.told().unwrap_err().to_string().contains("none of"));
         missing.reads_recent();
-        assert!(missing.told().unwrap()[0].starts_with("2 blocks are left out"));
+        assert!(missing.told().unwrap()[0].starts_with("2 blocks were skipped"));
     }
 }

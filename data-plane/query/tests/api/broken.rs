@@ -81,7 +81,7 @@ async fn every_answer_is_made_of_the_rest_and_says_so() {
                 let message = asked.json()["message"].as_str().map(str::to_owned);
                 let said = asked.partial.or(message).unwrap_or_default();
                 assert!(
-                    said.contains("one block is left out"),
+                    said.contains("one block was skipped"),
                     "{object} {question}: {said}"
                 );
             }
@@ -104,7 +104,7 @@ async fn a_trace_that_may_be_in_a_broken_block_is_not_just_absent() {
     let fixture = with_broken(META).await;
     let asked = fixture.get("/api/traces/7").await;
     assert_eq!(asked.status, 404);
-    assert!(asked.text().contains("left out"), "{}", asked.text());
+    assert!(asked.text().contains("skipped"), "{}", asked.text());
     assert!(asked.partial.is_some());
     for form in ["application/json", "application/vnd.grafana.llm"] {
         let asked = fixture.ask("/api/v2/traces/7", &[("accept", form)]).await;
@@ -113,7 +113,7 @@ async fn a_trace_that_may_be_in_a_broken_block_is_not_just_absent() {
     let sides = json!({"base": {"traceId": "1"}, "compare": {"traceId": "2"}});
     let asked = fixture.post("/api/v2/traces/diff", &[], &sides).await;
     assert_eq!(asked.status, 200, "{}", asked.text());
-    assert!(asked.partial.unwrap().contains("left out"));
+    assert!(asked.partial.unwrap().contains("skipped"));
     fixture.close().await;
 }
 
@@ -157,7 +157,7 @@ async fn tools_tell_of_it() {
             part["text"]
                 .as_str()
                 .unwrap()
-                .contains("not complete: one block")
+                .contains("incomplete: one block")
         };
         let parts = result["content"].as_array().unwrap();
         assert!(parts.iter().any(said), "{tool}: {result}");
@@ -201,7 +201,7 @@ async fn streams_say_it_in_their_trailers_where_messages_have_no_place() {
         heard(client.search_tag_values_v2(values).await).await,
     ] {
         assert!(any);
-        assert!(said.contains("one block is left out"), "{said}");
+        assert!(said.contains("one block was skipped"), "{said}");
     }
     let (start, end) = (60_000_000_000, 360_000_000_000);
     let query = || "{ } | rate()".to_owned();
@@ -230,7 +230,7 @@ async fn streams_say_it_in_their_trailers_where_messages_have_no_place() {
         .into_inner();
     let instant = instant.message().await.unwrap().unwrap().message;
     for said in [range, instant] {
-        assert!(said.contains("one block is left out"), "{said}");
+        assert!(said.contains("one block was skipped"), "{said}");
     }
     drop(client);
     fixture.close().await;

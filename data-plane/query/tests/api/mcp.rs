@@ -112,7 +112,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
     let unknown = answer(&fixture, "resources/read", json!({"uri": "docs://x"})).await;
     assert_eq!(
         unknown["error"]["message"],
-        "there is no resource `docs://x`"
+        "unknown resource `docs://x`"
     );
     fixture.close().await;
 }
@@ -193,7 +193,7 @@ async fn what_a_tool_cannot_do_is_a_result_and_not_a_failure_of_the_protocol() {
     let unknown = answer(&fixture, "tools/call", json!({"name": "drop-tables"})).await;
     assert_eq!(
         unknown["error"]["message"],
-        "there is no tool `drop-tables`"
+        "unknown tool `drop-tables`"
     );
     fixture.close().await;
 }

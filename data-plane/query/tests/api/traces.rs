@@ -195,7 +195,7 @@ async fn like_spans_are_pruned_only_where_that_is_enabled() {
         both["message"]
             .as_str()
             .unwrap()
-            .contains("returned; like spans")
+            .contains("returned; similar spans")
     );
     assert_eq!(
         names(

@@ -155,7 +155,7 @@ fn two_series_that_make_one_alert_are_an_error_and_change_nothing() {
     let error = alerts.evaluate(&rule, minute(1), &both).unwrap_err();
     assert_eq!(
         error.to_string(),
-        r#"two series have the labels {alertname="Slow", s="same"}"#
+        r#"the rule returned two series with the same labels: {alertname="Slow", s="same"}"#
     );
     assert_eq!(alerts, before);
 }

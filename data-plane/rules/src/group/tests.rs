@@ -60,7 +60,7 @@ fn more_series_than_the_limit_are_an_error() {
     let error = group.evaluate(0, tick(100), &two).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "2 series, and the limit of the group is 1"
+        "the rule returned 2 series, but the group's limit is 1"
     );
     assert_eq!(group.due(0, tick(100).at, PACE), []);
 }

@@ -289,7 +289,7 @@ async fn a_failed_or_partial_answer_changes_nothing_and_is_shown() {
     assert_eq!(world.told(), []);
     assert_eq!(
         world.errors(),
-        [Some("the answer is partial: a block is away".to_owned())]
+        [Some("the query result is partial: a block is away".to_owned())]
     );
     let shown = world.board.of(&TenantId::single());
     let (_, standing) = shown[0].group.rules().next().unwrap();
@@ -317,7 +317,7 @@ async fn an_answer_that_takes_too_long_is_given_up() {
     let world = World::start(ALERT, Told::default());
     world.told.0.lock().takes = Duration::from_secs(3600);
     world.pass_to(41).await;
-    assert_eq!(world.errors(), [Some("no answer within 30s".to_owned())]);
+    assert_eq!(world.errors(), [Some("the query did not finish within 30s".to_owned())]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -328,7 +328,7 @@ async fn a_window_longer_than_a_metrics_query_may_be_is_not_asked() {
     assert_eq!(
         world.errors(),
         [Some(
-            "the window of the query is longer than `read.max_metrics_duration` allows, 24h"
+            "the query's time range is longer than `read.max_metrics_duration` allows (24h)"
                 .to_owned()
         )]
     );
@@ -424,13 +424,13 @@ async fn notices_wait_while_the_queue_is_full_and_points_are_counted_as_lost() {
         {"alert":"C","expr":"x"},{"alert":"D","expr":"x"},{"record":"r","expr":"x"}]}]"#;
     let mut world = World::start(rules, present(0..1000));
     world.pass_to(11).await;
-    let full = Some("the queue of `alertmanager` is full".to_owned());
+    let full = Some("the delivery queue for `alertmanager` is full".to_owned());
     assert_eq!(world.errors(), [None, None, None, full, None]);
     assert_eq!(world.told().len(), 3);
     world.pass_to(21).await;
     assert_eq!(world.told(), [(10, 260)], "the one that waited");
     world.pass_to(41).await;
-    let full = Some("the queue of `remote_write` is full".to_owned());
+    let full = Some("the delivery queue for `remote_write` is full".to_owned());
     assert_eq!(world.errors()[4], full);
     assert_eq!(world.written().len(), 3);
 }

@@ -55,7 +55,7 @@ impl<'a> Parser<'a> {
     fn any(&mut self) -> Parsed {
         self.depth += 1;
         if self.depth > MOST_DEPTH {
-            return Err(format!("it is nested more than {MOST_DEPTH} deep"));
+            return Err(format!("the expression is nested more than {MOST_DEPTH} levels deep"));
         }
         let any = self.chain("or", Test::Any, |parser| {
             parser.chain("and", Test::All, Self::negation)
@@ -123,7 +123,7 @@ impl<'a> Parser<'a> {
             return match self.listed {
                 ..=MOST_LISTED => Ok(Expr::List(all)),
                 _ => Err(format!(
-                    "its lists have more than {MOST_LISTED} values that are no texts or numbers"
+                    "the expression's lists contain more than {MOST_LISTED} values that are not string or number literals"
                 )),
             };
         }
@@ -154,7 +154,7 @@ impl<'a> Parser<'a> {
         let read = number.parse().map(Value::Int);
         let read = read.or_else(|_| number.parse().map(Value::Float));
         read.map(Some)
-            .map_err(|_| format!("`{number}` is no number"))
+            .map_err(|_| format!("`{number}` is not a valid number"))
     }
 
     /// Values with commas between them, and what ends them.
@@ -178,7 +178,7 @@ impl<'a> Parser<'a> {
                 let text = self.text()?;
                 let nanos = takt_traceql::parse_duration(&text);
                 Expr::Literal(Value::Int(
-                    nanos.ok_or_else(|| format!("`{text}` is no duration"))?,
+                    nanos.ok_or_else(|| format!("`{text}` is not a valid duration"))?,
                 ))
             }
             "SpanID" => self.id(16)?,
@@ -209,14 +209,14 @@ impl<'a> Parser<'a> {
         let Some(function @ (_, takes, _)) = known().find(|(own, ..)| *own == name) else {
             let known: Vec<_> = known().map(|(name, ..)| *name).collect();
             return Err(format!(
-                "`{name}` is none of the functions IsMatch, IsRootSpan, Duration, SpanID, TraceID, {}",
+                "unknown function `{name}`; the supported functions are IsMatch, IsRootSpan, Duration, SpanID, TraceID, {}",
                 known.join(", ")
             ));
         };
         let arguments = self.list(")")?;
         if arguments.len() != *takes {
             return Err(format!(
-                "`{name}` has {} arguments, and takes {takes}",
+                "`{name}` was called with {} arguments, but expects {takes}",
                 arguments.len()
             ));
         }
@@ -245,7 +245,7 @@ impl<'a> Parser<'a> {
             while self.eat("[") {
                 keys.push(
                     self.literal()?
-                        .ok_or_else(|| self.expected("a key or a place"))?,
+                        .ok_or_else(|| self.expected("a map key or a list index"))?,
                 );
                 self.expect("]")?;
             }
@@ -256,7 +256,7 @@ impl<'a> Parser<'a> {
             let tables = TABLES.iter().map(|(own, _)| format!("{own}[\"…\"]"));
             let all = tables.chain(FIELDS.iter().map(|(own, _)| (*own).to_owned()));
             let known: Vec<_> = all.filter(|own| is_known(own)).collect();
-            format!("`{word}` is none of the paths {}", known.join(", "))
+            format!("unknown path `{word}`; the supported paths are {}", known.join(", "))
         })
     }
 
@@ -264,7 +264,7 @@ impl<'a> Parser<'a> {
         let mut texts = serde_json::Deserializer::from_str(self.rest).into_iter::<String>();
         let text = texts.next().and_then(Result::ok);
         let text = text
-            .ok_or_else(|| self.expected("a text in double quotes, with `\\\\` for a backslash"))?;
+            .ok_or_else(|| self.expected("a string in double quotes, with `\\\\` for a backslash"))?;
         self.rest = self.rest[texts.byte_offset()..].trim_start();
         Ok(text)
     }
@@ -293,7 +293,7 @@ impl<'a> Parser<'a> {
 
     fn expected(&self, what: &str) -> String {
         match self.rest {
-            "" => format!("expected {what} at its end"),
+            "" => format!("expected {what} at the end of the expression"),
             rest => format!("expected {what} at `{rest}`"),
         }
     }
@@ -302,7 +302,7 @@ impl<'a> Parser<'a> {
 fn boolean(expr: Expr) -> Parsed {
     match expr {
         Expr::Test(_) => Ok(expr),
-        _ => Err("a value stands where a condition should: compare it with something".to_owned()),
+        _ => Err("expected a condition but found a value; compare the value with something".to_owned()),
     }
 }
 

@@ -5,8 +5,7 @@ use takt_traceql::{Filter, Intrinsic, Pipeline, SpansetOp, Spansets, Stage, What
 use super::{Condition, Reader};
 use crate::span::SpanTest;
 
-const FILTERS_ONLY: &str = "a policy asks each span as it comes: it takes filters with `&&`, `||` and `!` between them, \
-    and neither `|` nor operators like `>>`";
+const FILTERS_ONLY: &str = "a sampling policy evaluates each span as it arrives, so it supports only filters combined with `&&`, `||` and `!`, not pipelines (`|`) or structural operators such as `>>`";
 
 /// Each operator between filters is a level of recursion.
 const MOST_LEVELS: usize = 64;
@@ -27,7 +26,7 @@ impl Reader {
     fn spansets(&mut self, spansets: Spansets, level: usize) -> Result<Condition, String> {
         if level > MOST_LEVELS {
             return Err(format!(
-                "it has more than {MOST_LEVELS} filters in a row: say several things within one"
+                "the query chains more than {MOST_LEVELS} filters; combine several conditions in one filter"
             ));
         }
         Ok(match spansets {
@@ -81,7 +80,7 @@ fn test(filter: Filter) -> Result<SpanTest, String> {
     }
     match of_others {
         Some(field) => Err(format!(
-            "`{field}` needs other spans, and a policy asks each as it comes; `latency` and `span_count` ask whole traces, `IsRootSpan()` of OTTL their roots"
+            "`{field}` depends on other spans, but a sampling policy evaluates each span as it arrives; use a `latency` or `span_count` rule for whole traces, or OTTL's `IsRootSpan()` for root spans"
         )),
         None => Ok(SpanTest::Filter(filter)),
     }

@@ -163,7 +163,7 @@ impl Reader {
             | Stored::Anomaly(_)
             | Stored::Extension(_) => {
                 return Err(
-                    "it has a rule where only what is true or false of a trace can stand"
+                    "this type of rule cannot be used as a condition; use a rule that is either true or false for a trace"
                         .to_owned(),
                 );
             }
@@ -229,7 +229,7 @@ impl Reader {
             match condition
                 .condition
                 .as_ref()
-                .ok_or("a condition says nothing")?
+                .ok_or("a condition is empty")?
             {
                 StoredCondition::Ottl(text) => {
                     of_span.push(SpanTest::Ottl(ottl::parse(text, ottl::Context::Span)?))
@@ -247,7 +247,7 @@ impl Reader {
                 StoredCondition::Compare(compare) if compare.fields == [SPANS] => {
                     all.push(
                         spans(compare)
-                            .ok_or("a number of spans is compared with one whole number")?,
+                            .ok_or("a span count must be compared with exactly one integer")?,
                     );
                 }
                 StoredCondition::Compare(compare) => {
@@ -277,7 +277,7 @@ impl Reader {
     fn action(&mut self, action: Option<&MatchAction>) -> Result<Action, String> {
         let action = action.and_then(|action| action.action.as_ref());
         let mut keep = Keep::by(Threshold::ALWAYS);
-        match action.ok_or("a case does nothing")? {
+        match action.ok_or("a case has no action")? {
             StoredAction::Pass(_) => return Ok(Action::Pass),
             StoredAction::Drop(_) => return Ok(Action::Drop),
             StoredAction::Keep(_) => {}
@@ -290,7 +290,7 @@ impl Reader {
 
 fn said(rule: Option<&PolicyRule>) -> Result<&Stored, String> {
     let rule = rule.and_then(|rule| rule.rule.as_ref());
-    rule.ok_or_else(|| "a rule says nothing".to_owned())
+    rule.ok_or_else(|| "a rule is empty".to_owned())
 }
 
 fn spans(compare: &MatchCompare) -> Option<Condition> {
@@ -320,7 +320,7 @@ fn text(rule: &StringAttributeRule) -> Result<Is, String> {
 }
 
 fn probabilistic(rule: &ProbabilisticRule, keep: &mut Keep) -> Result<(), String> {
-    let share = Share::of_billion(rule.share).ok_or("its share is more than the whole")?;
+    let share = Share::of_billion(rule.share).ok_or("the sample rate is above 100 %")?;
     match rule.hash_salt.clone() {
         Some(salt) => {
             let limit =

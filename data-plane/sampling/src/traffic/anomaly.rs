@@ -218,7 +218,7 @@ impl Detector {
         );
         if is_new {
             let operations = shown.trials.len();
-            let why = format!("{operations} operations call each other in a way not seen before");
+            let why = format!("a new call pattern of {operations} operations was seen");
             self.tell(
                 &mut baselines.found,
                 now,
@@ -279,7 +279,7 @@ fn why(symptom: Symptom, about: u64, watch: &Watch, names: &Operations) -> Strin
             format!("does not call {service}: {name}")
         }
     };
-    format!("it {does} {watch}")
+    format!("the operation {does} {watch}")
 }
 
 impl Shown {

@@ -300,28 +300,28 @@ fn what_is_unusual_is_kept_for_a_while_and_said_also_after_a_restart() {
             slow(USUAL),
             Symptom::Latency,
             "pay",
-            "it takes longer than 60.2 ms in ",
+            "the operation takes longer than 60.2 ms in ",
         ),
         (
             ErrorRate,
             failed(USUAL),
             Symptom::Errors,
             "pay",
-            "it fails in ",
+            "the operation fails in ",
         ),
         (
             MissingPattern,
             calls(&["checkout"]),
             Symptom::MissingCall,
             "checkout",
-            "it does not call shop: pay in ",
+            "the operation does not call shop: pay in ",
         ),
         (
             NewPattern,
             calls(&["checkout", "steal"]),
             Symptom::NewPattern,
             "checkout",
-            "2 operations call",
+            "a new call pattern of 2 operations",
         ),
     ] {
         let mut tenant = watching(detector);

@@ -114,7 +114,7 @@ pub(super) fn trace(trace: &Trace, side: Side) -> Result<Normal<'_>, Refusal> {
         normal.warnings.push(Warning {
             code: "duplicate_span_id",
             message: format!(
-                "{} trace has {dropped} span(s) whose id another span has; they are left out, so counts may disagree",
+                "{} trace has {dropped} span(s) with a duplicate span id; they are ignored, so counts may differ",
                 side.name()
             ),
         });
@@ -286,7 +286,7 @@ fn warnings(spans: &[Raw<'_>], side: Side) -> Vec<Warning> {
         warnings.push(Warning {
             code: "high_cardinality_span_name",
             message: format!(
-                "the name of {identity} seems to hold an id; spans match by their names, so the same work may appear as added and removed. Ids belong into attributes."
+                "the name of {identity} seems to contain an id; spans are matched by name, so the same operation may appear as both added and removed. Put ids in attributes instead."
             ),
         });
     }
@@ -304,7 +304,7 @@ fn warnings(spans: &[Raw<'_>], side: Side) -> Vec<Warning> {
         warnings.push(Warning {
             code: "invalid_duration",
             message: format!(
-                "{side} trace has {} span(s) without a valid duration, which changes show as null: [{}]",
+                "{side} trace has {} span(s) without a valid duration, shown as null in the changes: [{}]",
                 invalid.len(),
                 examples.join("; ")
             ),

@@ -105,7 +105,7 @@ fn hint(problem: &Problem, word: &str) -> Option<String> {
     match (meant, problem) {
         (Some(meant), _) => Some(format!("did you mean `{meant}`?")),
         (None, Problem::UnknownIdentifier(name)) => Some(format!(
-            "attributes have a scope: `span.{name}`, `resource.{name}`, or `.{name}` for any; text has quotes"
+            "attributes need a scope: `span.{name}`, `resource.{name}`, or `.{name}` for any scope; strings need quotes"
         )),
         (None, _) => None,
     }

@@ -249,7 +249,7 @@ fn a_filter_is_one_pair_of_braces() {
     ] {
         let error = parse_filter(query).unwrap_err().to_string();
         assert!(
-            error.ends_with(" a filter is asked for are not yet supported"),
+            error.ends_with(" a span filter are not yet supported"),
             "{error}"
         );
     }
@@ -258,7 +258,7 @@ fn a_filter_is_one_pair_of_braces() {
 #[test]
 fn mixing_and_with_or_warns_and_says_how_it_was_read() {
     let read_as =
-        |tree| format!("`&&` and `||` bind equally, from left to right; this was read as: {tree}");
+        |tree| format!("`&&` and `||` have the same precedence and group from left to right; the query was parsed as: {tree}");
     for (query, trees) in [
         ("{ .a || .b && .c }", vec!["(.a || .b) && .c"]),
         ("{ .a && (.b || .c) }", vec![]),
@@ -293,14 +293,14 @@ did you mean `name`?",
             "parse error at line 2, col 3: unknown identifier: app
     app = `x` }
     ^
-attributes have a scope: `span.app`, `resource.app`, or `.app` for any; text has quotes",
+attributes need a scope: `span.app`, `resource.app`, or `.app` for any scope; strings need quotes",
         ),
         (
             "{ } | rte()",
             "parse error at line 1, col 7: syntax error: unexpected IDENTIFIER
   { } | rte()
         ^
-expected spans (`{ … }`), an aggregate, `(`, or after a `|` a stage or a metrics function
+expected a spanset (`{ … }`), an aggregate, `(`, or, after `|`, a pipeline stage or a metrics function
 did you mean `rate`?",
         ),
         (
@@ -330,7 +330,7 @@ expected a name",
             "parse error at line 1, col 19: syntax error: unexpected '
   { .a = 1 and .b = 'x' }
                     ^
-expected text in double quotes or backquotes",
+expected a string in double quotes or backquotes",
         ),
         (
             "{ .a = 1 and .b }",

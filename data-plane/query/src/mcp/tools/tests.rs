@@ -122,7 +122,7 @@ fn what_cannot_be_asked_is_said_in_words_that_help() {
         (
             Tool::DocsConfig,
             json!({"name": "all"}),
-            "there is no document \"all\"; there are overview, reference",
+            "unknown document \"all\"; the available documents are overview, reference",
         ),
     ] {
         let refusal = step(tool, arguments).unwrap_err();

@@ -182,18 +182,18 @@ fn long_texts_are_cut_between_two_characters_and_others_stay() {
 #[test]
 fn what_cannot_be_asked_is_refused_with_the_reason() {
     for (spec, why) in [
-        (traceql("{ } >> { }"), "each span as it comes"),
-        (traceql("{ } | count() > 2"), "each span as it comes"),
+        (traceql("{ } >> { }"), "each span as it arrives"),
+        (traceql("{ } | count() > 2"), "each span as it arrives"),
         (
             traceql("{ traceDuration > 1s }"),
-            "`traceDuration` needs other spans",
+            "`traceDuration` depends on other spans",
         ),
         (ottl("name = 1"), "expected a comparison"),
-        (ottl("name"), "compare it"),
-        (ottl("title == 1"), "`title` is none of the paths"),
-        (ottl("spanevent.name == 1"), "is none of the paths"),
-        (ottl("MD5(name) > 1"), "`MD5` is none of the functions"),
-        (ottl("Len() > 1"), "has 0 arguments, and takes 1"),
+        (ottl("name"), "compare the value"),
+        (ottl("title == 1"), "unknown path `title`"),
+        (ottl("spanevent.name == 1"), "unknown path"),
+        (ottl("MD5(name) > 1"), "unknown function `MD5`"),
+        (ottl("Len() > 1"), "was called with 0 arguments, but expects 1"),
         (
             ottl(&format!("[{}] == 1", ["name"; 33].join(","))),
             "more than 32 values",
@@ -221,7 +221,7 @@ fn long_chains_are_refused_or_asked_and_overflow_no_stack() {
     assert!(
         check(&traceql(&chain("{}", "||")))
             .unwrap_err()
-            .contains("in a row")
+            .contains("chains more than")
     );
     let others = [
         traceql(&format!("{{{}}}", chain(".a", "||"))),

@@ -326,7 +326,7 @@ impl fmt::Display for Watch {
         let usual = 100.0 * self.expected.unwrap_or_default();
         write!(
             f,
-            "in {hits:.0} of the last {trials:.0} traces; usual is {usual:.1} % at most"
+            "in {hits:.0} of the last {trials:.0} traces; normally at most {usual:.1} %"
         )
     }
 }
