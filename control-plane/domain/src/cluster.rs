@@ -67,9 +67,9 @@ pub enum Event {
 }
 
 rejections! {
-    #[error("this is cluster `{0}` already; a cluster is founded once")]
+    #[error("cluster `{0}` is already bootstrapped; a cluster can be bootstrapped only once")]
     Founded(ClusterId) => Conflict.because("CLUSTER_FOUNDED"),
-    #[error("level `{asked}` is below level `{current}`, at which events may have been written")]
+    #[error("cannot lower the event format level from `{current}` to `{asked}`: newer events may already have been written")]
     LevelFalls { asked: u32, current: u32 } => Conflict.at("level", "CLUSTER_LEVEL_FALLS"),
 }
 

@@ -106,36 +106,36 @@ pub enum Event {
 }
 
 rejections! {
-    #[error("tenant `{tenant}` has no segment `{segment}`")]
+    #[error("tenant `{tenant}` has no decision segment `{segment}`")]
     SegmentUnknown {
         tenant: TenantId,
         segment: SegmentId,
     } => NotFound.at("segment", "SEGMENT_UNKNOWN"),
-    #[error("segment `{0}` is registered with other content; a new segment needs a new id")]
+    #[error("decision segment `{0}` is already registered with different content; use a new id")]
     SegmentDiffers(SegmentId) => Conflict.because("SEGMENT_DIFFERS"),
     #[error(
-        "offsets {from} to {to} of partition {partition} are in segment `{by}` already, \
-         so its decisions would count twice",
+        "offsets {from} to {to} of partition {partition} are already in decision segment `{by}`, so these \
+         sampling decisions would be counted twice",
         from = range.from, to = range.to, partition = range.partition
     )]
     Overlaps { range: OffsetRange, by: SegmentId } => Conflict.because("SEGMENT_OVERLAPS"),
-    #[error("segment `{segment}` makes no sense: {flaw}")]
+    #[error("decision segment `{segment}` is invalid: {flaw}")]
     Invalid { segment: SegmentId, flaw: Flaw } as Self::Invalid { flaw, .. } => Invalid.at(flaw.field(), "SEGMENT_INVALID"),
-    #[error("segment `{0}` is over already, so nobody would ask it")]
+    #[error("decision segment `{0}` has already expired")]
     Expired(SegmentId) => Invalid.at("segment.expires_at", "SEGMENT_EXPIRED"),
-    #[error("tenant `{0}` has {MAX_LIVE} segments in use or {MAX_SEGMENTS} in all; compact them")]
+    #[error("tenant `{0}` has reached the limit of {MAX_LIVE} active or {MAX_SEGMENTS} total decision segments; compact them")]
     Full(TenantId) => Conflict.because("SEGMENTS_FULL"),
-    #[error("{0} segments at once, at most {MAX_AT_ONCE} are allowed; ask several times")]
+    #[error("the request has {0} segments, but the limit is {MAX_AT_ONCE}; split it into several requests")]
     TooMany(usize) => Invalid.at("segments", "SEGMENTS_TOO_MANY"),
-    #[error("segment `{0}` is named twice")]
+    #[error("segment `{0}` is listed twice")]
     NamedTwice(SegmentId) => Invalid.at("segments", "SEGMENT_NAMED_TWICE"),
-    #[error("segment `{0}` is to stand for no other")]
+    #[error("segment `{0}` must replace at least one other segment")]
     ReplacesNothing(SegmentId) => Invalid.at("replaced", "SEGMENT_REPLACES_NOTHING"),
-    #[error("segment `{0}` is out of use already")]
+    #[error("segment `{0}` is already retired")]
     Retired(SegmentId) => Conflict.at("segment", "SEGMENT_RETIRED"),
-    #[error("segment `{0}` is in use; retire it before its object is deleted")]
+    #[error("segment `{0}` is still in use; retire it before deleting its object")]
     Live(SegmentId) => Conflict.at("segment", "SEGMENT_LIVE"),
-    #[error("segment `{by}` does not stand for what it replaces: {what} differ")]
+    #[error("segment `{by}` does not match the segments that it replaces: {what} differ")]
     NotTheSame { by: SegmentId, what: &'static str } => Invalid.at("by", "SEGMENT_NOT_THE_SAME"),
 }
 

@@ -275,62 +275,62 @@ pub enum Event {
 }
 
 rejections! {
-    #[error("job `{0}` is unknown, or finished so long ago that it is forgotten")]
+    #[error("job `{0}` is unknown; it may have finished long ago and been removed from the history")]
     Unknown(JobId) => NotFound.at("job", "JOB_UNKNOWN"),
-    #[error("{0} jobs at once, from 1 to {max} are allowed", max = MAX_BATCH)]
+    #[error("the request has {0} jobs, but must have 1 to {max}", max = MAX_BATCH)]
     BatchSize(usize) => Invalid.at("jobs", "JOB_BATCH_SIZE"),
-    #[error("job `{0}` exists already")]
+    #[error("job `{0}` already exists")]
     IdTaken(JobId) => Conflict.at("change.command_id", "JOB_ID_TAKEN"),
-    #[error("tenant `{tenant}` has {max} jobs that are not finished", max = MAX_OPEN_PER_TENANT)]
+    #[error("tenant `{tenant}` has reached the limit of {max} unfinished jobs; wait for some to finish, or cancel them", max = MAX_OPEN_PER_TENANT)]
     TooManyOfTenant { tenant: TenantId } => Conflict.at("jobs.tenant", "JOB_TOO_MANY_OF_TENANT"),
-    #[error("there are {max} jobs that are not finished", max = MAX_OPEN)]
+    #[error("the limit of {max} unfinished jobs is reached; wait for some to finish, or cancel them", max = MAX_OPEN)]
     TooMany => Conflict.because("JOB_TOO_MANY"),
-    #[error("a {kind} job of tenant `{tenant}` is not finished yet: `{job}`")]
+    #[error("tenant `{tenant}` already has an unfinished {kind} job: `{job}`")]
     Exists {
         kind: JobKind,
         tenant: TenantId,
         job: JobId,
     } => Conflict.because("JOB_EXISTS"),
-    #[error("block `{block}` is in job `{job}`, which is not finished")]
+    #[error("block `{block}` is in use by unfinished job `{job}`")]
     BlockBusy { block: BlockId, job: JobId } => Conflict.at("jobs.payload", "JOB_BLOCK_BUSY"),
-    #[error("a {kind} job takes from {min} to {max} different blocks, not {count}")]
+    #[error("a {kind} job needs {min} to {max} distinct blocks, but has {count}")]
     Blocks {
         kind: JobKind,
         count: usize,
         min: usize,
         max: usize,
     } => Invalid.at("jobs.payload", "JOB_BLOCKS"),
-    #[error("say either which traces, at most {max}, or a query", max = MAX_TRACES)]
+    #[error("specify either trace ids (at most {max}) or a query, but not both", max = MAX_TRACES)]
     Traces => Invalid.at("jobs.payload", "JOB_TRACES"),
-    #[error("the time has to end after it starts")]
+    #[error("the end of the time range must be after its start")]
     Window => Invalid.at("jobs.payload", "JOB_WINDOW"),
-    #[error("`{field}` is {bytes} bytes long, at most {max} are allowed")]
+    #[error("`{field}` is {bytes} bytes long, but the limit is {max}")]
     TextTooLong {
         field: &'static str,
         bytes: usize,
         max: usize,
     } as Self::TextTooLong { field, .. } => Invalid.at(field, "JOB_TEXT_TOO_LONG"),
-    #[error("priority {0} is more than {max}", max = MAX_PRIORITY)]
+    #[error("priority {0} exceeds the maximum of {max}", max = MAX_PRIORITY)]
     Priority(u8) => Invalid.at("jobs.priority", "JOB_PRIORITY"),
-    #[error("{0} attempts; from 1 to {max} are allowed", max = MAX_ATTEMPTS)]
+    #[error("the number of attempts must be between 1 and {max}, not {0}", max = MAX_ATTEMPTS)]
     Attempts(u32) => Invalid.at("jobs.max_attempts", "JOB_ATTEMPTS"),
-    #[error("{0} jobs at once; from 1 to {max} are leased", max = MAX_LEASED_AT_ONCE)]
+    #[error("cannot lease {0} jobs at once; request 1 to {max}", max = MAX_LEASED_AT_ONCE)]
     LeaseCount(u32) => Invalid.at("count", "JOB_LEASE_COUNT"),
-    #[error("a lease lasts from a second to an hour")]
+    #[error("the lease duration must be between one second and one hour")]
     Ttl => Invalid.at("ttl_milliseconds", "JOB_TTL"),
-    #[error("job `{0}` is leased to nobody")]
+    #[error("job `{0}` is not leased to any worker")]
     NotLeased(JobId) => Conflict.at("job", "JOB_NOT_LEASED"),
-    #[error("the token `{asked}` of job `{job}` is fenced off, it is at `{current}`")]
+    #[error("fencing token `{asked}` is no longer valid for job `{job}`; the current token is `{current}`")]
     Fenced {
         job: JobId,
         asked: Fence,
         current: Fence,
     } => Conflict.at("fence", "JOB_FENCED"),
-    #[error("job `{0}` is finished")]
+    #[error("job `{0}` has already finished")]
     Finished(JobId) => Conflict.at("job", "JOB_FINISHED"),
-    #[error("job `{0}` is not finished")]
+    #[error("job `{0}` has not finished yet")]
     Open(JobId) => Conflict.at("job", "JOB_OPEN"),
-    #[error("job `{0}` can be retried when it is poisoned or waits for another attempt")]
+    #[error("job `{0}` cannot be retried: only jobs that failed permanently (poisoned) or are waiting for another attempt can be")]
     NotRetryable(JobId) => Conflict.at("job", "JOB_NOT_RETRYABLE"),
 }
 

@@ -153,57 +153,57 @@ pub enum Event {
 }
 
 rejections! {
-    #[error("the envelope is {0} bytes long, at most {MAX_ENVELOPE_BYTES} are allowed")]
+    #[error("the licence file is {0} bytes long, but the limit is {MAX_ENVELOPE_BYTES}")]
     EnvelopeTooLong(usize) => Invalid.at("envelope", "LICENCE_TOO_LONG"),
-    #[error("the envelope is malformed: {0}")]
+    #[error("the licence file is malformed: {0}")]
     EnvelopeMalformed(String) => Invalid.at("envelope", "LICENCE_MALFORMED"),
-    #[error("the envelope is a `{found}`, not the `{expected}` that is asked for")]
+    #[error("the licence file has type `{found}`, but type `{expected}` was expected")]
     TypeWrong {
         expected: &'static str,
         found: String,
     } => Invalid.at("envelope", "LICENCE_TYPE_WRONG"),
-    #[error("key `{key}` signs with `{expected}`, the envelope says `{found}`")]
+    #[error("key `{key}` uses algorithm `{expected}`, but the licence file specifies `{found}`")]
     AlgorithmWrong {
         key: String,
         expected: &'static str,
         found: String,
     } => Invalid.at("envelope", "LICENCE_ALGORITHM_WRONG"),
-    #[error("key `{0}` is not trusted here; ask the issuer, or name its root in `control.licence_keys`")]
+    #[error("licence signing key `{0}` is not trusted; contact the issuer, or add its root key to `control.licence_keys`")]
     KeyUnknown(String) => Invalid.at("envelope", "LICENCE_KEY_UNKNOWN"),
-    #[error("the signature is not of key `{0}`; the envelope was changed, or another key signed")]
+    #[error("the licence signature does not match key `{0}`; the file was modified or signed with another key")]
     SignatureWrong(String) => Invalid.at("envelope", "LICENCE_SIGNATURE_WRONG"),
-    #[error("the envelope says `{0}` must be understood, and it is not; a newer version may")]
+    #[error("the licence requires the extension `{0}`, which this version does not support; try a newer version of Takt")]
     CriticalUnknown(String) => Invalid.at("envelope", "LICENCE_CRITICAL_UNKNOWN"),
-    #[error("the chain of keys is broken: {0}")]
+    #[error("the chain of licence signing keys is invalid: {0}")]
     ChainBroken(String) => Invalid.at("envelope", "LICENCE_CHAIN_BROKEN"),
     #[error("the licence is not for product `{0}`")]
     ProductWrong(String) => Invalid.at("envelope", "LICENCE_PRODUCT_WRONG"),
-    #[error("the licence is for cluster `{bound}`, this is cluster `{ours}`")]
+    #[error("the licence is for cluster `{bound}`, but this is cluster `{ours}`")]
     ClusterWrong { bound: Uuid, ours: String } => Conflict.at("envelope", "LICENCE_CLUSTER_WRONG"),
-    #[error("licence `{0}` is over, its grace too; ask the issuer for a renewal")]
+    #[error("licence `{0}` has expired and its grace period has ended; contact the issuer to renew it")]
     Expired(String) => Conflict.at("envelope", "LICENCE_EXPIRED"),
-    #[error("the envelope was issued in the future; check the clock of the control plane")]
+    #[error("the issue date of the licence file is in the future; check the clock of the control plane")]
     FromTheFuture => Conflict.at("envelope", "LICENCE_FROM_THE_FUTURE"),
-    #[error("licence `{0}` or a key that vouches for it is revoked")]
+    #[error("licence `{0}` or one of its signing keys is revoked")]
     Revoked(String) => Conflict.at("envelope", "LICENCE_REVOKED"),
-    #[error("licence `{0}` is here in a later issue")]
+    #[error("a newer version of licence `{0}` is already installed")]
     Superseded(String) => Conflict.at("envelope", "LICENCE_SUPERSEDED"),
     #[error("licence `{0}` is unknown")]
     Unknown(String) => NotFound.at("licence", "LICENCE_UNKNOWN"),
-    #[error("there are {MAX_LICENCES} licences, no more are allowed; remove one")]
+    #[error("the limit of {MAX_LICENCES} licences is reached; remove one first")]
     TooMany => Conflict.because("TOO_MANY_LICENCES"),
-    #[error("a licence of the same id is renewed by adding it; `{0}` cannot replace itself")]
+    #[error("licence `{0}` cannot replace itself; to renew a licence with the same id, just add it")]
     ReplacesItself(String) => Invalid.at("replaces", "LICENCE_REPLACES_ITSELF"),
-    #[error("the list of revocations is of epoch `{asked}`, epoch `{current}` is here")]
+    #[error("the revocation list (epoch `{asked}`) is not newer than the installed list (epoch `{current}`)")]
     RevocationsOld { asked: u64, current: u64 } => Conflict.at("envelope", "REVOCATIONS_OLD"),
-    #[error("the reason is {0} bytes long, at most {MAX_REASON_BYTES} are allowed")]
+    #[error("the reason is {0} bytes long, but the limit is {MAX_REASON_BYTES}")]
     ReasonTooLong(usize) => Invalid.at("reason", "REASON_TOO_LONG"),
     #[error(
-        "every licence is over, so nothing new is made; what is there goes on. add a licence, or \
-         remove those that are over to go on with the open edition"
+        "all licences have expired, so tenants and sampling policies cannot be added; existing ones keep \
+         working. Add a licence, or remove the expired ones to use the open edition"
     )]
     Degraded => Conflict.because("LICENCE_DEGRADED"),
-    #[error("licences allow {limit} {what}, and there are {used}; add a licence")]
+    #[error("your licences allow {limit} {what}, and you have {used}; add a licence")]
     LimitPassed { what: &'static str, limit: u64, used: u64 } => Conflict.because("LICENCE_LIMIT_PASSED"),
 }
 

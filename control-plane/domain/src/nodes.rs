@@ -207,39 +207,39 @@ pub enum Event {
 rejections! {
     #[error("node `{0}` is unknown")]
     Unknown(NodeName) => NotFound.at("node", "NODE_UNKNOWN"),
-    #[error("there are {max} nodes; forget some that are gone first", max = MAX_NODES)]
+    #[error("the limit of {max} nodes is reached; first remove (forget) nodes that have left", max = MAX_NODES)]
     TooMany => Conflict.because("NODE_TOO_MANY"),
-    #[error("a node needs a role")]
+    #[error("a node needs at least one role")]
     NoRole => Invalid.at("roles", "NODE_NO_ROLE"),
-    #[error("the build is {0} bytes long, at most {max} are allowed", max = MAX_BUILD_BYTES)]
+    #[error("the node's build version is {0} bytes long, but the limit is {max}", max = MAX_BUILD_BYTES)]
     BuildTooLong(usize) => Invalid.at("build", "NODE_BUILD_TOO_LONG"),
-    #[error("the address is {0} bytes long, at most {max} are allowed", max = MAX_ADDRESS_BYTES)]
+    #[error("the address is {0} bytes long, but the limit is {max}", max = MAX_ADDRESS_BYTES)]
     AddressTooLong(usize) => Invalid.at("address", "NODE_ADDRESS_TOO_LONG"),
-    #[error("incarnation `{asked}` of node `{node}` is over, it is at `{current}`")]
+    #[error("node `{node}` has rejoined as incarnation `{current}`, so incarnation `{asked}` is no longer valid")]
     Superseded {
         node: NodeName,
         asked: u64,
         current: u64,
     } => Conflict.at("incarnation", "NODE_SUPERSEDED"),
-    #[error("node `{0}` is gone")]
+    #[error("node `{0}` has left the cluster or is lost")]
     Gone(NodeName) => Conflict.at("node", "NODE_GONE"),
-    #[error("node `{0}` takes part; drain it and stop it first")]
+    #[error("node `{0}` is still active; drain and stop it first")]
     Present(NodeName) => Conflict.at("node", "NODE_PRESENT"),
-    #[error("node `{node}` owns partition `{partition}`; wait until it is given to another")]
+    #[error("node `{node}` still owns partition `{partition}`; wait until the partition is reassigned")]
     HoldsPartition { node: NodeName, partition: String } => Conflict.at("node", "NODE_HOLDS_PARTITION"),
-    #[error("node `{0}` is draining and takes nothing new")]
+    #[error("node `{0}` is draining and accepts no new work")]
     Draining(NodeName) => Conflict.at("node", "NODE_DRAINING"),
     #[error("lease `{lease}` is held by node `{holder}`")]
     LeaseTaken { lease: LeaseName, holder: NodeName } => Conflict.at("lease", "LEASE_TAKEN"),
-    #[error("lease `{0}` is held by nobody")]
+    #[error("no node holds lease `{0}`")]
     LeaseUnknown(LeaseName) => NotFound.at("lease", "LEASE_UNKNOWN"),
-    #[error("the token `{asked}` of lease `{lease}` is fenced off, it is at `{current}`")]
+    #[error("fencing token `{asked}` is no longer valid for lease `{lease}`; the current token is `{current}`")]
     LeaseFenced {
         lease: LeaseName,
         asked: Fence,
         current: Fence,
     } => Conflict.at("fence", "LEASE_FENCED"),
-    #[error("there are {max} leases", max = MAX_LEASES)]
+    #[error("the limit of {max} leases is reached", max = MAX_LEASES)]
     TooManyLeases => Conflict.because("LEASE_TOO_MANY"),
 }
 

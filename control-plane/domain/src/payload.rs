@@ -6,9 +6,9 @@
 /// Why a message cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    #[error("`{0}` is missing, or of a kind that this version does not know")]
+    #[error("`{0}` is missing, or has a type that this version does not support")]
     Missing(&'static str),
-    #[error("`{field}` is {is}, more than {max}")]
+    #[error("`{field}` is {is}, but the maximum is {max}")]
     TooMuch {
         field: &'static str,
         is: u32,

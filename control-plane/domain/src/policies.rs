@@ -166,23 +166,25 @@ pub enum Event {
 rejections! {
     #[error("tenant `{tenant}` has no policy `{policy}`")]
     PolicyUnknown { tenant: TenantId, policy: String } => NotFound.at("policy", "POLICY_UNKNOWN"),
-    #[error("policy `{by}` has the name `{name}` already; choose another or change that one")]
+    #[error("policy `{by}` already has the name `{name}`; choose another name or update that policy")]
     NameTaken { name: String, by: PolicyId } => Conflict.at("spec.name", "POLICY_NAME_TAKEN"),
-    #[error("policy `{0}` is wanted twice")]
+    #[error("policy `{0}` is listed twice")]
     WantedTwice(String) => Invalid.at("policies", "POLICY_WANTED_TWICE"),
-    #[error("the set would have {0} policies, at most {MAX_POLICIES} are allowed")]
+    #[error("the tenant would have {0} sampling policies, but the limit is {MAX_POLICIES}")]
     TooMany(usize) => Conflict.because("POLICIES_TOO_MANY"),
-    #[error("the set would come to {0} bytes, at most {MAX_SET_BYTES} are allowed")]
+    #[error("the tenant's sampling policies would total {0} bytes, but the limit is {MAX_SET_BYTES}")]
     SetTooLarge(usize) => Conflict.because("POLICIES_TOO_LARGE"),
-    #[error("the set would have {0} regular expressions, at most {MAX_PATTERNS} are allowed")]
+    #[error("the tenant's sampling policies would contain {0} regular expressions, but the limit is {MAX_PATTERNS}")]
     TooManyPatterns(usize) => Conflict.because("POLICIES_TOO_MANY_PATTERNS"),
     #[error(
-        "policy `{0}` would have expired before it begins; choose a later time or leave it out"
+        "policy `{0}` would expire before it takes effect; choose a later expiry time or omit it"
     )]
     ExpiresInThePast(String) => Invalid.at("spec.expires_at", "POLICY_EXPIRES_IN_THE_PAST"),
-    #[error("policy `{0}` has a budget in money, and `kept_bytes` cost the tenant nothing; agree on such a price, or give a budget in bytes")]
+    #[error("policy `{0}` has a cost budget, but the tenant has no price for `kept_bytes`; add that price to its \
+     rate card, or set the budget in bytes")]
     NoPrice(String) => Conflict.at("spec.max_amount_per_month", "POLICY_WITHOUT_PRICE"),
-    #[error("recommendation `{0}` does not suit the policies of now: `start` is for who keeps every trace, and the others for who does not")]
+    #[error("recommendation `{0}` no longer fits the tenant's policies: `start` applies only while every trace is \
+     kept, and the other recommendations only once traces are sampled")]
     Stale(String) => Conflict.at("recommendation", "RECOMMENDATION_STALE"),
     #[error("policy `{policy}`: {wrong}")]
     Invalid { policy: String, wrong: Wrong } as Self::Invalid { wrong, .. } => Invalid.at("spec", wrong.fault.reason()),

@@ -13,17 +13,17 @@ pub enum Rejection {
     Tenant(#[from] tenants::Rejection),
     #[error("tenant `{0}` is unknown; create it with `takt ctl tenant create {0}`")]
     TenantUnknown(TenantId),
-    #[error("tenant `{0}` is deleted; its id is not given out again")]
+    #[error("tenant `{0}` is deleted, and its id cannot be reused")]
     TenantDeleted(TenantId),
-    #[error("version `{asked}` was asked for, but it is at `{current}`; read it again and retry")]
+    #[error("the request expects version `{asked}`, but the current version is `{current}`; read the resource again and retry")]
     VersionMismatch { asked: Revision, current: Revision },
     #[error(transparent)]
     OverrideUnknown(LimitError),
     #[error(transparent)]
     OverrideInvalid(LimitError),
-    #[error("override `{0}` is to be set and cleared at once")]
+    #[error("override `{0}` cannot be both set and cleared in one request")]
     OverrideAmbiguous(String),
-    #[error("override `{0}` is the operator's: a tenant cannot set it for itself")]
+    #[error("override `{0}` can be set only by an operator, not by the tenant")]
     OverrideNotTheirs(String),
     #[error(transparent)]
     Ring(#[from] ring::Rejection),

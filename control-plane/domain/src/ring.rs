@@ -326,7 +326,7 @@ pub enum Fact {
 rejections! {
     #[error("there is no ring `{0}`; configure it first")]
     Unknown(Purpose) => NotFound.at("ring", "RING_UNKNOWN"),
-    #[error("`{field}` is {value}, it must be from {min} to {max}")]
+    #[error("`{field}` is {value}, but must be between {min} and {max}")]
     SpecInvalid {
         field: &'static str,
         value: u64,
@@ -335,45 +335,45 @@ rejections! {
     } => Invalid.at("spec", "RING_SPEC_INVALID"),
     #[error("partition `{0}` is unknown")]
     PartitionUnknown(String) => NotFound.at("partition", "PARTITION_UNKNOWN"),
-    #[error("partition `{0}` exists already")]
+    #[error("partition `{0}` already exists")]
     PartitionExists(String) => Conflict.at("partition", "PARTITION_EXISTS"),
-    #[error("the number of a partition is less than {max}, not {0}", max = MAX_PARTITIONS)]
+    #[error("the partition number must be less than {max}, not {0}", max = MAX_PARTITIONS)]
     NumberTooHigh(u32) => Invalid.at("partition", "PARTITION_NUMBER_TOO_HIGH"),
-    #[error("{0} partitions at once, from 1 to {max} are allowed", max = MAX_ADDED)]
+    #[error("cannot add {0} partitions at once; request 1 to {max}", max = MAX_ADDED)]
     CountInvalid(u32) => Invalid.at("count", "PARTITION_COUNT_INVALID"),
-    #[error("a ring has at most {max} partitions", max = MAX_PARTITIONS)]
+    #[error("a ring can have at most {max} partitions", max = MAX_PARTITIONS)]
     TooMany => Conflict.because("PARTITION_TOO_MANY"),
-    #[error("partition `{partition}` is {standing:?}; it has to be {wanted}")]
+    #[error("partition `{partition}` is {standing:?}, but must be {wanted}")]
     WrongStanding {
         partition: String,
         standing: Standing,
         wanted: &'static str,
     } => Conflict.at("partition", "PARTITION_WRONG_STATE"),
-    #[error("partition `{partition}` has {owners} owners that are there, it needs {needed}")]
+    #[error("partition `{partition}` has {owners} available owners, but needs {needed}")]
     TooFewOwners {
         partition: String,
         owners: u32,
         needed: u32,
     } => Conflict.at("partition", "PARTITION_TOO_FEW_OWNERS"),
-    #[error("the owners of partition `{partition}` may take writes {seconds} seconds from now")]
+    #[error("partition `{partition}` cannot be activated yet; its owners can accept writes in {seconds} seconds")]
     TooSoon { partition: String, seconds: u64 } => Conflict.at("partition", "PARTITION_TOO_SOON"),
-    #[error("partition `{0}` is the last that takes writes; activate another first")]
+    #[error("partition `{0}` is the last active partition; activate another one first")]
     LastActive(String) => Conflict.at("partition", "PARTITION_LAST_ACTIVE"),
-    #[error("partition `{partition}` may still be read, for {seconds} seconds from now")]
+    #[error("partition `{partition}` cannot be removed yet; queries may read it for another {seconds} seconds")]
     Lookback { partition: String, seconds: u64 } => Conflict.at("partition", "PARTITION_LOOKBACK"),
     #[error(
-        "not everything in partition `{0}` is in the object store; wait for its owners, or say `abandon` to lose it"
+        "partition `{0}` has data that is not in the object store yet; wait for its owners to flush it, or set `abandon` to discard it"
     )]
     NotFlushed(String) => Conflict.at("partition", "PARTITION_NOT_FLUSHED"),
     #[error("node `{0}` is unknown")]
     NodeUnknown(NodeName) => NotFound.at("node", "NODE_UNKNOWN"),
-    #[error("node `{0}` does not take partitions now: it is draining or gone")]
+    #[error("node `{0}` cannot accept partitions, because it is draining, lost or has left")]
     NodeAway(NodeName) => Conflict.at("node", "NODE_AWAY"),
-    #[error("node `{node}` has no role that owns partitions of ring `{ring}`")]
+    #[error("node `{node}` has no role that can own partitions of ring `{ring}`")]
     NodeUnfit { node: NodeName, ring: Purpose } => Conflict.at("node", "NODE_UNFIT"),
-    #[error("a ring spans at most {max} zones", max = MAX_ZONES)]
+    #[error("a ring can span at most {max} zones", max = MAX_ZONES)]
     TooManyZones => Conflict.because("RING_TOO_MANY_ZONES"),
-    #[error("partition `{partition}` is owned by node `{owner}` in zone `{zone}`; hand it over")]
+    #[error("partition `{partition}` is already owned by node `{owner}` in zone `{zone}`; start a handover instead")]
     SeatTaken {
         partition: String,
         zone: Zone,
@@ -381,16 +381,16 @@ rejections! {
     } => Conflict.at("zone", "PARTITION_OWNED"),
     #[error("partition `{partition}` has no owner in zone `{zone}`")]
     SeatEmpty { partition: String, zone: Zone } => Conflict.at("zone", "PARTITION_NOT_OWNED"),
-    #[error("node `{heir}` is taking over partition `{partition}` in zone `{zone}`")]
+    #[error("node `{heir}` is already taking over partition `{partition}` in zone `{zone}`")]
     HandoverUnderWay {
         partition: String,
         zone: Zone,
         heir: NodeName,
     } => Conflict.at("zone", "PARTITION_HANDOVER"),
-    #[error("nobody is taking over partition `{partition}` in zone `{zone}`")]
+    #[error("no handover of partition `{partition}` is in progress in zone `{zone}`")]
     NoHandover { partition: String, zone: Zone } => Conflict.at("zone", "PARTITION_NO_HANDOVER"),
     #[error(
-        "node `{node}` does not hold partition `{partition}` under epoch `{epoch}`; others may by now"
+        "node `{node}` does not own partition `{partition}` in epoch `{epoch}`; the partition may have been reassigned"
     )]
     Fenced {
         partition: String,

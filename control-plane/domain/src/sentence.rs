@@ -83,18 +83,18 @@ impl Display for tenants::Event {
             Self::Renamed {
                 tenant,
                 display_name,
-            } => write!(f, "{tenant} is called “{display_name}”"),
+            } => write!(f, "{tenant} is renamed to “{display_name}”"),
             Self::Suspended { tenant, reason } => {
-                write!(f, "{tenant} may read and not write{}", Why(reason))
+                write!(f, "{tenant} is suspended (read-only){}", Why(reason))
             }
-            Self::Resumed { tenant } => write!(f, "{tenant} may write again"),
+            Self::Resumed { tenant } => write!(f, "{tenant} is resumed and can write again"),
             Self::Deleted { tenant } => {
                 write!(f, "{tenant} is deleted, and its blocks are purged")
             }
             Self::LabelSet { tenant, key, value } => {
                 write!(f, "{tenant} has the label {key}={value}")
             }
-            Self::LabelCleared { tenant, key } => write!(f, "{tenant} has no label {key}"),
+            Self::LabelCleared { tenant, key } => write!(f, "Label {key} is removed from {tenant}"),
             Self::BlockFormatChosen {
                 tenant,
                 block_format,
@@ -107,22 +107,22 @@ impl Display for tenants::Event {
                 write!(f, "New blocks of {tenant} are written {format}")
             }
             Self::CellAssigned { tenant, cell } if cell.is_empty() => {
-                write!(f, "Any cell serves {tenant}")
+                write!(f, "{tenant} is not assigned to a specific cell")
             }
-            Self::CellAssigned { tenant, cell } => write!(f, "Cell {cell} serves {tenant}"),
-            Self::Undeleted { tenant } => write!(f, "{tenant} is not deleted after all"),
+            Self::CellAssigned { tenant, cell } => write!(f, "{tenant} is assigned to cell {cell}"),
+            Self::Undeleted { tenant } => write!(f, "The deletion of {tenant} is cancelled"),
             Self::PurgeProgressed {
                 tenant,
                 blocks,
                 bytes,
             } => write!(
                 f,
-                "Of {tenant}, {blocks} more blocks with {bytes} bytes are purged"
+                "Purged {blocks} more blocks ({bytes} bytes) of {tenant}"
             ),
             Self::PurgeFailed { tenant, reason } => {
                 write!(f, "Purging {tenant} failed{}", Why(reason))
             }
-            Self::Purged { tenant } => write!(f, "Nothing is left of {tenant} but its id"),
+            Self::Purged { tenant } => write!(f, "All data of {tenant} is purged; its id stays reserved"),
         }
     }
 }
@@ -152,21 +152,21 @@ impl Display for overrides::Event {
                 match layer {
                     Layer::Defaults => write!(f, "all tenants"),
                     Layer::Tenant(tenant) => write!(f, "{tenant}"),
-                    Layer::OfTenantItself(tenant) => write!(f, "{tenant}, which set it itself"),
+                    Layer::OfTenantItself(tenant) => write!(f, "{tenant} (set by the tenant)"),
                 }
             }
             Self::Cleared { layer, name } => match layer {
-                Layer::Defaults => write!(f, "{name} is as built in for all tenants"),
-                Layer::Tenant(tenant) => write!(f, "{tenant} inherits {name}"),
-                Layer::OfTenantItself(tenant) => write!(f, "{tenant} does not set {name} itself"),
+                Layer::Defaults => write!(f, "{name} is reset to the built-in default for all tenants"),
+                Layer::Tenant(tenant) => write!(f, "{tenant} inherits {name} from the defaults"),
+                Layer::OfTenantItself(tenant) => write!(f, "The value that {tenant} set for {name} is cleared"),
             },
             Self::RolledBack { layer, to } => {
                 let whose = match layer {
                     Layer::Defaults => "of all tenants".to_owned(),
                     Layer::Tenant(tenant) => format!("of {tenant}"),
-                    Layer::OfTenantItself(tenant) => format!("that {tenant} set itself"),
+                    Layer::OfTenantItself(tenant) => format!("set by {tenant}"),
                 };
-                write!(f, "The limits {whose} are those of revision {}", to.0)
+                write!(f, "The limits {whose} are rolled back to revision {}", to.0)
             }
         }
     }
@@ -178,24 +178,24 @@ impl Display for ring::Event {
         let ring = self.ring;
         let name = |partition: &u32| ring::name(ring, *partition);
         match &self.fact {
-            Fact::Configured { .. } => write!(f, "The ring {ring} has new settings"),
+            Fact::Configured { .. } => write!(f, "The settings of ring {ring} are updated"),
             Fact::Added { partition } => write!(f, "Partition {} is added", name(partition)),
             Fact::Activated { partition } => {
-                write!(f, "Partition {} takes spans", name(partition))
+                write!(f, "Partition {} is active and accepts spans", name(partition))
             }
             Fact::Deactivated { partition } => {
-                write!(f, "Partition {} takes no new spans", name(partition))
+                write!(f, "Partition {} is inactive and accepts no new spans", name(partition))
             }
             Fact::Removed {
                 partition,
                 abandoned,
             } => {
                 let how = if *abandoned {
-                    ", with what was not flushed"
+                    ", and its unflushed data is discarded"
                 } else {
                     ""
                 };
-                write!(f, "Partition {} is gone{how}", name(partition))
+                write!(f, "Partition {} is removed{how}", name(partition))
             }
             Fact::Assigned {
                 partition,
@@ -211,7 +211,7 @@ impl Display for ring::Event {
                 partition, zone, ..
             } => write!(
                 f,
-                "Nobody owns partition {} in zone {zone}",
+                "Partition {} has no owner in zone {zone}",
                 name(partition)
             ),
             Fact::HandoverStarted {
@@ -219,13 +219,13 @@ impl Display for ring::Event {
                 from,
                 to,
                 ..
-            } => write!(f, "{from} hands partition {} over to {to}", name(partition)),
+            } => write!(f, "{from} starts handing over partition {} to {to}", name(partition)),
             Fact::HandoverCompleted { partition, to, .. } => {
                 write!(f, "{to} has taken over partition {}", name(partition))
             }
             Fact::HandoverCancelled { partition, to, .. } => write!(
                 f,
-                "Partition {} stays where it is, and does not go to {to}",
+                "The handover of partition {} to {to} is cancelled",
                 name(partition)
             ),
             Fact::Flushed {
@@ -239,7 +239,7 @@ impl Display for policies::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Created { tenant, spec, .. } => {
-                write!(f, "{tenant} has a sampling policy “{}”", spec.name)
+                write!(f, "{tenant} has a new sampling policy “{}”", spec.name)
             }
             Self::Changed {
                 tenant,
@@ -254,22 +254,22 @@ impl Display for policies::Event {
                 let fields = list(fields);
                 write!(
                     f,
-                    "Sampling policy “{}” of {tenant} has another {fields}",
+                    "Sampling policy “{}” of {tenant} is updated: {fields}",
                     spec.name
                 )
             }
             Self::Deleted { tenant, name, .. } => {
-                write!(f, "{tenant} has no sampling policy “{name}”")
+                write!(f, "Sampling policy “{name}” of {tenant} is deleted")
             }
             Self::Expired { tenant, name, .. } => {
                 write!(
                     f,
-                    "The time of sampling policy “{name}” of {tenant} is over"
+                    "Sampling policy “{name}” of {tenant} has expired"
                 )
             }
-            Self::Cleared { tenant } => write!(f, "{tenant} has no sampling policies"),
+            Self::Cleared { tenant } => write!(f, "All sampling policies of {tenant} are deleted"),
             Self::Dismissed { tenant, kind } => {
-                write!(f, "“{kind}” is not recommended to {tenant} any more")
+                write!(f, "Recommendation “{kind}” is dismissed for {tenant}")
             }
         }
     }
@@ -280,7 +280,7 @@ impl Display for decisions::Event {
         match self {
             Self::Registered { tenant, segment } => write!(
                 f,
-                "Segment {} tells what was decided about traces of {tenant}",
+                "Segment {} of sampling decisions is registered for {tenant}",
                 segment.id
             ),
             Self::Superseded {
@@ -289,7 +289,7 @@ impl Display for decisions::Event {
                 by,
             } => write!(
                 f,
-                "Segment {} of {tenant} stands for {} others",
+                "Decision segment {} of {tenant} replaces {} other segments",
                 by.id,
                 replaced.len()
             ),
@@ -299,22 +299,22 @@ impl Display for decisions::Event {
                 reason,
             } => {
                 let why = match reason {
-                    decisions::RetireReason::Expired => "it is over",
-                    decisions::RetireReason::Superseded => "another stands for it",
-                    decisions::RetireReason::Asked => "somebody asked for it",
+                    decisions::RetireReason::Expired => "it has expired",
+                    decisions::RetireReason::Superseded => "another segment replaces it",
+                    decisions::RetireReason::Asked => "requested through the API",
                 };
-                write!(f, "Segment {segment} of {tenant} is out of use: {why}")
+                write!(f, "Decision segment {segment} of {tenant} is retired: {why}")
             }
             Self::Forgotten { tenant, segment } => {
-                write!(f, "Segment {segment} of {tenant} is forgotten")
+                write!(f, "Decision segment {segment} of {tenant} is removed from the index")
             }
-            Self::Cleared { tenant } => write!(f, "No decision about traces of {tenant} is kept"),
+            Self::Cleared { tenant } => write!(f, "All recorded sampling decisions of {tenant} are cleared"),
         }
     }
 }
 
 fn realm(realm: &access::Realm) -> String {
-    let part = if realm.is_whole() { "" } else { "a part of " };
+    let part = if realm.is_whole() { "" } else { "a subset of " };
     match &realm.tenants {
         access::Tenants::All => format!("{part}all tenants"),
         access::Tenants::One(tenant) => format!("{part}{tenant}"),
@@ -328,7 +328,7 @@ impl Display for access::Event {
             Self::PolicyCreated { name, spec } | Self::PolicyUpdated { name, spec }
                 if spec.inactive =>
             {
-                write!(f, "Access policy {name} is switched off")
+                write!(f, "Access policy {name} is disabled")
             }
             Self::PolicyCreated { name, spec } | Self::PolicyUpdated { name, spec } => {
                 let whose = list(spec.realms.iter().map(realm));
@@ -342,7 +342,7 @@ impl Display for access::Event {
             Self::TokenCreated { name, spec } => {
                 write!(
                     f,
-                    "Token {name} has the rights of access policy {}",
+                    "Token {name} is created with access policy {}",
                     spec.policy
                 )
             }
@@ -350,14 +350,14 @@ impl Display for access::Event {
                 write!(f, "Token {name} is revoked{}", Why(reason))
             }
             Self::TokenDeleted { name } => write!(f, "Token {name} is deleted"),
-            Self::TokensUsed { names, .. } => write!(f, "Used today: {}", list(names)),
+            Self::TokensUsed { names, .. } => write!(f, "Tokens used today: {}", list(names)),
             Self::IssuerCreated { name, spec } | Self::IssuerUpdated { name, spec }
                 if spec.inactive =>
             {
-                write!(f, "Issuer {name} is switched off")
+                write!(f, "Issuer {name} is disabled")
             }
             Self::IssuerCreated { name, spec } | Self::IssuerUpdated { name, spec } => {
-                write!(f, "Issuer {name} vouches for people: {}", spec.issuer)
+                write!(f, "Issuer {name} is trusted to authenticate users: {}", spec.issuer)
             }
             Self::IssuerDeleted { name } => write!(f, "Issuer {name} is deleted"),
         }
@@ -372,21 +372,21 @@ impl Display for licences::Event {
             }
             Self::Removed { id, reason } => write!(f, "Licence {id} is removed{}", Why(reason)),
             Self::StandingChanged { id, standing } => match standing {
-                Standing::Pending => write!(f, "The time of licence {id} has not come"),
+                Standing::Pending => write!(f, "Licence {id} is not valid yet"),
                 Standing::Valid => write!(f, "Licence {id} is valid"),
-                Standing::Expiring(1) => write!(f, "Licence {id} ends within a day"),
-                Standing::Expiring(days) => write!(f, "Licence {id} ends within {days} days"),
-                Standing::Grace => write!(f, "Licence {id} is over; everything still works"),
+                Standing::Expiring(1) => write!(f, "Licence {id} expires within a day"),
+                Standing::Expiring(days) => write!(f, "Licence {id} expires within {days} days"),
+                Standing::Grace => write!(f, "Licence {id} has expired; everything keeps working during the grace period"),
                 Standing::Degraded => {
                     write!(
                         f,
-                        "Licence {id} is over; what it allowed cannot be added to"
+                        "Licence {id} has expired, and its grace period has ended"
                     )
                 }
-                Standing::Revoked => write!(f, "Licence {id} was taken back by its issuer"),
+                Standing::Revoked => write!(f, "Licence {id} was revoked by its issuer"),
             },
             Self::RevocationsTaken { signer, .. } => {
-                write!(f, "Licences that {signer} took back do not count")
+                write!(f, "The licence revocation list signed by {signer} is applied")
             }
         }
     }
@@ -403,12 +403,12 @@ fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::
             let used = used.map(|(dimension, quantity)| format!("{quantity} {dimension}"));
             write!(
                 f,
-                "{tenant} used in {}: {}",
+                "Usage of {tenant} in {}: {}",
                 usage.since.period(),
                 list(used)
             )?;
             match usage.late_for {
-                Some(late_for) => write!(f, "; it is of {late_for}, which was closed"),
+                Some(late_for) => write!(f, " (reported late for {late_for}, which is closed)"),
                 None => Ok(()),
             }
         }
@@ -420,7 +420,7 @@ fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::
             }
             let moved = list(debits.into_iter().map(|(of, sum)| Money(of, sum)));
             let why = Why(&entry.memo);
-            write!(f, "{moved} moved in the books of {tenant}{why}")
+            write!(f, "{moved} is posted to the ledger of {tenant}{why}")
         }
     }
 }
@@ -429,12 +429,12 @@ impl Display for ledger::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Posted { tenant, posting } => posted(f, tenant, &posting.what),
-            Self::SourceRetired { source, .. } => write!(f, "{source} reports no more usage"),
+            Self::SourceRetired { source, .. } => write!(f, "Usage source {source} is retired"),
             Self::PeriodClosed { tenant, period } => {
-                write!(f, "{period} is closed for {tenant}")
+                write!(f, "Billing period {period} is closed for {tenant}")
             }
             Self::PricesPut { card, from, .. } => {
-                write!(f, "Rate card {card} has these prices from {from} on")
+                write!(f, "Rate card {card} has new prices starting {from}")
             }
             Self::CardDeleted { card } => write!(f, "Rate card {card} is deleted"),
             Self::TermsSet {
@@ -443,62 +443,62 @@ impl Display for ledger::Event {
                 terms,
             } => write!(
                 f,
-                "{tenant} pays by rate card {} from {from} on{}",
+                "{tenant} is billed with rate card {} starting {from}{}",
                 terms.card,
                 taxed(terms.tax_ppm)
             ),
             Self::CreditGranted { tenant, grant, .. } => write!(
                 f,
-                "{tenant} has a credit of {}{}",
+                "{tenant} is granted a credit of {}{}",
                 Money(grant.currency, grant.amount),
                 Why(&grant.reason)
             ),
             Self::CreditVoided { tenant, reason, .. } => {
-                write!(f, "A credit of {tenant} is taken back{}", Why(reason))
+                write!(f, "A credit of {tenant} is voided{}", Why(reason))
             }
-            Self::CreditExpired { tenant, .. } => write!(f, "A credit of {tenant} is over"),
+            Self::CreditExpired { tenant, .. } => write!(f, "A credit of {tenant} has expired"),
             Self::CreditForgotten { tenant, .. } => {
-                write!(f, "An old credit of {tenant} is forgotten")
+                write!(f, "An old credit of {tenant} is removed from the list of credits")
             }
             Self::CommitmentMade {
                 tenant, promise, ..
             } => write!(
                 f,
-                "{tenant} commits to {} from {} through {}{}",
+                "{tenant} commits to spending {} from {} through {}{}",
                 Money(promise.currency, promise.amount),
                 promise.from,
                 promise.through,
                 Why(&promise.reason)
             ),
             Self::CommitmentLapsed { tenant, .. } => {
-                write!(f, "What is left of a commitment of {tenant} is lost")
+                write!(f, "The unused balance of a commitment of {tenant} has expired")
             }
             Self::CommitmentVoided { tenant, reason, .. } => {
-                write!(f, "A commitment of {tenant} is taken back{}", Why(reason))
+                write!(f, "A commitment of {tenant} is voided{}", Why(reason))
             }
             Self::InvoiceDrafted { tenant, bill, .. } => write!(
                 f,
-                "The draft of {tenant} for {} comes to {}",
+                "The draft invoice of {tenant} for {} totals {}",
                 bill.period,
                 Money(bill.currency, bill.total)
             ),
             Self::InvoiceDiscarded { tenant, .. } => {
-                write!(f, "An invoice of {tenant} is thrown away")
+                write!(f, "An invoice of {tenant} is discarded")
             }
             Self::InvoiceFinalised { tenant, number, .. } => {
                 write!(
                     f,
-                    "{tenant} owes invoice {number}, which never changes again"
+                    "Invoice {number} of {tenant} is final and can no longer change"
                 )
             }
             Self::InvoicePaid {
                 tenant, reference, ..
             } => write!(f, "{tenant} has paid an invoice{}", Why(reference)),
             Self::InvoiceWrittenOff { tenant, reason, .. } => {
-                write!(f, "{tenant} will not pay an invoice{}", Why(reason))
+                write!(f, "An invoice of {tenant} is written off{}", Why(reason))
             }
             Self::InvoiceVoided { tenant, reason, .. } => {
-                write!(f, "An invoice of {tenant} is taken back{}", Why(reason))
+                write!(f, "An invoice of {tenant} is voided{}", Why(reason))
             }
         }
     }
@@ -509,32 +509,32 @@ impl Display for jobs::Event {
         match self {
             Self::Planned { draft, .. } => {
                 let kind = draft.payload.kind().name().replace('_', " ");
-                write!(f, "A job waits for {}: {kind}", draft.tenant)
+                write!(f, "A job is queued for {}: {kind}", draft.tenant)
             }
             Self::Leased {
                 job,
                 worker,
                 attempt,
                 ..
-            } => write!(f, "{worker} works on job {job}, attempt {attempt}"),
-            Self::Progressed { job, .. } => write!(f, "Job {job} goes on"),
-            Self::Completed { job, worker, .. } => write!(f, "{worker} has done job {job}"),
+            } => write!(f, "{worker} has started job {job}, attempt {attempt}"),
+            Self::Progressed { job, .. } => write!(f, "Job {job} has reported progress"),
+            Self::Completed { job, worker, .. } => write!(f, "{worker} has completed job {job}"),
             Self::Failed {
                 job, worker, error, ..
             } => write!(
                 f,
-                "Job {job} failed at {worker} and is tried again{}",
+                "Job {job} failed on {worker} and will be retried{}",
                 Why(error)
             ),
             Self::Expired { job, worker, .. } => {
-                write!(f, "{worker} fell silent, and job {job} is tried again")
+                write!(f, "{worker} stopped responding, so job {job} will be retried")
             }
             Self::Poisoned { job, error, .. } => {
-                write!(f, "Job {job} is given up{}", Why(error))
+                write!(f, "Job {job} has failed permanently{}", Why(error))
             }
             Self::Cancelled { job } => write!(f, "Job {job} is cancelled"),
-            Self::Retried { job, .. } => write!(f, "Job {job} is tried again from the start"),
-            Self::Trimmed { job } => write!(f, "Job {job} is forgotten"),
+            Self::Retried { job, .. } => write!(f, "Job {job} is queued to run again from the start"),
+            Self::Trimmed { job } => write!(f, "Job {job} is removed from the job history"),
         }
     }
 }
@@ -544,26 +544,26 @@ impl Display for nodes::Event {
         match self {
             Self::Joined { node, profile, .. } | Self::Updated { node, profile, .. } => {
                 let roles = list(profile.roles.iter().map(|role| role.name()));
-                write!(f, "Node {node} works as {roles}")
+                write!(f, "Node {node} has the roles {roles}")
             }
             Self::Drained { node } => {
                 write!(
                     f,
-                    "Node {node} gives away what it has and takes nothing new"
+                    "Node {node} is draining: it hands over its work and accepts no new work"
                 )
             }
-            Self::Resumed { node } => write!(f, "Node {node} takes work again"),
-            Self::Left { node, .. } => write!(f, "Node {node} has left"),
-            Self::Lost { node, .. } => write!(f, "Node {node} is not heard any more"),
-            Self::Forgotten { node } => write!(f, "Node {node} is forgotten"),
+            Self::Resumed { node } => write!(f, "Node {node} accepts work again"),
+            Self::Left { node, .. } => write!(f, "Node {node} has left the cluster"),
+            Self::Lost { node, .. } => write!(f, "Node {node} is lost: it stopped sending heartbeats"),
+            Self::Forgotten { node } => write!(f, "Node {node} is removed from the node list"),
             Self::LeaseGranted { lease, node, .. } => {
-                write!(f, "Node {node} has the lease {lease}")
+                write!(f, "Node {node} has acquired lease {lease}")
             }
             Self::LeaseReleased { lease, node, .. } => {
-                write!(f, "Node {node} gives back the lease {lease}")
+                write!(f, "Node {node} has released lease {lease}")
             }
             Self::LeaseLost { lease, node, .. } => {
-                write!(f, "Node {node} loses the lease {lease}")
+                write!(f, "Node {node} has lost lease {lease}")
             }
         }
     }
@@ -572,11 +572,11 @@ impl Display for nodes::Event {
 impl Display for cluster::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Founded { cluster } => write!(f, "Cluster {cluster} is founded"),
+            Self::Founded { cluster } => write!(f, "Cluster {cluster} is bootstrapped"),
             Self::LevelRaised { level } => {
-                write!(f, "All voters understand events of level {level}")
+                write!(f, "The event format is raised to level {level}, which all voters support")
             }
-            Self::TimeNoted => write!(f, "Time has passed"),
+            Self::TimeNoted => write!(f, "The control plane has recorded the current time"),
         }
     }
 }

@@ -220,28 +220,28 @@ impl Event {
 }
 
 rejections! {
-    #[error("tenant `{0}` exists already")]
+    #[error("tenant `{0}` already exists")]
     Exists(TenantId) => Conflict.at("tenant", "TENANT_EXISTS"),
     #[error("tenant `{0}` is not being deleted")]
     NotDeleting(TenantId) => Conflict.at("tenant", "TENANT_NOT_DELETING"),
-    #[error("blocks of tenant `{0}` are purged already; its deletion cannot be taken back")]
+    #[error("the deletion of tenant `{0}` cannot be undone, because purging of its blocks has started")]
     PurgeBegan(TenantId) => Conflict.at("tenant", "TENANT_PURGE_BEGAN"),
-    #[error("the display name is {0} bytes long, at most {MAX_DISPLAY_NAME_BYTES} are allowed")]
+    #[error("the display name is {0} bytes long, but the limit is {MAX_DISPLAY_NAME_BYTES}")]
     DisplayNameTooLong(usize) => Invalid.at("display_name", "DISPLAY_NAME_TOO_LONG"),
-    #[error("the reason is {0} bytes long, at most {MAX_REASON_BYTES} are allowed")]
+    #[error("the reason is {0} bytes long, but the limit is {MAX_REASON_BYTES}")]
     ReasonTooLong(usize) => Invalid.at("reason", "REASON_TOO_LONG"),
     #[error(
-        "label `{0}` is not legal: a key has 1 to {MAX_LABEL_KEY_BYTES} of `a-z A-Z 0-9 _ - . /` and begins with a letter"
+        "invalid label key `{0}`: use 1 to {MAX_LABEL_KEY_BYTES} characters from `a-z A-Z 0-9 _ - . /`, starting with a letter"
     )]
     LabelKey(String) => Invalid.at("labels", "LABEL_KEY_INVALID"),
     #[error(
-        "the value of label `{key}` is {bytes} bytes long, at most {MAX_LABEL_VALUE_BYTES} are allowed"
+        "the value of label `{key}` is {bytes} bytes long, but the limit is {MAX_LABEL_VALUE_BYTES}"
     )]
     LabelValue { key: String, bytes: usize } => Invalid.at("labels", "LABEL_VALUE_TOO_LONG"),
-    #[error("a tenant may have {MAX_LABELS} labels, these would be {0}")]
+    #[error("the tenant would have {0} labels, but the limit is {MAX_LABELS}")]
     TooManyLabels(usize) => Invalid.at("labels", "TOO_MANY_LABELS"),
-    #[error("label `{0}` is to be set and cleared at once")]
+    #[error("label `{0}` cannot be both set and cleared in one request")]
     LabelAmbiguous(String) => Invalid.at("labels", "LABEL_AMBIGUOUS"),
-    #[error("cell `{0}` is not legal: at most {MAX_CELL_BYTES} of `a-z 0-9 -`")]
+    #[error("invalid cell name `{0}`: use at most {MAX_CELL_BYTES} characters from `a-z 0-9 -`")]
     Cell(String) => Invalid.at("cell", "CELL_INVALID"),
 }

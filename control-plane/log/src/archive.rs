@@ -42,9 +42,9 @@ pub struct Archive {
 /// Why the archive says nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
-    #[error("the archive of decisions does not answer")]
+    #[error("the audit archive in the object store is unavailable")]
     Silent(#[from] object_store::Error),
-    #[error("the archive of decisions holds something that makes no sense: {0}")]
+    #[error("the audit archive contains invalid data: {0}")]
     Damaged(String),
 }
 
@@ -189,7 +189,7 @@ pub(crate) async fn run(
             Ok(()) => EVERY,
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
-                tracing::warn!(error, "decisions cannot be archived yet");
+                tracing::warn!(error, "failed to archive audit records; retrying");
                 (pause * 2).min(PAUSE_MAX)
             }
         };

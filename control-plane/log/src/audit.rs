@@ -113,7 +113,7 @@ impl<'t> Trail<'t> {
             if waits {
                 tracing::error!(
                     revision,
-                    "a decision is forgotten that is not in the archive"
+                    "an audit record was removed from the local history before it could be archived"
                 );
             }
             unindex(&mut index, revision, &batch)?;

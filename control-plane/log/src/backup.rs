@@ -88,7 +88,7 @@ impl Sink {
 
     fn flush(&mut self) -> Result<(), redb::Error> {
         let piece = Bytes::from(std::mem::take(&mut self.waiting));
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "nobody reads the backup");
+        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the reader of the backup stream has disconnected");
         self.pieces.blocking_send(Ok(piece)).map_err(gone)?;
         Ok(())
     }
@@ -170,11 +170,11 @@ pub struct Restored {
 /// Why a log cannot be restored. Nothing is left behind.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    #[error("`{0}` exists already; restore into an empty directory")]
+    #[error("`{0}` already exists; restore into an empty directory")]
     Exists(PathBuf),
-    #[error("the backup cannot be read")]
+    #[error("cannot read the backup")]
     Read(#[from] io::Error),
-    #[error("`{path}` cannot be written")]
+    #[error("cannot write `{path}`")]
     Write {
         path: PathBuf,
         #[source]
@@ -183,10 +183,11 @@ pub enum RestoreError {
     #[error("the backup is damaged: {0}")]
     Damaged(&'static str),
     #[error(
-        "the backup is of layout {version} and level {level}; this version reads up to {VERSION} and {LEVEL}"
+        "the backup has format version {version} and event level {level}, but this version of Takt reads only \
+         up to format {VERSION} and level {LEVEL}; use a newer version"
     )]
     TooNew { version: u32, level: u32 },
-    #[error("the backup holds something that makes no sense: {0}")]
+    #[error("the backup contains invalid data: {0}")]
     Decode(String),
 }
 
@@ -339,7 +340,7 @@ fn read(
 ) -> Result<(State, Restored), RestoreError> {
     let mut source = Source::new(backup);
     let Some(Part::Header(header)) = source.next()? else {
-        return Err(RestoreError::Damaged("it does not begin as a backup does"));
+        return Err(RestoreError::Damaged("it does not start with a backup header"));
     };
     if header.version != VERSION || header.level > LEVEL {
         let (version, level) = (header.version, header.level);
@@ -374,7 +375,7 @@ fn read(
         let batch = codec::batch_from(stored)?;
         let revision = batch.ends_at();
         if batch.decided_at < earlier || revision > oldest {
-            return Err(RestoreError::Damaged("its decisions are out of order"));
+            return Err(RestoreError::Damaged("its records are out of order"));
         }
         earlier = revision;
         take(revision, encoded)?;
@@ -385,7 +386,7 @@ fn read(
         let encoded = stored.encode_to_vec();
         let batch = codec::batch_from(stored)?;
         if !matches!(state.apply(&batch), Applied::At(_)) {
-            return Err(RestoreError::Damaged("its history has a hole"));
+            return Err(RestoreError::Damaged("its history has a gap"));
         }
         batches += 1;
         take(state.revision, encoded)?;
@@ -395,7 +396,7 @@ fn read(
         && trailer.checksum == source.checksum_before_trailer);
     if !whole {
         return Err(RestoreError::Damaged(
-            "it is cut off, or its checksum is wrong",
+            "it is truncated, or its checksum is wrong",
         ));
     }
     // It may have been raised while the backup was made.
@@ -526,6 +527,6 @@ impl<R: Read> Source<R> {
 fn too_large() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        "a part claims to be larger than any is",
+        "a record in the backup declares a length above the maximum",
     )
 }

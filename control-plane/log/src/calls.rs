@@ -56,11 +56,11 @@ impl Lines {
 pub enum CallError {
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("no answer in time")]
+    #[error("the request to the other node timed out")]
     Late,
     #[error("{}", .0.message())]
     Refused(Box<Status>),
-    #[error("the answer makes no sense: {0}")]
+    #[error("invalid response from the other node: {0}")]
     Garbled(String),
 }
 
@@ -161,13 +161,13 @@ impl Caller {
         let standing = match answer {
             Some(Answer::LeaderAddress(address)) => return Ok(Joined::AskAt(address)),
             Some(Answer::Standing(standing)) => wire::Standing::try_from(standing),
-            None => return Err(CallError::Garbled("empty answer to a wish to join".into())),
+            None => return Err(CallError::Garbled("empty response to a join request".into())),
         };
         match standing {
             Ok(wire::Standing::Learner) => Ok(Joined::Learner),
             Ok(wire::Standing::Voter) => Ok(Joined::Voter),
             Ok(wire::Standing::Unspecified) | Err(_) => {
-                Err(CallError::Garbled("unknown standing".into()))
+                Err(CallError::Garbled("unknown membership status".into()))
             }
         }
     }
@@ -193,7 +193,7 @@ impl Caller {
         let digest = Digest::try_from(said);
         digest
             .map(Some)
-            .map_err(|_| CallError::Garbled("a digest is 32 bytes".into()))
+            .map_err(|_| CallError::Garbled("a digest must be 32 bytes long".into()))
     }
 
     /// What a node keeps of what led to a revision.

@@ -41,33 +41,33 @@ pub(crate) const LEVEL: u32 = 8;
 /// Why stored bytes cannot be read. Always fatal: skipping a fact would fork history.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    #[error("not the protobuf it should be")]
+    #[error("the data is not the expected protobuf message")]
     Proto(#[from] prost::DecodeError),
-    #[error("it cannot be read to its end")]
+    #[error("cannot read the data to its end")]
     Read(#[from] std::io::Error),
     #[error(
-        "an event or entry is of a kind this version does not know; start the newer version that wrote it"
+        "the control log contains an event or entry that this version does not support; run the newer version that wrote it"
     )]
     UnknownKind,
     #[error(transparent)]
     Message(#[from] Malformed),
     #[error("`{0}` is missing")]
     Missing(&'static str),
-    #[error("`{0}` is not legal")]
+    #[error("`{0}` is invalid")]
     Illegal(&'static str),
-    #[error("`{field}` is not legal: {why}")]
+    #[error("`{field}` is invalid: {why}")]
     Value { field: &'static str, why: String },
-    #[error("a tenant id is not legal")]
+    #[error("a tenant id is invalid")]
     Tenant(#[from] IdError),
-    #[error("a command id is not 16 bytes")]
+    #[error("a command id is not 16 bytes long")]
     CommandId,
-    #[error("the members make no sense")]
+    #[error("the Raft membership is invalid")]
     Membership(#[from] openraft::errors::MembershipError<u64>),
-    #[error("snapshot layout {0} is not known")]
+    #[error("snapshot format version {0} is not supported")]
     SnapshotVersion(u32),
-    #[error("the snapshot is of level {committed}, this version understands up to {understood}")]
+    #[error("the snapshot uses event format level {committed}, but this version supports only up to level {understood}")]
     Level { committed: u32, understood: u32 },
-    #[error("the checksum of the snapshot is wrong")]
+    #[error("the snapshot checksum does not match")]
     Checksum,
 }
 

@@ -81,14 +81,15 @@ impl Comparing {
             Comparison::Unknown => self.metrics.compared("unknown"),
             Comparison::Majority => {
                 self.metrics.compared("majority");
-                tracing::error!(revision, "another voter has come to a different state");
+                tracing::error!(revision, "another voter's control plane state has diverged from this node's");
             }
             Comparison::Minority => {
                 self.metrics.compared("minority");
                 tracing::error!(
                     node,
                     revision,
-                    "this replica has come to a different state than the other voters, and stops for good; move its file away and start it with an empty directory and `control.join`, so that it gets theirs"
+                    "this replica's state has diverged from the other voters, so it stops permanently; move its control \
+                     log file elsewhere, then restart it with an empty directory and `control.join` to copy their state"
                 );
                 let mark = move |txn: &_| put_value(txn, DIVERGED, &revision.to_be_bytes());
                 self.store.write(Durability::Immediate, mark).await?;
@@ -119,7 +120,7 @@ async fn compare(members: &Members, revision: Revision, own: Digest) -> Comparis
                     said.insert(*node, digest);
                 }
                 Ok(None) => {}
-                Err(error) => tracing::debug!(%node, %error, "no digest to compare with"),
+                Err(error) => tracing::debug!(%node, %error, "cannot get another voter's state digest for comparison"),
             }
         }
         if said.len() == others.len() {

@@ -22,13 +22,13 @@ pub trait Dial: Debug + Send + Sync + 'static {
 /// Why there can be no channel.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    #[error("`{address}` is not an address of a node, which is `host:port`")]
+    #[error("`{address}` is not a valid node address; use `host:port`")]
     Address {
         address: String,
         #[source]
         source: tonic::transport::Error,
     },
-    #[error("the certificates for calls to other nodes cannot be used")]
+    #[error("cannot use the TLS certificates for connections to other nodes")]
     Tls(#[source] tonic::transport::Error),
 }
 

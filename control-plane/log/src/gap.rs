@@ -56,7 +56,7 @@ async fn ask(members: &Members, store: &Store) -> io::Result<()> {
             let said = match asked.await {
                 Ok(said) => said,
                 Err(error) => {
-                    tracing::debug!(%node, %error, "the past is not told yet");
+                    tracing::debug!(%node, %error, "cannot fetch older control log history from a peer yet");
                     break;
                 }
             };
@@ -69,11 +69,11 @@ async fn ask(members: &Members, store: &Store) -> io::Result<()> {
         }
     }
     match open_gap(store).await? {
-        None => tracing::info!("the others told what led to the snapshot"),
+        None => tracing::info!("fetched the control log history before the snapshot from other nodes"),
         Some(gap) if exhausted == others.len() && exhausted > 0 => {
             let given_up = store.write(Durability::None, move |txn| give_up(txn, gap));
             given_up.await?;
-            tracing::info!(after = gap.up_to, "the others keep nothing older");
+            tracing::info!(after = gap.up_to, "the other nodes have no older control log history");
         }
         Some(_) => {}
     }

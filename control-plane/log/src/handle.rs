@@ -78,7 +78,7 @@ impl std::fmt::Debug for Inner {
 pub enum ReadError {
     #[error(transparent)]
     Unconfirmed(#[from] ProposeError),
-    #[error("the log file cannot be read")]
+    #[error("cannot read the control log file")]
     Storage(#[from] io::Error),
 }
 
@@ -131,7 +131,7 @@ impl Handle {
                     answer.events = batch.events;
                 }
             }
-            Err(error) => tracing::debug!(%error, "the history cannot be read"),
+            Err(error) => tracing::debug!(%error, "cannot read the control log history"),
         }
         answer
     }

@@ -56,7 +56,7 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
                 leader = Some(place);
             }
             Ok(Joined::Voter) => {
-                tracing::info!(node = members.node.0, "this node is a voter");
+                tracing::info!(node = members.node.0, "this node is a voter of the control plane");
                 return Ok(());
             }
             Ok(Joined::AskAt(address)) => {
@@ -70,9 +70,9 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
             Err(error) => {
                 match members.elastic && members.leader().is_some() {
                     true => {
-                        tracing::debug!(%place, %error, "no answer to whether this node is a member")
+                        tracing::debug!(%place, %error, "cannot check whether this node is a member of the control plane")
                     }
-                    false => tracing::warn!(%place, %error, "cannot join yet"),
+                    false => tracing::warn!(%place, %error, "cannot join the control plane yet; retrying"),
                 }
                 let longest = if members.elastic {
                     PAUSE_ELASTIC

@@ -31,21 +31,21 @@ const DESCRIBE_WITHIN: Duration = Duration::from_secs(1);
 /// Why the members stay as they are.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    #[error("this node belongs to cluster `{0}` already; a cluster is founded once")]
+    #[error("this node already belongs to cluster `{0}`; a cluster can be bootstrapped only once")]
     Founded(ClusterId),
     #[error(
-        "cluster `{0}` counts this node among its members; name another of them in `control.join` and start it again"
+        "cluster `{0}` already lists this node as a member; add another member to `control.join` and restart this node"
     )]
     Claimed(ClusterId),
     #[error(
-        "this node has no address for the others; set `control.listen_address` and start it again"
+        "this node has no address that other nodes can reach; set `control.listen_address` and restart it"
     )]
     NoAddress,
-    #[error("this node belongs to no cluster yet")]
+    #[error("this node does not belong to a cluster yet")]
     NoCluster,
-    #[error("this node does not lead the control plane")]
+    #[error("this node is not the control plane leader")]
     NotLeader { leader: Option<NodeId> },
-    #[error("node `{0}` is not a member")]
+    #[error("node `{0}` is not a member of the control plane")]
     Unknown(NodeId),
     #[error("node `{node}` cannot be reached at `{address}`")]
     Unreachable {
@@ -54,28 +54,29 @@ pub enum MemberError {
         #[source]
         source: CallError,
     },
-    #[error("nobody can be reached at `{address}`")]
+    #[error("no node can be reached at `{address}`")]
     Nobody {
         address: String,
         #[source]
         source: CallError,
     },
-    #[error("node `{found}` answers at `{address}`, not node `{node}`")]
+    #[error("the node at `{address}` is node `{found}`, not node `{node}`")]
     OtherNode {
         address: String,
         node: NodeId,
         found: NodeId,
     },
     #[error(
-        "node `{node}` belongs to cluster `{cluster}`; a node that shall join another one starts with an empty directory"
+        "node `{node}` belongs to cluster `{cluster}`; to join another cluster, it must start with an empty directory"
     )]
     OtherCluster { node: NodeId, cluster: ClusterId },
     #[error(
-        "node `{0}` was removed from this cluster; take it in again with `takt ctl cluster add-member`"
+        "node `{0}` was removed from this cluster; add it again with `takt ctl cluster add-member`"
     )]
     Removed(NodeId),
     #[error(
-        "node `{node}` understands events up to level {announced}, the cluster writes level {committed}; start it with a newer version"
+        "node `{node}` supports event format levels up to {announced}, but the cluster uses level \
+         {committed}; upgrade the node to a newer version"
     )]
     Level {
         node: NodeId,
@@ -84,17 +85,17 @@ pub enum MemberError {
     },
     #[error("node `{node}` is {entries} entries behind; it can vote when it has caught up")]
     Behind { node: NodeId, entries: u64 },
-    #[error("node `{0}` is not a voter and cannot lead")]
+    #[error("node `{0}` is not a voter, so it cannot become the leader")]
     NotVoter(NodeId),
     #[error("the last voter cannot be removed")]
     LastVoter,
-    #[error("another change of the members is under way; try again when it is done")]
+    #[error("another membership change is in progress; try again when it has finished")]
     Busy,
-    #[error("no answer in time; it may still happen")]
+    #[error("the membership change timed out; it may still take effect")]
     Timeout,
     #[error("the control plane is stopping")]
     Stopped,
-    #[error("the log file cannot be written")]
+    #[error("cannot write the control log file")]
     Storage(#[from] io::Error),
 }
 
@@ -270,8 +271,8 @@ impl Members {
             )
             .await;
         match handed {
-            Ok(_) => tracing::info!(to = next.0, "another node leads now"),
-            Err(_) => tracing::info!("nobody has taken over yet; the others will elect a leader"),
+            Ok(_) => tracing::info!(to = next.0, "control plane leadership transferred to another node"),
+            Err(_) => tracing::info!("no node has taken over leadership yet; the remaining voters will elect a leader"),
         }
     }
 

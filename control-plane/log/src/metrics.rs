@@ -38,57 +38,57 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_log_queue_length",
-            "Commands waiting for the proposer",
+            "Commands waiting to be proposed to the control log",
             metrics.queue.clone(),
         );
         registry.register(
             "takt_log_queue_length_max",
-            "How many commands may wait before further ones are refused",
+            "Maximum number of waiting commands; further commands are rejected",
             metrics.queue_capacity.clone(),
         );
         registry.register(
             "takt_log_proposals",
-            "Commands answered, by outcome",
+            "Control plane commands processed, by outcome",
             metrics.proposals.clone(),
         );
         registry.register(
             "takt_log_proposal_retries",
-            "Rounds of the proposer that had to be repeated, by reason",
+            "Retried attempts to propose commands to the control log, by reason",
             metrics.retries.clone(),
         );
         registry.register(
             "takt_log_revision",
-            "Events applied since the beginning of the log",
+            "Current revision of the control log (total number of events applied)",
             metrics.revision.clone(),
         );
         registry.register(
             "takt_log_state_comparisons",
-            "Comparisons of the state with the other voters, by outcome; `minority` stops the node",
+            "Comparisons of this node's state with the other voters, by outcome; `minority` stops the node",
             metrics.comparisons.clone(),
         );
         registry.register(
             "takt_log_leads",
-            "Whether this node leads the control plane",
+            "1 if this node is the control plane leader, otherwise 0",
             metrics.leads.clone(),
         );
         registry.register(
             "takt_log_term",
-            "The Raft term, which counts elections",
+            "Current Raft term, which increases with each election",
             metrics.term.clone(),
         );
         registry.register(
             "takt_log_leader_changes",
-            "How often this node saw another node lead than before",
+            "Control plane leader changes seen by this node",
             metrics.leader_changes.clone(),
         );
         registry.register(
             "takt_log_lag_entries",
-            "Entries that a member still lacks, as the leader sees it",
+            "Control log entries that a member is behind, as seen by the leader",
             metrics.lag.clone(),
         );
         registry.register(
             "takt_log_peer_call_errors",
-            "Raft's calls to another node that had no answer",
+            "Raft calls to another node that got no response",
             metrics.call_errors.clone(),
         );
         metrics

@@ -236,7 +236,7 @@ async fn parts(
             Ok(piece) => Some((Part::Bytes(piece), (sealed, number + 1))),
             Err(error) => {
                 // The stream ends early, and whoever receives it sees that it is not whole.
-                tracing::error!(%error, "a snapshot cannot be read");
+                tracing::error!(%error, "cannot read a control plane snapshot");
                 None
             }
         }

@@ -159,27 +159,30 @@ pub enum OpenError {
     },
     #[error("`{0}` is in use by another process")]
     InUse(PathBuf),
-    #[error("`{path}` belongs to node `{found}`, this is node `{node}`")]
+    #[error("`{path}` belongs to node `{found}`, but this is node `{node}`")]
     OtherNode {
         path: PathBuf,
         found: NodeId,
         node: NodeId,
     },
     #[error(
-        "the state in `{path}` is not the one that the other voters came to at revision {revision}, and must not be used again; move the file away and start this node with an empty directory and `control.join`, so that it gets theirs"
+        "the state in `{path}` diverged from the other voters at revision {revision} and must not be used \
+         again; move the file elsewhere, then start this node with an empty directory and `control.join` to \
+         copy their state"
     )]
     Diverged { path: PathBuf, revision: Revision },
     #[error(
-        "the cluster writes events of level {committed}, this version understands level {announced}; start a newer version"
+        "the cluster uses event format level {committed}, but this version supports only up to level \
+         {announced}; start a newer version"
     )]
     Level { announced: u32, committed: u32 },
-    #[error("consensus settings are not usable")]
+    #[error("the Raft settings are invalid")]
     Settings(#[source] openraft::ConfigError),
-    #[error("consensus does not start: {0}")]
+    #[error("Raft failed to start: {0}")]
     Consensus(String),
-    #[error("no leader within {0:?}")]
+    #[error("no control plane leader was elected within {0:?}")]
     NoLeader(Duration),
-    #[error("cannot make sure that everything acknowledged before is applied")]
+    #[error("cannot confirm that this node has applied all acknowledged commands")]
     Behind(#[source] ProposeError),
 }
 

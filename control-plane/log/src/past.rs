@@ -36,11 +36,11 @@ pub(crate) struct Keep {
 /// Why a state cannot be brought back.
 #[derive(Debug, thiserror::Error)]
 pub enum PastError {
-    #[error("revision `{asked}` has not happened yet; the newest is `{current}`")]
+    #[error("revision `{asked}` does not exist yet; the latest revision is `{current}`")]
     Future { asked: Revision, current: Revision },
-    #[error("revision `{asked}` is forgotten; the oldest that is kept is `{oldest}`")]
+    #[error("revision `{asked}` is no longer stored; the oldest available revision is `{oldest}`")]
     Forgotten { asked: Revision, oldest: Revision },
-    #[error("the log file cannot be read")]
+    #[error("cannot read the control log file")]
     Storage(#[from] io::Error),
 }
 
@@ -190,7 +190,7 @@ pub(crate) fn newest_checkpoint(txn: &WriteTransaction) -> Result<Revision, redb
 pub(crate) fn hole(after: Revision) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("history has a hole after revision {}", after.0),
+        format!("the control log history has a gap after revision {}", after.0),
     )
 }
 

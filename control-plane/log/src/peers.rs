@@ -77,11 +77,11 @@ impl Peers {
                 if let Some(cluster) = theirs {
                     self.members.identity.claim(cluster);
                 }
-                let text = "this node belongs to no cluster yet";
+                let text = "this node does not belong to a cluster yet";
                 Err(Status::failed_precondition(text))
             }
             (_, None) => Err(Status::failed_precondition(
-                "the caller belongs to no cluster",
+                "the calling node does not belong to a cluster",
             )),
         }
     }
@@ -91,7 +91,7 @@ impl Peers {
         let route = route.ok_or_else(|| garbled(DecodeError::Missing("route")))?;
         if route.to != 0 && route.to != self.members.node.0 {
             return Err(Status::failed_precondition(format!(
-                "this is node {}, the call is for node {}",
+                "this is node {}, but the request is for node {}",
                 self.members.node, route.to
             )));
         }
@@ -101,7 +101,7 @@ impl Peers {
 
 fn other_cluster(own: ClusterId, theirs: ClusterId) -> Status {
     Status::failed_precondition(format!(
-        "this node belongs to cluster {own}, the caller to cluster {theirs}"
+        "this node belongs to cluster {own}, but the caller belongs to cluster {theirs}"
     ))
 }
 
@@ -164,7 +164,7 @@ impl PeerService for Peers {
         use wire::install_snapshot_request::Part;
         let mut parts = request.into_inner();
         let Some(Part::Head(mut head)) = parts.message().await?.and_then(|first| first.part) else {
-            return Err(Status::invalid_argument("a snapshot begins with its head"));
+            return Err(Status::invalid_argument("a snapshot stream must start with a header"));
         };
         let raft = self.raft(head.route.take())?;
         let (length, checksum) = (head.length, std::mem::take(&mut head.checksum));
@@ -212,7 +212,7 @@ impl PeerService for Peers {
         self.raft(request.route)?;
         let up_to = Revision(request.up_to);
         if self.members.published.state.load().revision < up_to {
-            return Err(Status::unavailable("this node has not come so far yet"));
+            return Err(Status::unavailable("this node has not reached the requested revision yet"));
         }
         let told = gap::tell(&self.store, up_to).await;
         let told = told.map_err(|error| Status::internal(error.to_string()))?;
@@ -251,7 +251,7 @@ impl PeerService for Peers {
                 };
                 let settled = self.members.identity.settle(belongs).await;
                 settled.map_err(|error| Status::internal(error.to_string()))?;
-                tracing::info!(%cluster, "admitted to a cluster");
+                tracing::info!(%cluster, "this node was admitted to a cluster");
             }
         }
         Ok(Response::new(wire::AdmitResponse {}))
@@ -268,7 +268,7 @@ impl PeerService for Peers {
         let (own, members) = (self.members.identity.cluster(), &self.members);
         match (own, cluster) {
             (None, _) => {
-                return Err(Status::unavailable("this node belongs to no cluster yet"));
+                return Err(Status::unavailable("this node does not belong to a cluster yet"));
             }
             (Some(own), Some(theirs)) if own != theirs => return Err(other_cluster(own, theirs)),
             (Some(_), _) => {}
@@ -280,7 +280,7 @@ impl PeerService for Peers {
         let answer = match members.leader() {
             Some(leader) if leader != members.node => match members.address_of(leader) {
                 Some(address) => Answer::LeaderAddress(address),
-                None => return Err(Status::unavailable("nobody is known to lead")),
+                None => return Err(Status::unavailable("the control plane has no known leader")),
             },
             Some(_) => {
                 let joined = members
@@ -292,7 +292,7 @@ impl PeerService for Peers {
                 };
                 Answer::Standing(standing.into())
             }
-            None => return Err(Status::unavailable("nobody is known to lead")),
+            None => return Err(Status::unavailable("the control plane has no known leader")),
         };
         let answer = Some(answer);
         Ok(Response::new(wire::JoinResponse { answer }))
@@ -351,7 +351,7 @@ async fn receive(
     let (mut received, mut hash) = (0, Sha256::new());
     while let Some(next) = parts.message().await? {
         let Some(Part::Bytes(bytes)) = next.part else {
-            return Err(Status::invalid_argument("a snapshot has one head"));
+            return Err(Status::invalid_argument("a snapshot stream must have only one header"));
         };
         received += bytes.len() as u64;
         if received > length {
@@ -364,13 +364,13 @@ async fn receive(
         sealing = added.map_err(|error| unwritten(&error))?;
     }
     if received != length || hash.finalize().as_slice() != checksum {
-        return Err(Status::data_loss("the snapshot arrived damaged"));
+        return Err(Status::data_loss("the snapshot was corrupted in transit"));
     }
     Ok(sealing)
 }
 
 fn unwritten(error: &io::Error) -> Status {
-    Status::internal(format!("the snapshot cannot be written: {error}"))
+    Status::internal(format!("cannot write the snapshot: {error}"))
 }
 
 fn garbled(error: DecodeError) -> Status {

@@ -64,24 +64,26 @@ pub struct Answer {
 pub enum ProposeError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    #[error("command id `{0}` was used for something else, or by somebody else; take a new one")]
+    #[error("command id `{0}` was already used for a different command or by a different caller; use a new id")]
     Reused(CommandId),
-    #[error("other changes kept coming first")]
+    #[error("the command repeatedly conflicted with concurrent changes; try again")]
     Conflict,
-    #[error("too many commands are waiting")]
+    #[error("too many control plane commands are waiting; try again later")]
     Busy,
-    #[error("this node does not lead the control plane")]
+    #[error("this node is not the control plane leader")]
     NotLeader { leader: Option<NodeId> },
     /// It may still happen; sending it again with the same id is safe.
-    #[error("no answer in time; it may still be carried out")]
+    #[error("the command timed out; it may still take effect")]
     Timeout,
     #[error(
-        "this node belongs to no cluster yet; found one with `takt ctl cluster bootstrap`, or name members in `control.join`"
+        "this node does not belong to a cluster yet; create one with `takt ctl cluster bootstrap`, or list \
+         existing members in `control.join`"
     )]
     NoCluster,
     /// Retrying helps when the last voter is upgraded.
     #[error(
-        "the command needs events of level {needed}, but some voter only understands level {committed}"
+        "the command needs event format level {needed}, but at least one voter supports only level \
+         {committed}; upgrade all voters first"
     )]
     Level { needed: u32, committed: u32 },
     #[error("the control plane is stopping")]

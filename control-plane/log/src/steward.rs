@@ -32,7 +32,7 @@ pub(crate) async fn run(handle: Handle, tasks: Tasks) -> Result<(), Infallible> 
             continue;
         }
         if let Err(error) = members.correct_own_address().await {
-            tracing::debug!(%error, "the own address is not recorded yet");
+            tracing::debug!(%error, "cannot record this node's address in the control log yet");
         }
         let commands = [name(members), level(members).await];
         for (cluster, command) in commands.into_iter().flatten() {
@@ -136,6 +136,6 @@ async fn propose(handle: &Handle, cluster: ClusterId, command: Command) {
     };
     match handle.propose(proposal).await {
         Ok(answer) => tracing::info!(revision = answer.revision.0, what = %name, "recorded"),
-        Err(error) => tracing::warn!(%error, what = %name, "not recorded yet"),
+        Err(error) => tracing::warn!(%error, what = %name, "cannot record a cluster event in the control log yet"),
     }
 }

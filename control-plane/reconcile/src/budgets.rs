@@ -122,7 +122,7 @@ impl Budgets {
             let answer = sent.send().await;
             if let Err(error) = answer.and_then(reqwest::Response::error_for_status) {
                 let error = error.without_url();
-                tracing::warn!(%error, "nobody takes the notices of budgets; they are sent again");
+                tracing::warn!(%error, "failed to deliver budget notifications; retrying");
                 return;
             }
             self.told

@@ -77,17 +77,17 @@ pub struct Reconciler {
 /// Why a run came to nothing.
 #[derive(Debug, thiserror::Error)]
 enum RunError {
-    #[error("the state cannot be read")]
+    #[error("cannot read the control plane state")]
     Read(#[from] ReadError),
-    #[error("a command was not carried out")]
+    #[error("a control plane command failed")]
     Propose(#[from] ProposeError),
-    #[error("the leader cannot be called")]
+    #[error("cannot connect to the control plane leader")]
     Dial(#[from] DialError),
-    #[error("the leader did not take the heartbeats: {}", .0.message())]
+    #[error("the control plane leader rejected the heartbeats: {}", .0.message())]
     Relay(Box<tonic::Status>),
-    #[error("the leader did not answer in time")]
+    #[error("the request to the control plane leader timed out")]
     Late,
-    #[error("nobody leads the control plane")]
+    #[error("the control plane has no leader")]
     NoLeader,
 }
 
@@ -171,7 +171,7 @@ impl Reconciler {
             if before.trouble != status.trouble {
                 tracing::info!(
                     error = &error as &dyn std::error::Error,
-                    "the reconciler waits"
+                    "reconciliation failed; retrying"
                 );
             }
         }
@@ -191,7 +191,7 @@ impl Reconciler {
         if state.doubts(now) && state.ahead.is_none() {
             tracing::warn!(
                 ahead = ?now.since(state.at),
-                "the clock is far ahead of the latest decision; nothing ends by it until it has been so for a day"
+                "the system clock is far ahead of the latest control log entry; expiry is paused until the clock has stayed ahead for a day"
             );
         }
         let stood = self.waiting.look(&state, now, Instant::now());
@@ -219,7 +219,7 @@ impl Reconciler {
                 }
                 Err(ProposeError::Rejected(rejection)) => {
                     self.metrics.command("refused");
-                    tracing::debug!(%rejection, "a planned command no longer fits");
+                    tracing::debug!(%rejection, "a command planned by the reconciler no longer applies and was rejected");
                 }
                 Err(error) => {
                     self.metrics.command("failed");

@@ -53,24 +53,26 @@ pub struct Place {
 /// Why this process is no part of the control plane.
 #[derive(Debug, thiserror::Error)]
 pub enum GenerationError {
-    #[error("the bucket does not say where the control plane is: {0}")]
+    #[error("cannot look up the control plane's members in the bucket: {0}")]
     Store(#[from] object_store::Error),
-    #[error("the directory of the control log cannot be used: {0}")]
+    #[error("cannot use the control log directory: {0}")]
     Disk(#[from] io::Error),
     #[error(
-        "the control plane cannot be restored from `{0}` in the bucket: {1}. Put a sound backup there, or delete it to go on from an earlier one or from nothing"
+        "cannot restore the control plane from `{0}` in the bucket: {1}. Replace it with a valid backup, or \
+         delete it to start from an earlier backup or an empty state"
     )]
     Restore(Path, RestoreError),
     #[error(
-        "the process at `{0}` has the name or number of this one; give each its own `control.node`"
+        "the process at `{0}` has the same node name or number as this one; give each process its own `control.node`"
     )]
     Namesake(String),
     #[error(
-        "`{0}` is the log of another control plane than that of this bucket; move it away to join, or give this cluster a `cluster.prefix` of its own"
+        "the control log `{0}` belongs to a different control plane than the one in this bucket; move it \
+         elsewhere to join, or give this cluster its own `cluster.prefix`"
     )]
     Foreign(PathBuf),
     #[error(
-        "the control plane was restored as generation {0} while this process had an earlier one; it joins when it is started again"
+        "the control plane was restored as generation {0}, but this process runs an earlier generation; restart it to join"
     )]
     Superseded(u64),
 }
@@ -142,7 +144,7 @@ impl Place {
                 break (newest + 1, Start::Alone);
             }
             if !join.is_empty() && !std::mem::replace(&mut is_told, true) {
-                tracing::warn!(generation = newest, voters = ?join, restore_after = ?self.restore_after, "no voter answers; if none does, the control plane is restored from its backup");
+                tracing::warn!(generation = newest, voters = ?join, restore_after = ?self.restore_after, "no voter is reachable; if this persists, the control plane will be restored from its backup");
             }
             watched = Some((newest, beacon, since));
             sleep(TICK).await;
@@ -169,7 +171,7 @@ impl Place {
         let file = settings.file();
         if let Some(earlier) = from.filter(|_| file.exists()) {
             let aside = file.with_extension(format!("generation-{earlier}"));
-            tracing::warn!(aside = %aside.display(), generation = to, "the control plane was restored meanwhile; this log is put aside");
+            tracing::warn!(aside = %aside.display(), generation = to, "the control plane was restored from a backup in the meantime; the outdated local control log is quarantined");
             takt_kit::file::rename(&file, &aside)?;
         }
         if founds && !file.exists() {
@@ -195,7 +197,7 @@ impl Place {
             tracing::warn!(
                 generation,
                 revision = restored.newest.0,
-                "the control plane is restored from its backup; what was decided after that is lost"
+                "restored the control plane from its backup; changes made after that backup are lost"
             );
             break;
         }
@@ -330,7 +332,7 @@ impl Generation {
                 due = Instant::now() + BEACON_EVERY;
                 told.clone_from(&members);
                 if leads && let Err(error) = self.show(members).await {
-                    tracing::warn!(%error, "the bucket is not told where the voters are");
+                    tracing::warn!(%error, "failed to write the voters' addresses to the bucket");
                 }
                 match self.place.newest().await {
                     Ok(newest) if newest > self.number => return newest,
@@ -382,7 +384,7 @@ impl Generation {
         match written.await {
             Ok(()) => *saved = Some(revision),
             Err(error) => {
-                tracing::warn!(%error, "the control log has no fresh backup in the bucket")
+                tracing::warn!(%error, "failed to back up the control log to the bucket")
             }
         }
         true

@@ -40,11 +40,11 @@ pub struct Report {
 pub enum HeartbeatError {
     #[error(transparent)]
     Name(#[from] NameError),
-    #[error("a heartbeat names a role or ring that this version does not know")]
+    #[error("a heartbeat names a role or ring that this version does not support")]
     Unknown,
-    #[error("a heartbeat speaks of {0} partitions, at most {REPORTS_MAX} are allowed")]
+    #[error("a heartbeat reports {0} partitions, but the limit is {REPORTS_MAX}")]
     TooLong(usize),
-    #[error("there are too many nodes already")]
+    #[error("the maximum number of nodes is reached")]
     TooMany,
 }
 

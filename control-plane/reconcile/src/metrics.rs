@@ -27,37 +27,37 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_reconcile_commands",
-            "Commands the reconciler asked for, by what came of them",
+            "Commands proposed by the reconciler, by outcome",
             metrics.commands.clone(),
         );
         registry.register(
             "takt_reconcile_runs",
-            "How often the reconciler looked whether there was something to do",
+            "Reconciler runs",
             metrics.runs.clone(),
         );
         registry.register(
             "takt_reconcile_failed_runs",
-            "How often it could not look or could not hand on what it heard",
+            "Reconciler runs that failed to read the state or to relay heartbeats",
             metrics.failed_runs.clone(),
         );
         registry.register(
             "takt_reconcile_relayed_heartbeats",
-            "Heartbeats handed on to the leader",
+            "Heartbeats relayed to the leader",
             metrics.relayed.clone(),
         );
         registry.register(
             "takt_reconcile_nodes_heard",
-            "Nodes this replica hears",
+            "Nodes that send heartbeats to this replica",
             metrics.heard.clone(),
         );
         registry.register(
             "takt_reconcile_leading",
-            "1 on the replica that leads",
+            "1 if this replica is the control plane leader, otherwise 0",
             metrics.leading.clone(),
         );
         registry.register(
             "takt_licences_to_renew",
-            "What there is to do about licences, as the leader sees it: some end soon, are over or were revoked, or allow fewer tenants than there are",
+            "Licence problems seen by the leader: licences that expire soon, have expired or were revoked, and exceeded tenant limits",
             metrics.licences.clone(),
         );
         metrics

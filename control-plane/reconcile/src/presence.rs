@@ -100,7 +100,7 @@ impl Presence {
                     answers.extend(leases_of(state, &node, incarnation, sequence, self.ttl));
                 }
                 Err(error) => {
-                    tracing::warn!(node = named, %error, "a node is not heard");
+                    tracing::warn!(node = named, %error, "rejected a node's heartbeat");
                     refused = Some(error);
                 }
             }

@@ -81,7 +81,7 @@ pub async fn run(log: Handle, address: String, tasks: Tasks) -> Result<(), Infal
             if log.leader() == Leader::Here
                 && let Err(error) = step(&log, &address).await
             {
-                tracing::warn!(%error, "the voters stay as they are for now");
+                tracing::warn!(%error, "cannot change the control plane's voters yet");
             }
         };
         tokio::select! {
@@ -113,7 +113,7 @@ async fn step(log: &Handle, address: &str) -> Result<(), MemberError> {
         Step::HandOver(node) => log.transfer_leader(node).await?,
         Step::Remove(node) => log.remove_member(node).await?,
     }
-    tracing::info!(?step, "the members of the control plane have changed");
+    tracing::info!(?step, "control plane membership changed");
     Ok(())
 }
 

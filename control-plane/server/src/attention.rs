@@ -63,18 +63,18 @@ fn attention(
         needs.extend(unowned_partitions(state, call.now()));
     }
     if may(Verb::Read, Kind::Job)? {
-        let failed = together(failed_jobs(state), Resource::Job, "jobs were given up");
+        let failed = together(failed_jobs(state), Resource::Job, "jobs failed permanently");
         needs.extend(failed);
     }
     if may(Verb::Read, Kind::Tenant)? {
         let stuck = stuck_deletions(state);
-        needs.extend(together(stuck, Resource::Tenant, "deletions do not go on"));
+        needs.extend(together(stuck, Resource::Tenant, "tenant deletions are stuck"));
     }
     let mut odd_policy_sets = Vec::new();
     if may(Verb::Read, Kind::Sampling)? {
         odd_policy_sets = odd_sets(state, call.now());
         let silent = odd_policy_sets.iter().filter_map(kept_nothing).collect();
-        let are = "tenants have no trace kept";
+        let are = "tenants drop all of their traces";
         needs.extend(together(silent, Resource::PolicySet, are));
     }
     if may(Verb::Read, Kind::Licence)? {
@@ -128,15 +128,15 @@ fn together(needs: Vec<wire::Need>, resource: Resource, are: &str) -> Vec<wire::
 fn voters(cluster: &Cluster) -> Vec<wire::Need> {
     let subject = Subject::named(Resource::Cluster, "");
     let leaderless = cluster.leader.is_none().then(|| {
-        let why = "Nothing can be changed until most of the voters answer.";
-        let what = "Nobody leads the control plane".to_owned();
+        let why = "No changes can be made until a majority of the voters is reachable.";
+        let what = "The control plane has no leader".to_owned();
         grave(&subject, what, why)
     });
     let members = cluster.members.iter();
     let silent = members.filter(|member| member.description.is_none());
     let silent = silent.map(|member| {
         let what = format!(
-            "Node {} of the control plane does not answer",
+            "Control plane node {} is unreachable",
             member.node.0
         );
         grave(&subject, what, member.address.as_str())
@@ -175,11 +175,11 @@ fn unowned_partitions(state: &State, now: UnixNano) -> impl Iterator<Item = wire
         let all = ring.partitions.values();
         let what = match all.filter(|partition| is_unowned(partition)).count() {
             0 => return None,
-            1 => format!("A partition of the ring {purpose} has no owner"),
-            count => format!("{count} partitions of the ring {purpose} have no owner"),
+            1 => format!("A partition of ring {purpose} has no owner"),
+            count => format!("{count} partitions of ring {purpose} have no owner"),
         };
         let subject = Subject::named(Resource::Ring, purpose.name());
-        let why = "Their nodes are lost, or no node with the role for them has joined.";
+        let why = "The owning nodes are lost, or no node with the required role has joined.";
         Some(grave(&subject, what, why))
     })
 }
@@ -194,7 +194,7 @@ fn failed_jobs(state: &State) -> Vec<wire::Need> {
                 name: id.to_string(),
                 ..Subject::of_tenant(Resource::Job, &job.tenant)
             };
-            let what = format!("A job of {} was given up: {kind}", job.tenant);
+            let what = format!("A job of {} failed permanently: {kind}", job.tenant);
             wire::Need {
                 since: job.since.0,
                 ..grave(&subject, what, job.error.as_str())
@@ -208,7 +208,7 @@ fn stuck_deletions(state: &State) -> Vec<wire::Need> {
     let stuck = tenants.filter_map(|(id, tenant)| match &tenant.standing {
         Standing::Deleting(purge) if !purge.last_failure.is_empty() => Some(grave(
             &Subject::of_tenant(Resource::Tenant, id),
-            format!("The deletion of {id} does not go on"),
+            format!("The deletion of {id} is stuck"),
             purge.last_failure.as_str(),
         )),
         Standing::Active
@@ -233,8 +233,8 @@ fn kept_nothing(set: &wire::OddPolicySet) -> Option<wire::Need> {
     set.findings.iter().find(|found| found.code() == nothing)?;
     let tenant = TenantId::new(&set.tenant).ok()?;
     let subject = Subject::of_tenant(Resource::PolicySet, &tenant);
-    let what = format!("No trace of {tenant} is kept");
-    let why = "None of its sampling policies keeps anything.";
+    let what = format!("All traces of {tenant} are dropped");
+    let why = "None of its sampling policies keeps any traces.";
     Some(grave(&subject, what, why))
 }
 
@@ -256,7 +256,7 @@ fn passed_limits(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Nee
     let excesses = licences::excesses(state, now).into_iter();
     excesses.map(|why| {
         let all = Subject::named(Resource::Licence, "");
-        let what = "The limits of licences need a look".to_owned();
+        let what = "A licence limit needs attention".to_owned();
         wire::Need {
             grave: false,
             ..grave(&all, what, why)
@@ -270,7 +270,7 @@ fn missing_invoices(state: &State, now: UnixNano) -> Vec<wire::Need> {
     missing
         .map(|(tenant, period, why)| {
             let subject = Subject::of_tenant(Resource::Account, tenant);
-            let what = format!("{tenant} gets no invoice for {period}");
+            let what = format!("The invoice of {tenant} for {period} cannot be created");
             grave(&subject, what, why.to_string())
         })
         .collect()
@@ -295,7 +295,7 @@ fn taken_back(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> 
                 ..Subject::of_tenant(Resource::Invoice, tenant)
             };
             let what = format!("{tenant} has no invoice for {period}");
-            let why = "It was taken back, and none was drafted anew.";
+            let why = "The invoice was voided, and no replacement has been drafted.";
             Some(wire::Need {
                 grave: false,
                 since: since.0,
@@ -317,7 +317,7 @@ fn drafts(state: &State) -> Option<wire::Need> {
     let months: BTreeSet<_> = periods.into_iter().collect();
     let months: Vec<String> = months.iter().map(ToString::to_string).collect();
     let why = format!(
-        "For {}. A draft can be corrected until it gets its number.",
+        "For {}. You can correct a draft until it is finalised.",
         months.join(", ")
     );
     Some(wire::Need {

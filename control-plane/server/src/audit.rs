@@ -84,7 +84,7 @@ fn unread(error: &AuditError) -> Status {
         AuditError::Archive(error) => std::error::Error::source(error),
     };
     tracing::warn!(error = source, "{error}");
-    let text = format!("{error}; say `from` to see what is kept here");
+    let text = format!("{error}; set `from` to list only the records that are stored locally");
     Reject::new(Code::Unavailable, "AUDIT_ARCHIVE", text).status()
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn reached(views: &Views, revision: Revision) -> Result<(), Sta
         Ok(Some(_)) => Ok(()),
         Ok(None) | Err(_) => {
             let text = format!(
-                "this replica has not applied revision {revision} yet; ask again, or another one"
+                "this replica has not applied revision {revision} yet; retry, or use another replica"
             );
             let reject = Reject::new(Code::Unavailable, "CONTROL_BEHIND", text);
             Err(reject.retry_after(Duration::from_millis(100)).status())

@@ -411,7 +411,7 @@ fn uuid(text: &str, field: &'static str) -> Result<Uuid, Status> {
         Reject::new(
             Code::Invalid,
             "ID_INVALID",
-            format!("`{text}` is not an id (a UUID)"),
+            format!("`{text}` is not a valid id; expected a UUID"),
         )
         .at_field(field)
         .status()

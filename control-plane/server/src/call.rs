@@ -242,7 +242,7 @@ impl Call {
         if self.if_match.is_none() {
             return Ok(self);
         }
-        let text = "nothing is changed that has a version: leave `if_match` out";
+        let text = "this request does not change a versioned resource; omit `if_match`";
         let unfit = Reject::new(Code::Invalid, "IF_MATCH_UNFIT", text);
         Err(unfit.at_field("change.if_match").status())
     }
@@ -318,7 +318,7 @@ fn command_id(text: &str, clock: &dyn Clock) -> Result<CommandId, Status> {
         let text: String = text.chars().take(64).collect();
         invalid(
             "COMMAND_ID_INVALID",
-            format!("`{text}` cannot be the id of a command: send a random UUID"),
+            format!("`{text}` is not a valid command id; send a random UUID"),
         )
     })
 }

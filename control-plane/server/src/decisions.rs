@@ -69,7 +69,7 @@ struct SegmentFilter {
 impl SegmentFilter {
     fn of(request: &wire::ListSegmentsRequest) -> Result<Self, Status> {
         let state = wire::SegmentState::try_from(request.state).map_err(|_| {
-            let message = format!("`{}` is not a state of segments", request.state);
+            let message = format!("`{}` is not a valid segment state", request.state);
             invalid("SEGMENT_STATE_INVALID", message)
         })?;
         Ok(Self {

@@ -91,7 +91,7 @@ impl Forward {
             return self.pass(request, next).await;
         }
         let Some(_by) = request.headers_mut().remove(BY) else {
-            let text = "this port takes what nodes report and what voters pass on; call the HTTP or the gRPC port";
+            let text = "this port is only for traffic between nodes; send API requests to the HTTP or gRPC port";
             return Status::permission_denied(text).into_http();
         };
         if self.log.leader() != Leader::Here {
@@ -179,7 +179,7 @@ impl Forward {
         match tokio::time::timeout_at(deadline, call).await {
             Ok(Ok(response)) => Ok(response.map(axum::body::Body::new)),
             Ok(Err(error)) => {
-                tracing::debug!(%address, %error, "the leader does not take the call");
+                tracing::debug!(%address, %error, "cannot forward the request to the leader");
                 Err(if unsent(&error) {
                     Broken::Before
                 } else {
@@ -270,28 +270,28 @@ fn timeout(text: &str) -> Option<Duration> {
 }
 
 fn nobody_leads() -> Status {
-    let text = "nobody leads the control plane at the moment";
+    let text = "the control plane has no leader at the moment; try again";
     retry(Code::Unavailable, NO_LEADER, text)
 }
 
 fn unreachable() -> Status {
     let text =
-        "the node that leads the control plane cannot be reached; it may still be carried out";
+        "the control plane leader cannot be reached; the command may still take effect";
     retry(Code::Unavailable, "CONTROL_LEADER_UNREACHABLE", text)
 }
 
 fn late() -> Status {
-    let text = "no answer in time; it may still be carried out";
+    let text = "the request to the control plane leader timed out; the command may still take effect";
     retry(Code::Unavailable, "CONTROL_TIMEOUT", text)
 }
 
 fn too_large() -> Status {
-    let text = format!("the request has more than {REQUEST_MAX_BYTES} bytes, or ended early");
+    let text = format!("the request is incomplete or larger than the limit of {REQUEST_MAX_BYTES} bytes");
     Reject::new(Code::Invalid, "REQUEST_TOO_LARGE", text).status()
 }
 
 fn busy() -> Status {
-    let text = "too many calls are on their way to the leader";
+    let text = "too many requests are being forwarded to the control plane leader; try again";
     retry(Code::Exhausted, "CONTROL_BUSY", text)
 }
 

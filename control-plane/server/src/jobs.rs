@@ -129,7 +129,7 @@ fn draft(draft: wire::JobDraft) -> Result<Draft, Status> {
     let kind = payload.kind();
     if let JobKind::Conversion | JobKind::DecisionRetention = kind {
         // It would keep its blocks from every other job.
-        let text = format!("no worker of this version does `{kind}`");
+        let text = format!("this version cannot run `{kind}` jobs");
         return Err(invalid("JOB_KIND_UNKNOWN", text));
     }
     Ok(Draft {

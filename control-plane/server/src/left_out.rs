@@ -22,7 +22,7 @@ impl LeftOut {
         let counts = Family::default();
         registry.register(
             "takt_server_left_out_items",
-            "Ranges of usage and segments of decisions that were left out of a report, each time they were sent",
+            "Usage ranges and decision segments that were skipped in a report, counted each time they were sent",
             counts.clone(),
         );
         Self(counts)
@@ -37,7 +37,7 @@ impl LeftOut {
         reason: Option<&'static str>,
     ) -> String {
         let (method, reason) = (method.path(), reason.unwrap_or_default());
-        tracing::info!(method, %tenant, items, reason, "left out of a report");
+        tracing::info!(method, %tenant, items, reason, "skipped items of a report");
         self.0
             .get_or_create(&Labels { method, reason })
             .inc_by(u64::try_from(items).unwrap_or(u64::MAX));

@@ -98,7 +98,7 @@ pub(crate) fn methods(methods: &mut Methods) {
         let pieces = pieces.map_ok(|piece| wire::BackupResponse {
             piece: piece.into(),
         });
-        let failed = |error| Status::internal(format!("the log file cannot be read: {error}"));
+        let failed = |error| Status::internal(format!("cannot read the control log file: {error}"));
         Ok(pieces.map_err(failed))
     });
 }
@@ -144,7 +144,7 @@ async fn changed(
         }
         if changed.len() > CHANGED_MAX {
             let text =
-                "too much changed between the two; choose closer revisions, or one kind or tenant";
+                "too many changes between the two revisions; choose closer revisions, or filter by kind or tenant";
             return Err(Reject::new(Code::Exhausted, "DIFF_TOO_LARGE", text).status());
         }
     }

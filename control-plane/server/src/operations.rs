@@ -96,7 +96,7 @@ fn find(state: &State, name: &str) -> Result<wire::Operation, Status> {
     };
     found.ok_or_else(|| {
         let name: String = name.chars().take(200).collect();
-        let text = format!("there is no operation `{name}`");
+        let text = format!("operation `{name}` is unknown");
         Reject::new(Code::NotFound, "OPERATION_UNKNOWN", text).status()
     })
 }

@@ -38,11 +38,11 @@ impl PresenceService for PresenceApi {
         let heartbeats = request.into_inner().heartbeats;
         if heartbeats.len() > HEARTBEATS_MAX {
             let count = heartbeats.len();
-            let text = format!("{count} heartbeats at once, at most {HEARTBEATS_MAX} are taken");
+            let text = format!("the request has {count} heartbeats, but the limit is {HEARTBEATS_MAX}");
             return Err(invalid("HEARTBEATS_TOO_MANY", text));
         }
         if self.log.leader() != Leader::Here {
-            let text = "this node does not lead the control plane";
+            let text = "this node is not the control plane leader";
             return Err(Reject::new(Code::Unavailable, NOT_LEADER, text).status());
         }
         // Makes sure that it still leads: who does not must not tell nodes what they may do.

@@ -19,7 +19,7 @@ pub(crate) fn methods(methods: &mut Methods) {
                 reason: failure.reason,
             },
             Some(Step::Finished(_)) => PurgeStep::Finished,
-            None => return Err(invalid("PURGE_STEP_MISSING", "say how far the purge is")),
+            None => return Err(invalid("PURGE_STEP_MISSING", "the request must specify the progress of the purge")),
         };
         let command = Command::RecordPurge {
             tenant: tenant(&request.tenant)?,

@@ -14,7 +14,7 @@ pub(crate) const STOPPED: &str = "CONTROL_STOPPED";
 
 /// Whoever sends a command again long after is not told that something is there that is not.
 pub(crate) fn gone_since() -> Status {
-    let text = "what this command made the first time is gone; send another id to make it anew";
+    let text = "the resource that this command id originally created no longer exists; use a new command id to create it again";
     Reject::new(Code::Conflict, "GONE_SINCE", text).status()
 }
 
@@ -96,7 +96,7 @@ fn propose_reject(error: &ProposeError) -> Reject {
         ProposeError::Busy => Reject::new(Code::Exhausted, "CONTROL_BUSY", text).retry_after(soon),
         ProposeError::NotLeader { leader } => {
             let text = match leader {
-                Some(leader) => format!("{text}; node `{leader}` does"),
+                Some(leader) => format!("{text}; the leader is node `{leader}`"),
                 None => text,
             };
             Reject::new(Code::Unavailable, NOT_LEADER, text).retry_after(soon)

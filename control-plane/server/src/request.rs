@@ -59,7 +59,7 @@ pub(crate) fn layer(scope: Option<wire::Scope>) -> Result<Layer, Status> {
         Some(wire::scope::Scope::Defaults(true)) => Ok(Layer::Defaults),
         Some(wire::scope::Scope::Defaults(false)) | None => Err(invalid(
             "SCOPE_MISSING",
-            "say which layer: a tenant, or the defaults",
+            "specify which overrides to use: those of a tenant, or the defaults",
         )),
     }
 }

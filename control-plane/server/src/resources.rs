@@ -35,7 +35,7 @@ pub(crate) fn methods(methods: &mut Methods) {
         let after = match (request.from_now, Revision(request.after_revision)) {
             (true, Revision(0)) => Moment::of(&views.state()),
             (true, _) => {
-                let text = "say either `from_now` or `after_revision`";
+                let text = "specify either `from_now` or `after_revision`, not both";
                 return Err(invalid("WATCH_AMBIGUOUS", text));
             }
             (false, after) => {
@@ -73,7 +73,7 @@ pub(crate) fn methods(methods: &mut Methods) {
         let log = &call.shared.log;
         let (entries, next) = match request.subject {
             Some(_) if filter != Filter::default() => {
-                let text = "say either which thing, or which kinds and whose";
+                let text = "specify either a single resource or a filter by kind and tenant, not both";
                 return Err(invalid("HISTORY_AMBIGUOUS", text));
             }
             Some(subject) => about(log, &rows::subject(subject)?, before, size).await?,

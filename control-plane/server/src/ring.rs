@@ -117,7 +117,7 @@ fn partitions(methods: &mut Methods) {
             Some(Which::Number(number)) => Added::Number(number),
             Some(Which::Count(count)) => Added::Count(count),
             None => {
-                let text = "say which: a `number`, or a `count`";
+                let text = "specify a partition `number` or a `count` of partitions";
                 return Err(invalid("PARTITION_MISSING", text));
             }
         });

@@ -182,7 +182,7 @@ pub(crate) fn resource(number: i32) -> Result<Resource, Status> {
     found.ok_or_else(|| {
         invalid(
             "RESOURCE_UNKNOWN",
-            format!("there is no kind of resource with the number {number}"),
+            format!("resource kind {number} is unknown"),
         )
     })
 }
@@ -204,7 +204,7 @@ pub(crate) fn subject(subject: wire::Subject) -> Result<Subject, Status> {
     if !resource.is_named() && resource != Resource::Overrides && !subject.name.is_empty() {
         let kind = resource.name();
         let text =
-            format!("a `{kind}` has no name of its own: say whose it is in `subject.tenant`");
+            format!("a `{kind}` resource has no name; identify it by its tenant in `subject.tenant`");
         return Err(invalid("NAME_UNFIT", text));
     }
     Ok(Subject {

@@ -42,10 +42,10 @@ impl BackendScheduler for Scheduler {
         let (metadata, extensions, asked) = request.into_parts();
         let bound = |nanos| {
             let nanos = u64::try_from(nanos);
-            nanos.map_err(|_| Status::invalid_argument("times are not before 1970"))
+            nanos.map_err(|_| Status::invalid_argument("times must not be before 1970"))
         };
         let mode = RedactionMode::try_from(asked.mode);
-        let mode = mode.map_err(|_| Status::invalid_argument("there is no such mode"))?;
+        let mode = mode.map_err(|_| Status::invalid_argument("unknown redaction mode"))?;
         let hex = |id: Vec<u8>| id.iter().map(|byte| format!("{byte:02x}")).collect();
         let redact = wire::RedactTracesRequest {
             change: None,

@@ -113,6 +113,6 @@ fn not_traded(error: &NotTraded) -> Status {
         NotTraded::Silent => (Code::Unavailable, "ISSUER_SILENT"),
         NotTraded::Refused(_) | NotTraded::Tokenless => (Code::Unauthenticated, "CODE_REFUSED"),
     };
-    tracing::info!(error = error as &dyn std::error::Error, "nobody signed in");
+    tracing::info!(error = error as &dyn std::error::Error, "sign-in failed");
     Reject::new(code, reason, format!("{error}: sign in again")).status()
 }

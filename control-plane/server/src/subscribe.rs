@@ -57,7 +57,7 @@ impl ControlService for ControlApi {
         tracing::debug!(
             node = begin.node,
             after = after.revision.0,
-            "a node follows"
+            "a node subscribed to the control log"
         );
         let told = stream::unfold(
             Some(Telling {
@@ -87,12 +87,12 @@ impl ControlService for ControlApi {
 
 async fn begin(said: &mut Streaming<wire::SubscribeRequest>) -> Result<wire::Begin, Status> {
     let first = tokio::time::timeout(BEGIN_WITHIN, said.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("nothing was said"))??;
+    let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message of the subscription"))??;
     match first.and_then(|first| first.said) {
         Some(Said::Begin(begin)) => Ok(begin),
         Some(Said::Heartbeat(_)) | None => Err(invalid(
             "SUBSCRIBE_BEGIN_MISSING",
-            "the first message must be `begin`: who follows and what it has",
+            "the first message of a subscription must be `begin`",
         )),
     }
 }
@@ -102,7 +102,7 @@ fn moment(position: Option<wire::Position>) -> Result<Moment, Status> {
         return Ok(Moment::default());
     };
     let command = Uuid::from_slice(&position.command).map_err(|_| {
-        let text = "the command of a position is 16 bytes, as it was told";
+        let text = "the `command` of a position must be the 16 bytes that the server sent";
         invalid("POSITION_INVALID", text)
     })?;
     Ok(Moment {
@@ -190,7 +190,7 @@ impl Telling {
                 self.present(heartbeat);
             }
             Some(Said::Begin(_)) => {
-                let text = "a stream begins once";
+                let text = "`begin` can be sent only once per stream";
                 return Err(invalid("SUBSCRIBE_BEGIN_TWICE", text));
             }
             None => self.said = None,
@@ -217,7 +217,7 @@ impl Telling {
                 tracing::warn!(
                     node = self.node,
                     error = &error as &dyn std::error::Error,
-                    "a heartbeat makes no sense; the node is given no leases"
+                    "invalid heartbeat; the node gets no leases"
                 );
             }
         }
@@ -227,8 +227,8 @@ impl Telling {
         match self.silent_since {
             Some(since) if since.elapsed() > SILENCE_MAX => {
                 let node = &self.node;
-                tracing::info!(node, "a node fell silent");
-                Err(Status::deadline_exceeded("no heartbeat came in time"))
+                tracing::info!(node, "a node stopped sending heartbeats");
+                Err(Status::deadline_exceeded("timed out waiting for a heartbeat"))
             }
             Some(_) | None => Ok(()),
         }

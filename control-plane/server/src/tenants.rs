@@ -117,7 +117,7 @@ pub(crate) fn known_cell(call: &Call, name: String) -> Result<String, Status> {
         return Ok(name);
     }
     let names = names.join(", ");
-    let text = format!("cell `{name}` is none of `routing`, which has: {names}");
+    let text = format!("cell `{name}` is not configured in `routing`; the configured cells are: {names}");
     Err(invalid("CELL_UNKNOWN", text))
 }
 
@@ -136,7 +136,7 @@ pub(crate) async fn all_here(call: &Call, id: &TenantId, instead: &str) -> Resul
     {
         Some(cell) => Err(invalid(
             "TENANT_IN_OTHER_CELL",
-            format!("`{id}` has spans in cell `{cell}`, which this does not reach: {instead}"),
+            format!("tenant `{id}` has spans in cell `{cell}`, which this request does not affect; {instead}"),
         )),
         None => Ok(()),
     }
@@ -165,7 +165,7 @@ fn standing(methods: &mut Methods) {
     methods.on(|call, request: wire::DeleteTenantRequest| async move {
         let id = tenant(&request.tenant)?;
         let instead =
-            "delete it there, then put it into the cell `here` and clear its `routing` overrides";
+            "delete the tenant in that cell, then assign it to the cell `here` and clear its `routing` overrides";
         all_here(&call, &id, instead).await?;
         let command = Command::Delete {
             tenant: id.clone(),
@@ -233,7 +233,7 @@ fn block_format(number: i32) -> Result<Option<BlockFormat>, Status> {
         Ok(wire::BlockFormat::Vparquet5) => Ok(Some(BlockFormat::Vparquet5)),
         Err(_unknown) => Err(invalid(
             "BLOCK_FORMAT_INVALID",
-            format!("block format `{number}` is not known"),
+            format!("block format `{number}` is unknown"),
         )),
     }
 }

@@ -106,6 +106,6 @@ impl V3 {
 }
 
 fn nothing_there() -> Status {
-    let text = "there is nothing at this path; see docs/admin-api.md";
+    let text = "unknown API path; see docs/admin-api.md";
     Reject::new(Code::NotFound, "PATH_UNKNOWN", text).status()
 }

@@ -36,9 +36,9 @@ impl Voters {
         if !reports && !path.starts_with(FOLLOWING) && !self.admit(&request) {
             tracing::warn!(
                 method = path,
-                "refused: the certificate is none of `control.tls.voters`"
+                "request rejected: the client certificate is not listed in `control.tls.voters`"
             );
-            let text = "your certificate is not that of a voter; on the voters, add one of its names to `control.tls.voters`";
+            let text = "your certificate does not identify a voter; on the voters, add one of its names to `control.tls.voters`";
             let reject = Reject::new(Code::Denied, "NOT_A_VOTER", text);
             return reject.status().into_http();
         }

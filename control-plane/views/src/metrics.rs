@@ -31,32 +31,32 @@ impl Metrics {
         };
         registry.register(
             "takt_views_revision",
-            "Revision subscribers are told of",
+            "Latest control log revision published to subscribers",
             metrics.revision.clone(),
         );
         registry.register(
             "takt_views_subscribers",
-            "Who follows the control log at this replica",
+            "Subscribers that follow the control log on this replica",
             metrics.subscribers.clone(),
         );
         registry.register(
             "takt_views_resets",
-            "Subscribers that had to begin anew, as the moment they came from was not known any more",
+            "Subscribers that had to reload the full state because their revision was no longer available",
             metrics.resets.clone(),
         );
         registry.register(
             "takt_views_refusals",
-            "Subscribers refused because there were too many",
+            "Subscribers rejected because the subscriber limit was reached",
             metrics.refusals.clone(),
         );
         registry.register(
             "takt_views_lag_seconds",
-            "From a decision being applied here to a subscriber taking it",
+            "Time from applying a change on this replica until a subscriber receives it",
             metrics.lag.clone(),
         );
         registry.register(
             "takt_views_coalesced_decisions",
-            "Decisions a subscriber was told of at once; many where it is slow",
+            "Changes delivered to a subscriber in one update; high values indicate a slow subscriber",
             metrics.coalesced.clone(),
         );
         metrics

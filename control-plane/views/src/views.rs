@@ -150,7 +150,7 @@ impl Views {
         if usize::try_from(before).is_ok_and(|before| before >= most) {
             metrics.subscribers.dec();
             metrics.refusals.inc();
-            let text = format!("{most} subscribers follow this replica already; ask another");
+            let text = format!("this replica has reached its limit of {most} subscribers; use another replica");
             return Err(Reject::new(Code::Exhausted, "CONTROL_SUBSCRIBERS", text));
         }
         Ok(Watch {
@@ -293,7 +293,7 @@ async fn catch_up(
                 tracing::info!(
                     from = from.0,
                     to = state.revision.0,
-                    "what led to the state is forgotten; subscribers begin anew"
+                    "the changes between these revisions are no longer available; subscribers reload the full state"
                 );
                 let recent = Recent::after(Moment::of(&state), shared.settings.changes_kept);
                 *shared.head.write() = Head {

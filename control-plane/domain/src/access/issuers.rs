@@ -92,12 +92,12 @@ impl Mapping {
         let claim = self.claim.len();
         bounded("spec.mappings.claim", claim, MAX_CLAIM_BYTES)?;
         if claim == 0 {
-            return Err(Rejection::MappingInvalid("the claim is empty".into()));
+            return Err(Rejection::MappingInvalid("the claim name is empty".into()));
         }
         let regex = selector::regex(&self.pattern).map_err(Rejection::MappingInvalid)?;
         if self.policy.is_none() && regex.captures_len() < 2 {
             let why = format!(
-                "`{}` has no group to take a policy's name from",
+                "pattern `{}` has no capture group for the policy name; add a group or set `policy`",
                 self.pattern
             );
             return Err(Rejection::MappingInvalid(why));

@@ -157,10 +157,10 @@ pub(super) fn difference(rows: &[&Row], by: &Segment) -> Option<&'static str> {
         counts = counts.and_then(|counts| counts.plus(&part.counts));
     }
     if counts != Some(by.counts) {
-        return Some("the counts of traces");
+        return Some("the trace counts");
     }
     if summed(parts()) != by.policies.to_vec() {
-        return Some("the counts by policy");
+        return Some("the counts per policy");
     }
     let covers = |part: &Segment| {
         let holds = |outer: &TimeRange, inner: &TimeRange| {
@@ -173,10 +173,10 @@ pub(super) fn difference(rows: &[&Row], by: &Segment) -> Option<&'static str> {
             && last <= by.policy_versions.1
     };
     if !parts().all(covers) {
-        return Some("the times or the versions of policies");
+        return Some("the time ranges or policy versions");
     }
     if !parts().all(|part| part.expires_at <= by.expires_at) {
-        return Some("the times until when they are kept");
+        return Some("the expiry times");
     }
     None
 }

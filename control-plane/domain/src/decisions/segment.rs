@@ -120,33 +120,33 @@ pub enum Filter {
 /// What is wrong with a segment by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("it is about no offsets")]
+    #[error("it covers no offsets")]
     NoRanges,
-    #[error("it has more than {MAX_RANGES} ranges of offsets")]
+    #[error("it has more than {MAX_RANGES} offset ranges")]
     TooManyRanges,
-    #[error("its ranges of offsets are empty, overlap or are not in order")]
+    #[error("its offset ranges are empty, overlapping or out of order")]
     Ranges,
     #[error("a time range ends before it starts")]
     Times,
-    #[error("the first version of its policies is after the last")]
+    #[error("its first policy version is later than its last")]
     PolicyVersions,
     #[error("it has more than {MAX_POLICIES} policies")]
     TooManyPolicies,
-    #[error("its policies are not in order, or one is there twice")]
+    #[error("its policies are out of order or contain a duplicate")]
     Policies,
-    #[error("a policy decided more traces than it matched, or than there are")]
+    #[error("a policy decided more traces than it matched, or more than the total")]
     PolicyCounts,
-    #[error("its counts are more than 64 bits hold")]
+    #[error("its counts overflow 64 bits")]
     Counts,
-    #[error("its path is empty, longer than {MAX_PATH_BYTES} bytes, or leads out of the store")]
+    #[error("its path is empty, longer than {MAX_PATH_BYTES} bytes, or points outside the object store")]
     Path,
-    #[error("its layout has no number")]
+    #[error("its format version is missing")]
     Format,
-    #[error("the parameters of a filter make no sense")]
+    #[error("a filter has invalid parameters")]
     Filter,
-    #[error("there are traces that its filters leave out")]
+    #[error("some of its traces are not covered by a filter")]
     FilterMissing,
-    #[error("it may go before its newest decision was made")]
+    #[error("it expires before the time of its newest decision")]
     Expiry,
 }
 

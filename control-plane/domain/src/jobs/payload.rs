@@ -78,7 +78,7 @@ impl fmt::Display for JobKind {
 
 /// A text is not a kind of job.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a kind of job; there are {kinds}", kinds = JobKind::ALL.map(JobKind::name).join(", "))]
+#[error("`{0}` is not a job kind; the valid kinds are {kinds}", kinds = JobKind::ALL.map(JobKind::name).join(", "))]
 pub struct JobKindError(String);
 
 impl FromStr for JobKind {

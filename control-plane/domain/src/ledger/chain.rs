@@ -103,11 +103,11 @@ pub enum What {
 /// Where a run of postings does not hold together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
-    #[error("posting `{found}` stands where posting `{expected}` should")]
+    #[error("found ledger posting `{found}` where posting `{expected}` was expected")]
     Number { expected: u64, found: u64 },
-    #[error("posting `{0}` does not follow from the one before it")]
+    #[error("ledger posting `{0}` does not link to the hash of the previous posting")]
     Previous(u64),
-    #[error("posting `{0}` is not what its hash was made of")]
+    #[error("the content of ledger posting `{0}` does not match its hash")]
     Hash(u64),
 }
 

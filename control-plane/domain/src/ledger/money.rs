@@ -14,7 +14,7 @@ pub const MAX_AMOUNT: i64 = 1_000_000_000_000_000;
 pub struct Currency([u8; 3]);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a currency code: three capital letters, as in `EUR`")]
+#[error("`{0}` is not a currency code; use three capital letters, such as `EUR`")]
 pub struct CurrencyError(String);
 
 impl Currency {

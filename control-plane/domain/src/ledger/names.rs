@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// Why a text is not a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not the name of a {what}: 1 to {max} of {characters}")]
+#[error("`{text}` is not a valid {what} name; use 1 to {max} characters from {characters}")]
 pub struct NameError {
     what: &'static str,
     max: usize,
@@ -77,7 +77,7 @@ name!(
 );
 name!(
     /// Who measured: a node, or a shard of its log.
-    Source, "source of usage", 128, "`A-Za-z0-9_-.:/`",
+    Source, "usage source", 128, "`A-Za-z0-9_-.:/`",
     |byte| byte.is_ascii_alphanumeric() || b"_-.:/".contains(&byte)
 );
 

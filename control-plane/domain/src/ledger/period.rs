@@ -12,7 +12,7 @@ const DAY: u64 = 86_400;
 pub struct Period(u32);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a period: a year from 1970 to 2553 and a month, as in `2026-11`")]
+#[error("`{0}` is not a billing period; use a year (1970 to 2553) and a month, such as `2026-11`")]
 pub struct PeriodError(String);
 
 impl Period {

@@ -21,7 +21,7 @@ pub struct Start {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is neither a month nor a day from which prices can hold; say `2026-11`, or `2026-11-15`"
+    "`{0}` is not a valid start date for prices; use a month such as `2026-11` or a day such as `2026-11-15`"
 )]
 pub struct StartError(String);
 

@@ -81,7 +81,7 @@ pub fn open_revocations(envelope: &str, trust: &Trust) -> Result<Opened<Revocati
     let parts = Parts::of(envelope, REVOCATIONS)?;
     if !parts.header.chain.is_empty() {
         return Err(Rejection::ChainBroken(
-            "a list of revocations is signed by a root itself".into(),
+            "a revocation list must be signed directly by a root key".into(),
         ));
     }
     parts.verify(trust.root(&parts.header.kid)?)?;
@@ -89,13 +89,13 @@ pub fn open_revocations(envelope: &str, trust: &Trust) -> Result<Opened<Revocati
     understood(&raw.crit, RawRevocations::NAMES)?;
     if raw.licences.len() + raw.keys.len() > MAX_REVOKED {
         return Err(malformed(format!(
-            "more than {MAX_REVOKED} things are revoked"
+            "it lists more than {MAX_REVOKED} revocations"
         )));
     }
     let names = raw.licences.iter().chain(&raw.keys);
     names
         .clone()
-        .try_for_each(|name| short("licences and keys", name))?;
+        .try_for_each(|name| short("licence and key ids", name))?;
     let content = Revocations {
         epoch: raw.epoch,
         minimum: raw.minimum,
@@ -137,7 +137,7 @@ impl<'a> Parts<'a> {
         let (Some(header), Some(payload), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Err(malformed("it is not `header.payload.signature`"));
+            return Err(malformed("it does not have the form `header.payload.signature`"));
         };
         let signed = &envelope.as_bytes()[..header.len() + 1 + payload.len()];
         let header: Header = json("header", header)?;
@@ -200,7 +200,7 @@ struct RawDelegation {
 fn chain(header: &Header, trust: &Trust) -> Result<(Key, Vec<Delegation>), Rejection> {
     if header.chain.len() > MAX_CHAIN {
         return Err(Rejection::ChainBroken(format!(
-            "it has {} keys, at most {MAX_CHAIN} are allowed",
+            "it has {} keys, but the limit is {MAX_CHAIN}",
             header.chain.len()
         )));
     }
@@ -214,7 +214,7 @@ fn chain(header: &Header, trust: &Trust) -> Result<(Key, Vec<Delegation>), Rejec
     };
     if last.key.id != header.kid {
         return Err(Rejection::ChainBroken(format!(
-            "it ends at key `{}`, the licence is signed with `{}`",
+            "it ends with key `{}`, but the licence is signed with `{}`",
             last.key.id, header.kid
         )));
     }
@@ -232,7 +232,7 @@ fn delegation(
         Some(before) if before.key.id == *issuer => parts.verify(&before.key)?,
         Some(before) => {
             return Err(Rejection::ChainBroken(format!(
-                "`{issuer}` signed where `{}` should",
+                "a key is signed by `{issuer}` instead of `{}`",
                 before.key.id
             )));
         }
@@ -250,14 +250,14 @@ fn delegation(
     }
     if trust.root(&raw.kid).is_ok() {
         return Err(Rejection::ChainBroken(format!(
-            "`{}` is the name of a root",
+            "a delegated key reuses the id of root key `{}`",
             raw.kid
         )));
     }
     let public = base64("key", &raw.key)?;
     let public = public
         .try_into()
-        .map_err(|_| malformed("a public key has 32 bytes"))?;
+        .map_err(|_| malformed("a public key must be 32 bytes long"))?;
     Ok(Delegation {
         issuer: parts.header.kid,
         key: Key::ed25519(raw.kid, public),
@@ -272,7 +272,7 @@ impl Delegation {
     fn covers(&self, claims: &Claims) -> Result<(), Rejection> {
         if !(self.from..=self.until).contains(&claims.issued) {
             return Err(Rejection::ChainBroken(format!(
-                "key `{}` was not to sign when the licence was issued",
+                "key `{}` was not valid when the licence was issued",
                 self.key.id
             )));
         }
@@ -282,7 +282,7 @@ impl Delegation {
             .find(|product| !self.products.is_empty() && !self.products.contains(*product));
         match alien {
             Some(product) => Err(Rejection::ChainBroken(format!(
-                "key `{}` is not to sign for product `{product}`",
+                "key `{}` is not allowed to sign for product `{product}`",
                 self.key.id
             ))),
             None => Ok(()),
@@ -334,12 +334,12 @@ impl RawLicence {
 
     fn claims(self) -> Result<Claims, Rejection> {
         if self.licence.is_empty() {
-            return Err(malformed("`licence`, its id, is empty"));
+            return Err(malformed("the licence id (`licence`) is empty"));
         }
         let counts = [self.products.len(), self.features.len(), self.limits.len()];
         if counts.iter().any(|count| *count > MAX_NAMES) {
             return Err(malformed(format!(
-                "more than {MAX_NAMES} products, features or limits"
+                "it lists more than {MAX_NAMES} products, features or limits"
             )));
         }
         let single = [&self.licence, &self.customer, &self.edition];
@@ -374,7 +374,7 @@ impl RawLicence {
             revocation_epoch: self.revocation_epoch,
         };
         if claims.expires <= claims.not_before {
-            return Err(malformed("`exp` is not after `nbf`"));
+            return Err(malformed("`exp` must be later than `nbf`"));
         }
         Ok(claims)
     }
@@ -414,7 +414,7 @@ fn malformed(what: impl Into<String>) -> Rejection {
 fn short(what: &str, name: &str) -> Result<(), Rejection> {
     if name.len() > MAX_NAME_BYTES {
         return Err(malformed(format!(
-            "{what} are at most {MAX_NAME_BYTES} bytes"
+            "{what} must be at most {MAX_NAME_BYTES} bytes long"
         )));
     }
     Ok(())
@@ -423,18 +423,18 @@ fn short(what: &str, name: &str) -> Result<(), Rejection> {
 fn seconds(what: &str, seconds: u64) -> Result<UnixNano, Rejection> {
     let moment = UnixNano::from_secs(seconds);
     if moment.as_secs() != seconds {
-        return Err(malformed(format!("`{what}` is beyond the year 2554")));
+        return Err(malformed(format!("`{what}` is later than the year 2554")));
     }
     Ok(moment)
 }
 
 fn base64(what: &str, text: &str) -> Result<Vec<u8>, Rejection> {
     let bytes = URL_SAFE_NO_PAD.decode(text);
-    bytes.map_err(|error| malformed(format!("the {what} is not base64url: {error}")))
+    bytes.map_err(|error| malformed(format!("the {what} is not valid base64url: {error}")))
 }
 
 fn json<T: DeserializeOwned>(what: &str, text: &str) -> Result<T, Rejection> {
     let bytes = base64(what, text)?;
     serde_json::from_slice(&bytes)
-        .map_err(|error| malformed(format!("the {what} is not the JSON it should be: {error}")))
+        .map_err(|error| malformed(format!("the {what} is not the expected JSON: {error}")))
 }

@@ -54,7 +54,7 @@ impl Limit {
         match self {
             Self::Tenants => "tenants",
             Self::Nodes => "nodes",
-            Self::IngestGbPerDay => "GB of ingest a day",
+            Self::IngestGbPerDay => "GB of ingest per day",
         }
     }
 }
@@ -136,11 +136,11 @@ pub fn excesses(state: &State, clock: UnixNano) -> Vec<String> {
     let over = used.filter(|(_, limit, used)| used > limit);
     let over = over.map(|(kind, limit, used)| {
         let unit = kind.unit();
-        format!("there are {used} {unit}, and licences allow {limit}")
+        format!("you have {used} {unit}, but your licences allow {limit}")
     });
     let known = Limit::ALL.map(Limit::name);
     let names = merged.limits.keys().map(String::as_str);
     let unknown = names.filter(|name| !known.contains(name));
-    let unknown = unknown.map(|name| format!("licences limit `{name}`, which is not known here"));
+    let unknown = unknown.map(|name| format!("a licence sets the limit `{name}`, which this version does not recognise"));
     over.chain(unknown).collect()
 }

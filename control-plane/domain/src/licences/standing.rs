@@ -161,16 +161,16 @@ pub fn troubles(state: &State, clock: UnixNano) -> Vec<String> {
     let merged = merged(state, clock);
     let mut troubles = Vec::new();
     if merged.standing == Overall::Degraded {
-        troubles.push("without a licence no tenants and no sampling policies are added; everything else goes on".to_owned());
+        troubles.push("without a valid licence, tenants and sampling policies cannot be added; everything else keeps working".to_owned());
     }
     for (id, standing) in &merged.warnings {
         troubles.push(match standing {
             // One that follows on another.
             Standing::Pending | Standing::Valid => continue,
-            Standing::Expiring(1) => format!("licence {id} ends within a day"),
-            Standing::Expiring(days) => format!("licence {id} ends within {days} days"),
-            Standing::Grace | Standing::Degraded => format!("licence {id} is over"),
-            Standing::Revoked => format!("licence {id} was taken back by its issuer"),
+            Standing::Expiring(1) => format!("licence {id} expires within a day"),
+            Standing::Expiring(days) => format!("licence {id} expires within {days} days"),
+            Standing::Grace | Standing::Degraded => format!("licence {id} has expired"),
+            Standing::Revoked => format!("licence {id} was revoked by its issuer"),
         });
     }
     troubles.extend(excesses(state, clock));

@@ -8,14 +8,14 @@ use std::sync::Arc;
 pub enum NameError {
     #[error("a {kind} needs a name")]
     Empty { kind: &'static str },
-    #[error("the name of a {kind} is {bytes} bytes long, at most {max} are allowed")]
+    #[error("the {kind} name is {bytes} bytes long, but the limit is {max}")]
     TooLong {
         kind: &'static str,
         bytes: usize,
         max: usize,
     },
     #[error(
-        "`{character}` cannot stand in the name of a {kind}; letters, digits, `.`, `_`, `-` and `/` can"
+        "`{character}` is not allowed in a {kind} name; use letters, digits, `.`, `_`, `-` and `/`"
     )]
     Character { kind: &'static str, character: char },
 }

@@ -39,41 +39,41 @@ pub struct Wrong {
 /// Why a field cannot be as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    #[error("is empty; say at least one")]
+    #[error("must not be empty")]
     Empty,
-    #[error("is {is} bytes long, at most {max} are allowed")]
+    #[error("is {is} bytes long, but the limit is {max}")]
     TooLong { is: usize, max: usize },
-    #[error("has {is} entries, at most {max} are allowed")]
+    #[error("has {is} entries, but the limit is {max}")]
     TooMany { is: usize, max: usize },
-    #[error("is nested more than {MAX_DEPTH} deep; write several policies")]
+    #[error("is nested more than {MAX_DEPTH} levels deep; split it into several policies")]
     TooDeep,
     #[error("is {is}, but must be between {min} and {max}")]
     OutOfRange { is: u64, min: u64, max: u64 },
-    #[error("nothing is both at least `{min}` and at most `{max}`")]
+    #[error("the minimum `{min}` is greater than the maximum `{max}`")]
     RangeEmpty { min: String, max: String },
-    #[error("says neither a lower nor an upper bound")]
+    #[error("needs a minimum, a maximum or both")]
     RangeMissing,
-    #[error("has a control character or a space at an end")]
+    #[error("must not contain control characters, or start or end with a space")]
     Characters,
-    #[error("is a number; numbers are given, choose a word")]
+    #[error("must not be a number, because numbers are reserved for policy ids")]
     NameIsNumber,
-    #[error("`{0}` is there twice")]
+    #[error("`{0}` is listed twice")]
     Twice(String),
-    #[error("is not a regular expression that can be used: {0}")]
+    #[error("is not a valid regular expression: {0}")]
     Pattern(String),
-    #[error("does not balance: {0}")]
+    #[error("has unbalanced quotes or brackets: {0}")]
     Unbalanced(String),
-    #[error("cannot be read as {0}")]
+    #[error("must be {0}")]
     NotA(&'static str),
-    #[error("`{kind}` cannot stand inside `{inside}`: {why}")]
+    #[error("`{kind}` cannot be nested inside `{inside}`: {why}")]
     Misplaced {
         kind: &'static str,
         inside: &'static str,
         why: &'static str,
     },
-    #[error("the shares come to more than the whole")]
+    #[error("the shares add up to more than 100%")]
     SharesTooLarge,
-    #[error("`{operator}` takes {takes}")]
+    #[error("operator `{operator}` expects {takes}")]
     Operands {
         operator: &'static str,
         takes: &'static str,

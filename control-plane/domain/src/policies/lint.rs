@@ -89,8 +89,7 @@ pub fn lint<'a>(set: impl IntoIterator<Item = &'a Spec>, now: UnixNano) -> Vec<F
             policy: String::new(),
             oddity: Oddity::KeepsNothing,
             because_of: None,
-            message: "no policy keeps anything, so every trace is dropped; \
-                      add one that keeps a share of all"
+            message: "no policy keeps any traces, so every trace is dropped; add a policy that keeps a fraction of all traces"
                 .to_owned(),
         });
     }
@@ -119,7 +118,7 @@ fn twice(specs: &[&Spec]) -> Vec<Finding> {
             policy: name.to_owned(),
             oddity: Oddity::Invalid,
             because_of: None,
-            message: format!("{count} policies have this name; names are unique"),
+            message: format!("{count} policies have this name, but names must be unique"),
         })
         .collect()
 }
@@ -135,41 +134,41 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
     }
     let mut findings = Vec::new();
     if is_over(spec, now) {
-        let message = "its time is over; it is removed within a minute, or delete it";
+        let message = "this policy has expired and will be removed within a minute";
         findings.push(found(spec, Oddity::Expired, message));
     }
     if let Some(missing) = carried_out::missing(spec) {
         let so = match (carried_out::has_a_say(spec), spec.shadow) {
-            (true, _) => "every trace of the tenant is kept until this policy is a shadow or gone",
-            (false, true) => "it is not counted",
-            (false, false) => "it has no effect",
+            (true, _) => "all of the tenant's traces are kept until you delete this policy or put it in shadow mode",
+            (false, true) => "this policy's matches are not counted",
+            (false, false) => "this policy has no effect",
         };
-        let message = format!("{missing} is not built yet, so {so}");
+        let message = format!("{missing} is not implemented yet, so {so}");
         findings.push(found(spec, Oddity::NotCarriedOut, message));
     }
     let asks = plain(said(&spec.rule));
     if contradiction(&asks) {
-        let message = "two of its conditions exclude each other, so no trace satisfies it";
+        let message = "two conditions of this policy contradict each other, so no trace can match";
         findings.push(found(spec, Oddity::Contradictory, message));
     } else if nothing(&asks) {
-        let message = "it matches no trace at all; raise its share or delete it";
+        let message = "this policy matches no traces; raise its sample rate or delete it";
         findings.push(found(spec, Oddity::Unreachable, message));
     } else if said(&spec.rule).any(is_percent) {
-        let message = "it keeps at most one trace in ten million: shares are billionths, and 30 % is 300000000";
+        let message = "this policy keeps at most one trace in ten million: sample rates are in billionths, so 30 % is 300000000";
         findings.push(found(spec, Oddity::Unreachable, message));
     } else if is_broad(&asks) {
         let does = if drops(spec) { "drops" } else { "keeps" };
-        let message = format!("it {does} every trace or nearly every one");
+        let message = format!("this policy {does} all or nearly all traces");
         findings.push(found(spec, Oddity::Broad, message));
     }
     if let Some(text) = said(&spec.rule).find_map(pattern_as_text) {
         let message =
-            format!("`{text}` is compared exactly; say that values are regular expressions");
+            format!("`{text}` looks like a regular expression but is compared as plain text; mark the values as regular expressions");
         findings.push(found(spec, Oddity::PatternAsText, message));
     }
     if let Some((key, bare)) = said(&spec.rule).find_map(key_with_scope) {
         let message = format!(
-            "keys have no scope here: it matches only an attribute that is called `{key}`; write `{bare}`"
+            "attribute keys have no scope prefix here, so this matches only an attribute literally named `{key}`; write `{bare}`"
         );
         findings.push(found(spec, Oddity::Unreachable, message));
     }
@@ -245,7 +244,7 @@ fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> 
             return Some(because(
                 Oddity::Duplicate,
                 twin,
-                "the other one does the same",
+                "this policy duplicates another policy",
             ));
         }
     }
@@ -254,7 +253,7 @@ fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> 
     }
     for (_, dropping) in others() {
         if !vetoes && drops(dropping.spec) && reaches(dropping, one) {
-            let message = "the other one drops everything that this one would keep";
+            let message = "another policy drops every trace that this policy would keep";
             return Some(because(Oddity::Shadowed, dropping, message));
         }
     }
@@ -263,9 +262,9 @@ fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> 
         // Of two that cover each other the later one is the superfluous one.
         if alike && reaches(wide, one) && (other < number || !reaches(one, wide)) {
             let message = if vetoes {
-                "the other one drops everything that this one drops"
+                "another policy already drops every trace that this policy drops"
             } else {
-                "the other one keeps everything that this one keeps"
+                "another policy already keeps every trace that this policy keeps"
             };
             return Some(because(Oddity::Unreachable, wide, message));
         }

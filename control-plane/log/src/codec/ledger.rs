@@ -231,7 +231,7 @@ impl Stored<u32> for Start {
 
     fn from_stored(number: u32) -> Result<Self, DecodeError> {
         let start = Self::from_number(number);
-        start.ok_or_else(|| illegal(format!("`{number}` is not the number of a day")))
+        start.ok_or_else(|| illegal(format!("`{number}` is not a valid day number")))
     }
 }
 
@@ -242,6 +242,6 @@ impl Stored<u32> for Period {
 
     fn from_stored(number: u32) -> Result<Self, DecodeError> {
         let period = Self::from_number(number);
-        period.ok_or_else(|| illegal(format!("`{number}` is not the number of a period")))
+        period.ok_or_else(|| illegal(format!("`{number}` is not a valid billing period number")))
     }
 }

@@ -125,13 +125,13 @@ fn refused(rejection: Rejection) -> Status {
 }
 
 fn missing() -> Status {
-    invalid("SPEC_MISSING", "say what it is to be: `spec` is missing")
+    invalid("SPEC_MISSING", "the field `spec` is required")
 }
 
 /// A newer client may know more than this server.
 fn unknown(field: &str) -> Status {
     invalid(
         "VALUE_UNKNOWN",
-        format!("`{field}` has a value this version does not know"),
+        format!("`{field}` has a value that this version does not support"),
     )
 }

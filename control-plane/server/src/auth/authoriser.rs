@@ -36,7 +36,7 @@ pub(super) struct Question {
 
 /// The rules could not be evaluated.
 #[derive(Debug, thiserror::Error)]
-#[error("the rules of who may do what cannot be evaluated")]
+#[error("cannot evaluate the authorisation rules")]
 pub struct Unanswered(#[from] casbin::Error);
 
 /// The rules of `rules.csv`.

@@ -16,13 +16,13 @@ pub struct AdminToken(TokenHash);
 
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    #[error("the admin token cannot be read from or written to `{path}`")]
+    #[error("cannot read or write the admin token file `{path}`")]
     File {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
-    #[error("`{path}` holds no token; delete it and one is made at the next start")]
+    #[error("`{path}` does not contain a token; delete the file, and Takt creates a new token at the next start")]
     NotASecret { path: PathBuf },
     #[error(transparent)]
     NoRandomness(#[from] NoRandomness),

@@ -7,7 +7,7 @@ use takt_policy::secret::Secret;
 
 /// The machine has no random numbers.
 #[derive(Debug, thiserror::Error)]
-#[error("the machine has no random numbers for a secret: {0}")]
+#[error("cannot get random bytes from the operating system to generate a secret: {0}")]
 pub struct NoRandomness(#[from] rand::rngs::SysError);
 
 impl NoRandomness {

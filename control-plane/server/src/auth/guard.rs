@@ -164,7 +164,7 @@ impl Guard {
     pub(crate) async fn pass(self, request: Request, next: Next) -> Response {
         let Some(method) = AdminMethod::of_path(request.uri().path()) else {
             // Nothing is served here that has no rule.
-            return Status::unimplemented("there is no such method").into_http();
+            return Status::unimplemented("unknown API method").into_http();
         };
         let mut call = Call::of(method);
         // A caller who is known already is within the process, and soon done.
@@ -475,15 +475,15 @@ impl Guard {
         let (code, reason, text) = match self.collected(body).await {
             Ok((body, held)) => return Ok((body, Arc::new(held))),
             Err(Unread::TooLarge) => {
-                let text = format!("the request has more than {MAX_REQUEST_BYTES} bytes");
+                let text = format!("the request is larger than the limit of {MAX_REQUEST_BYTES} bytes");
                 (Code::Exhausted, "REQUEST_TOO_LARGE", text)
             }
             Err(Unread::Held(_)) => {
-                let text = "too many large requests are under way; try again";
+                let text = "too many large requests are in progress; try again";
                 (Code::Unavailable, "CONTROL_BUSY", text.to_owned())
             }
             Err(Unread::Slow | Unread::Broken) => {
-                let text = "the request ended early, or took too long to come";
+                let text = "the request body was incomplete or took too long to arrive";
                 (Code::Invalid, "REQUEST_BROKEN_OFF", text.to_owned())
             }
         };
@@ -513,14 +513,15 @@ fn has_more_than_one(frame: &Bytes) -> bool {
 }
 
 fn malformed() -> (Status, &'static str) {
-    let text = "the request is not the message this method takes";
+    let text = "the request body is not a valid message for this method";
     let reject = Reject::new(Code::Invalid, "REQUEST_MALFORMED", text);
     (reject.status(), reject.reason)
 }
 
 /// The same for everybody: what exactly was wrong would tell guessers something.
 fn unauthenticated() -> Status {
-    let text = "who are you? present a token (`Authorization: Bearer …`; `takt ctl --token-file`; the first one is `control/admin.token` in `data_dir`)";
+    let text = "authentication required: send a valid token with `Authorization: Bearer …` or `takt ctl \
+     --token-file` (the initial admin token is in `control/admin.token` under `data_dir`)";
     Reject::new(Code::Unauthenticated, "UNAUTHENTICATED", text).status()
 }
 
@@ -528,7 +529,7 @@ fn denied(rule: Rule, is_of_tenant: bool) -> Status {
     let (verb, kind) = (rule.verb.name(), rule.kind.name());
     let own = match rule.tenant {
         Some("scope.user_configurable") if !is_of_tenant => {
-            "; what a tenant may set for itself is in the scope `user_configurable` (`--user-configurable TENANT`)"
+            "; to change a tenant's own settings, use the scope `user_configurable` (`--user-configurable TENANT`)"
         }
         Some(_) | None => "",
     };

@@ -58,7 +58,7 @@ impl Refusals {
         let counts = Family::default();
         registry.register(
             "takt_server_refused_calls",
-            "Calls of the control plane's methods that were refused",
+            "Control plane API calls that were rejected",
             counts.clone(),
         );
         Self {
@@ -82,7 +82,7 @@ impl Refusals {
         // Strangers can make as many as they like.
         let second = refusal.at.as_secs();
         if refusal.is_known || self.told.swap(second, Ordering::Relaxed) != second {
-            tracing::info!(actor, method, ?code, reason, tenant, "call refused");
+            tracing::info!(actor, method, ?code, reason, tenant, "API call rejected");
         }
         let code = format!("{code:?}");
         self.counts.get_or_create(&Labels { method, code }).inc();
@@ -95,7 +95,7 @@ impl Refusals {
         let Refusal { actor, method, .. } = &tried;
         let tenant = tried.tenant.as_ref().map(TenantId::as_str);
         let tenant = tenant.unwrap_or_default();
-        tracing::info!(actor, method, tenant, "change tried");
+        tracing::info!(actor, method, tenant, "dry run of a change");
         self.keep(tried);
     }
 

@@ -79,7 +79,7 @@ impl Uses {
                 dry_run: false,
             };
             if let Err(error) = log.propose(proposal).await {
-                tracing::debug!(%error, "the use of tokens cannot be written down now");
+                tracing::debug!(%error, "cannot record token usage in the control log right now");
                 let mut gathered = self.gathered.lock();
                 for name in names {
                     gathered.entry(name).or_insert(day);

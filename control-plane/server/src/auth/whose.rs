@@ -22,11 +22,11 @@ struct Request {
 /// A rule names a method or a field that is not there.
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
-    #[error("the description of the API cannot be read")]
+    #[error("cannot read the API descriptors")]
     Descriptors(#[from] prost_reflect::DescriptorError),
-    #[error("method `{0}` is not described")]
+    #[error("method `{0}` is missing from the API descriptors")]
     Method(&'static str),
-    #[error("`{method}` has a rule about `{path}`, which is no text in its request")]
+    #[error("the authorisation rule for `{method}` refers to `{path}`, which is not a string field of its request")]
     Path {
         method: &'static str,
         path: &'static str,

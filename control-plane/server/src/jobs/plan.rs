@@ -42,7 +42,7 @@ pub(crate) fn methods(methods: &mut Methods) {
             crate::tenants::all_here(
                 &call,
                 &tenant,
-                "take the traces out there, and here with `here_only`",
+                "redact the traces in that cell, then repeat this request with `here_only`",
             )
             .await?;
         }

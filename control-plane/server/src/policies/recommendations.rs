@@ -32,7 +32,7 @@ impl Advisor {
 /// Of a process that has no traces.
 impl Default for Advisor {
     fn default() -> Self {
-        let text = "this process reads no traces: ask one that answers queries";
+        let text = "this process cannot read traces; send the request to a process that serves queries";
         Self::new(move |_| async move {
             Err(Reject::new(Code::NotFound, "TRACES_NOT_HERE", text).status())
         })
@@ -94,7 +94,7 @@ pub(super) fn methods(methods: &mut Methods) {
 
 fn recommendation(id: &str) -> Result<Recommendation, Status> {
     Recommendation::parse(id).ok_or_else(|| {
-        let text = format!("there is no recommendation `{id:.64}`; `takt ctl policy list-recommendations` has their ids");
+        let text = format!("recommendation `{id:.64}` is unknown; run `takt ctl policy list-recommendations` to see the valid ids");
         Reject::new(Code::NotFound, "RECOMMENDATION_UNKNOWN", text).status()
     })
 }

@@ -17,7 +17,7 @@ pub(super) fn purpose(ring: i32) -> Result<Purpose, Status> {
         Ok(wire::RingPurpose::Sample) => Ok(Purpose::Sample),
         Ok(wire::RingPurpose::Unspecified) | Err(_) => Err(invalid(
             "RING_MISSING",
-            "say which ring: `ingest`, `build`, `generate` or `sample`",
+            "specify a ring: `ingest`, `build`, `generate` or `sample`",
         )),
     }
 }

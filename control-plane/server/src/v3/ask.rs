@@ -91,7 +91,7 @@ impl<'a> Ask<'a> {
                 Ok(tenants[0].to_string())
             }
             _ => Err(malformed(
-                "name one tenant: as the user of basic authentication, or in `X-Scope-OrgID`",
+                "specify exactly one tenant, as the basic authentication user name or in `X-Scope-OrgID`",
             )
             .into()),
         }
@@ -102,25 +102,25 @@ impl<'a> Ask<'a> {
         use axum::extract::FromRequestParts as _;
         let mut head = self.head.clone();
         let params = RawPathParams::from_request_parts(&mut head, &()).await;
-        let params = params.map_err(|_| malformed("the name in the path is not UTF-8"))?;
+        let params = params.map_err(|_| malformed("the name in the path is not valid UTF-8"))?;
         let name = params.iter().next().map(|(_, name)| name.to_owned());
-        Ok(name.ok_or_else(|| malformed("the path names nothing"))?)
+        Ok(name.ok_or_else(|| malformed("the path has no resource name"))?)
     }
 
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T> {
         // A list of the values without their names would be read, too.
         if !self.body.trim_ascii_start().starts_with(b"{") {
-            return Err(malformed("the body is to be one JSON object").into());
+            return Err(malformed("the request body must be a single JSON object").into());
         }
         let read = serde_json::from_slice(&self.body);
-        Ok(read.map_err(|error| malformed(format!("the body cannot be read: {error}")))?)
+        Ok(read.map_err(|error| malformed(format!("cannot parse the request body: {error}")))?)
     }
 
     /// What every change has in common; what is there already is changed only as it was seen.
     pub(super) fn change(&self, precondition: Option<Precondition>) -> Result<wire::Change> {
         let key = self.head.headers.get(IDEMPOTENCY_KEY);
         let key = key.map_or(Ok(""), |key| key.to_str());
-        let key = key.map_err(|_| invalid("COMMAND_ID_INVALID", "`Idempotency-Key` is a UUID"))?;
+        let key = key.map_err(|_| invalid("COMMAND_ID_INVALID", "`Idempotency-Key` must be a UUID"))?;
         Ok(wire::Change {
             command_id: key.to_owned(),
             dry_run: false,
@@ -156,7 +156,8 @@ impl<'a> Ask<'a> {
             }
             if items.len() >= MAX_ITEMS {
                 let text = format!(
-                    "there are more than {MAX_ITEMS}; ask for pages: `?page_size=1000`, then `&page_token=` with the `next_page_token` of the answer"
+                    "the list has more than {MAX_ITEMS} items; use pagination: `?page_size=1000`, then `&page_token=` \
+                     with the `next_page_token` of the response"
                 );
                 return Err(invalid("QUERY_INVALID", text).into());
             }
@@ -205,7 +206,7 @@ impl Pages {
                 Some(("page_size", text)) => {
                     let read = text.parse().ok().filter(|size| *size > 0);
                     size = Some(read.ok_or_else(|| {
-                        invalid("QUERY_INVALID", "`page_size` is a number from 1")
+                        invalid("QUERY_INVALID", "`page_size` must be a positive integer")
                     })?);
                 }
                 // The tokens we give out are names, which are never escaped.

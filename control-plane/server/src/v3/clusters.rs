@@ -33,7 +33,7 @@ pub(super) async fn get(ask: &Ask<'_>) -> Result<Answer> {
     let name = ask.name().await?;
     let this = this(ask).await?;
     if name != this.name {
-        let text = format!("there is one cluster here, `{}`", this.name);
+        let text = format!("unknown cluster; the only cluster here is `{}`", this.name);
         let unknown = Reject::new(Code::NotFound, "CLUSTER_UNKNOWN", text);
         return Err(Refused::Called(unknown.status()));
     }

@@ -28,7 +28,7 @@ pub(super) fn moment(field: &'static str, text: &str) -> Result<u64, Status> {
     nanos
         .and_then(|nanos| u64::try_from(nanos).ok())
         .ok_or_else(|| {
-            let text = "is a time such as `2027-01-31T12:00:00Z`";
+            let text = "must be a timestamp such as `2027-01-31T12:00:00Z`";
             refused(field, "TIME_INVALID", format!("`{field}` {text}"))
         })
 }
@@ -42,7 +42,7 @@ pub(super) fn this_cluster(ours: &str, named: &str) -> Result<(), Status> {
         return Ok(());
     }
     let named: String = named.chars().take(64).collect();
-    let text = format!("there is no cluster `{named}` here; this one is `{ours}`");
+    let text = format!("cluster `{named}` is unknown; this cluster is `{ours}`");
     Err(refused("cluster", "CLUSTER_UNKNOWN", text))
 }
 
@@ -54,7 +54,7 @@ pub(super) fn same_name(path: &str, body: &str) -> Result<(), Status> {
     if ["", path].contains(&body) {
         return Ok(());
     }
-    let text = "the name in the body is not the one in the path; names never change";
+    let text = "the name in the body differs from the name in the path; resources cannot be renamed";
     Err(refused("name", "NAME_MISMATCH", text))
 }
 

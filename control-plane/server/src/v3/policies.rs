@@ -169,7 +169,7 @@ fn without_deny(realm: &wire::Realm) -> wire::Realm {
 }
 
 fn denies() -> Status {
-    let text = "the realms of this policy have deny selectors, for which v3 has no words; change it with `takt ctl access-policy update`";
+    let text = "this access policy has deny selectors, which the v3 API does not support; change it with `takt ctl access-policy update`";
     Reject::new(Code::Conflict, "DENY_SELECTORS", text)
         .at_field("realms")
         .status()

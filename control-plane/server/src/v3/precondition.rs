@@ -53,21 +53,21 @@ pub(super) fn etag(version: u64) -> String {
 }
 
 fn missing() -> Status {
-    let text = "say what you have seen: `If-Match` with the `ETag` of a GET, or `*`";
+    let text = "the `If-Match` header is required; set it to the `ETag` from a GET response, or to `*`";
     Reject::new(Code::Conflict, "IF_MATCH_MISSING", text).status()
 }
 
 fn unreadable() -> Status {
     invalid(
         "IF_MATCH_INVALID",
-        "`If-Match` is one version in double quotes, such as `\"7\"`, or `*`",
+        "`If-Match` must be one version in double quotes, such as `\"7\"`, or `*`",
     )
 }
 
 /// A tag it may be, but none of ours.
 fn never_was(tag: &str) -> Status {
     let tag: String = tag.chars().take(64).collect();
-    let text = format!("version `{tag}` was asked for, which nothing here ever had");
+    let text = format!("version `{tag}` in `If-Match` does not match any version of this resource");
     Reject::new(Code::Conflict, "VERSION_MISMATCH", text).status()
 }
 

@@ -194,7 +194,7 @@ fn covering<'a>(book: &'a Book, card: &Card, period: Period) -> Vec<(Uuid, &'a C
 }
 
 fn amount(exact: i128) -> Result<i64, Rejection> {
-    i64::try_from(exact).map_err(|_| Rejection::AmountTooLarge("the bill".into()))
+    i64::try_from(exact).map_err(|_| Rejection::AmountTooLarge("the invoice".into()))
 }
 
 /// What is still to be paid, by what for. Each amount has 64 bits, and no sum of them has 128.

@@ -62,7 +62,7 @@ fn check_compare(compare: &MatchCompare, scope: MatchScope) -> Result<(), Wrong>
         _ => {}
     }
     if operator == Operator::HasRootSpan && scope == MatchScope::SameSpan {
-        return wrong("the scope `any span`: it asks the trace, not a span");
+        return wrong("the scope `any span`, because it tests the whole trace, not one span");
     }
     for value in &compare.values {
         check_value(value, compare)?;
@@ -82,8 +82,8 @@ fn check_value(value: &str, compare: &MatchCompare) -> Result<(), Wrong> {
 fn readable(value: &str, datatype: Datatype) -> Result<(), Wrong> {
     let (fits, what) = match datatype {
         Datatype::Unspecified | Datatype::String => (true, "text"),
-        Datatype::Integer => (value.parse::<i64>().is_ok(), "an integer of 64 bits"),
-        Datatype::Decimal => (is_decimal(value), "a decimal number, as in `-12.5`"),
+        Datatype::Integer => (value.parse::<i64>().is_ok(), "a 64-bit integer"),
+        Datatype::Decimal => (is_decimal(value), "a decimal number, such as `-12.5`"),
         Datatype::Boolean => (matches!(value, "true" | "false"), "`true` or `false`"),
     };
     if fits {

@@ -114,7 +114,7 @@ fn balanced(text: &str) -> Result<(), String> {
     while let Some((at, letter)) = letters.next() {
         match letter {
             '"' | '`' => end_of_quote(letter, &mut letters)
-                .ok_or_else(|| format!("the quote at {at} does not end"))?,
+                .ok_or_else(|| format!("the quote at position {at} is not closed"))?,
             '(' => open.push((at, ')')),
             '[' => open.push((at, ']')),
             '{' => open.push((at, '}')),
@@ -122,16 +122,16 @@ fn balanced(text: &str) -> Result<(), String> {
                 Some((_, wanted)) if wanted == letter => {}
                 Some((begin, wanted)) => {
                     return Err(format!(
-                        "`{letter}` at {at} where `{wanted}` for {begin} is due"
+                        "found `{letter}` at position {at}, but expected `{wanted}` to close the bracket at position {begin}"
                     ));
                 }
-                None => return Err(format!("`{letter}` at {at} closes nothing")),
+                None => return Err(format!("`{letter}` at position {at} has no opening bracket")),
             },
             _ => {}
         }
     }
     match open.pop() {
-        Some((at, wanted)) => Err(format!("the bracket at {at} lacks its `{wanted}`")),
+        Some((at, wanted)) => Err(format!("the bracket at position {at} has no closing `{wanted}`")),
         None => Ok(()),
     }
 }

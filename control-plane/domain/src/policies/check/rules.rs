@@ -90,11 +90,10 @@ fn belongs(rule: &Rule, place: Place) -> Result<(), Wrong> {
     }
     let why = match (place.inside, rule) {
         ("", _) => return Ok(()),
-        (_, Rule::Drop(_)) => "a veto is a policy of its own",
-        (_, Rule::Composite(_) | Rule::FirstMatch(_)) => "it is a policy of its own",
+        (_, Rule::Drop(_)) => "a drop rule must be a separate policy",
+        (_, Rule::Composite(_) | Rule::FirstMatch(_)) => "it must be a separate policy",
         ("not" | "drop", _) if !is_condition(rule) => {
-            "only what is true or false of a trace by itself can be inverted or dropped; \
-             to keep less of something, keep a smaller share of it"
+            "only conditions that depend on the trace alone can be inverted or dropped; to keep fewer traces, lower the sample rate"
         }
         _ => return Ok(()),
     };
@@ -130,7 +129,7 @@ pub(super) fn at_the_head(rule: &Rule) -> Result<(), Wrong> {
         | Rule::Anomaly(_)
         | Rule::Extension(_) => {
             let kind = kind(rule);
-            let why = "where a trace begins nobody knows this of it yet; use the tail stage";
+            let why = "this information is not available yet when a trace starts; use the tail stage";
             let inside = "head";
             Err(Fault::Misplaced { kind, inside, why }.at(kind))
         }

@@ -75,7 +75,7 @@ impl Stored<String> for Network {
     }
 
     fn from_stored(text: String) -> Result<Self, DecodeError> {
-        Self::parse(&text).ok_or_else(|| illegal(format!("`{text}` is no network")))
+        Self::parse(&text).ok_or_else(|| illegal(format!("`{text}` is not a network in CIDR notation")))
     }
 }
 

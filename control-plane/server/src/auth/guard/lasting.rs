@@ -102,16 +102,16 @@ fn is_endless(method: AdminMethod) -> bool {
 }
 
 fn stopping() -> Reject {
-    let text = "this node is stopping; ask again";
+    let text = "this node is stopping; retry the request";
     Reject::new(Code::Unavailable, STOPPED, text).retry_after(ASK_EVERY)
 }
 
 fn ended(code: tonic::Code) -> Reject {
     let (code, text) = if code == tonic::Code::Unauthenticated {
-        let text = "what opened this stream opens nothing any more: it was revoked, or is over";
+        let text = "the token that opened this stream was revoked or has expired";
         (Code::Unauthenticated, text)
     } else {
-        (Code::Denied, "your access policy no longer allows this")
+        (Code::Denied, "your access policy no longer allows this request")
     };
     Reject::new(code, "ACCESS_ENDED", text)
 }
