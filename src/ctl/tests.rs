@@ -356,7 +356,7 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let restored = ask("http://127.0.0.1:1", &restore).await.unwrap();
     assert!(restored.contains("revisions 0 to 1 in "), "{restored}");
     let again = ask("http://127.0.0.1:1", &restore).await.unwrap_err();
-    assert!(again.to_string().contains("exists already"), "{again}");
+    assert!(again.to_string().contains("already exists"), "{again}");
     let nowhere = "log restore --from s4://bucket/key";
     let nowhere = ask("http://127.0.0.1:1", nowhere).await.unwrap_err();
     assert!(nowhere.to_string().contains("nowhere anything can be kept"));

@@ -403,7 +403,7 @@ async fn whoever_distributes_takt_signs_licences_of_their_own() {
     };
     to_renew(0).await;
     let told = add(&issue("shop-2", "takt", "3"));
-    assert_eq!(told, "licences: licence shop-2 ends within 7 days\n");
+    assert_eq!(told, "licences: licence shop-2 expires within 7 days\n");
     to_renew(1).await;
 
     let create = |name| super::complaint(&server, &["tenant", "create", name]);

@@ -134,7 +134,7 @@ fn with_unit(name: &str, value: &str) -> String {
         return value.to_owned();
     };
     let number = match field.unit {
-        _ if number == 0 && field.zero_is_unbounded => return "unbounded".to_owned(),
+        _ if number == 0 && field.zero_is_unbounded => return "unlimited".to_owned(),
         "bytes" => format!("{} bytes", grouped(number)),
         _ => grouped(number),
     };
@@ -314,7 +314,7 @@ impl Display for decisions::Event {
 }
 
 fn realm(realm: &access::Realm) -> String {
-    let part = if realm.is_whole() { "" } else { "a subset of " };
+    let part = if realm.is_whole() { "" } else { "some of the data of " };
     match &realm.tenants {
         access::Tenants::All => format!("{part}all tenants"),
         access::Tenants::One(tenant) => format!("{part}{tenant}"),
@@ -557,13 +557,13 @@ impl Display for nodes::Event {
             Self::Lost { node, .. } => write!(f, "Node {node} is lost: it stopped sending heartbeats"),
             Self::Forgotten { node } => write!(f, "Node {node} is removed from the node list"),
             Self::LeaseGranted { lease, node, .. } => {
-                write!(f, "Node {node} has acquired lease {lease}")
+                write!(f, "Node {node} has the lease {lease}")
             }
             Self::LeaseReleased { lease, node, .. } => {
-                write!(f, "Node {node} has released lease {lease}")
+                write!(f, "Node {node} gives back the lease {lease}")
             }
             Self::LeaseLost { lease, node, .. } => {
-                write!(f, "Node {node} has lost lease {lease}")
+                write!(f, "Node {node} loses the lease {lease}")
             }
         }
     }

@@ -64,7 +64,7 @@ async fn a_recommendation_keeps_what_it_forecast_and_is_not_made_again() {
             "errors",
         ],
     );
-    assert!(alone.contains("does not suit"), "{alone}");
+    assert!(alone.contains("no longer fits"), "{alone}");
     policy(
         &server,
         "create",
@@ -217,7 +217,7 @@ async fn a_budget_in_money_follows_the_price() {
         "--max-amount-per-month",
         "2678400",
     ];
-    assert!(complaint(&server, &budget).contains("cost the tenant nothing"));
+    assert!(complaint(&server, &budget).contains("has no price for `kept_bytes`"));
     let month = chrono::DateTime::from_timestamp_nanos(SystemClock.now().0.cast_signed())
         .format("%Y-%m")
         .to_string();

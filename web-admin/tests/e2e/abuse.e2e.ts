@@ -127,7 +127,7 @@ test("every word about a tenant stays text, however long the server takes it", a
     await expect(page.getByRole("button", { name: "Edit" })).toBeInViewport({ ratio: 1 });
     await expectSound(page);
     await page.goto(`${takt.console}history?tenant=${tenant}`);
-    await expect(page.getByRole("row", { name: /may read and not write/ }).first()).toBeVisible();
+    await expect(page.getByRole("row", { name: /is suspended \(read-only\)/ }).first()).toBeVisible();
     await expectSound(page);
   }
 });

@@ -27,7 +27,7 @@ test("an empty first page is the good news, and a tenant whose traces are all dr
   await createClient(TenantService, api(takt)).createTenant({ tenant: "bank" });
   const spec = fromJson(PolicySpecSchema, { name: "none", rule: { drop: { policies: [{ always_sample: {} }] } } });
   await createClient(PolicyService, api(takt)).createPolicy({ tenant: "bank", spec });
-  await expect(page.getByText("No trace of bank is kept")).toBeVisible();
+  await expect(page.getByText("All traces of bank are dropped")).toBeVisible();
   await page.getByRole("link", { name: "Its policies" }).click();
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete policy" }).click();
@@ -115,7 +115,7 @@ control: { node: takt-1, ${vendor(key)}, auth: { anonymous: admin } }`);
   const need = (hasText: RegExp) => page.getByRole("listitem").filter({ hasText });
   await expect(need(/invoices are drafts/)).toBeVisible();
   await expect(need(/Licence shop-1/).getByRole("link", { name: "Licences" })).toBeVisible();
-  const job = need(/A job of globe-telecom was given up/);
+  const job = need(/A job of globe-telecom failed permanently/);
   await job.getByRole("button", { name: "Retry" }).click();
   await page
     .getByRole("dialog")

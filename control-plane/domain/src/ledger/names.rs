@@ -94,7 +94,7 @@ mod tests {
         }
         assert_eq!(
             CardName::new("Standard").unwrap_err().to_string(),
-            "`Standard` is not the name of a rate card: 1 to 64 of `a-z0-9_-.`"
+            "`Standard` is not a valid rate card name; use 1 to 64 characters from `a-z0-9_-.`"
         );
     }
 }

@@ -190,8 +190,8 @@ rejections! {
 
     // --- invoices ---
     #[error(
-        "{what} makes the invoice of tenant `{tenant}` for period `{period}` too large (it overflows 64 bits \
-         in micro-units); check the unit of each price"
+        "cannot invoice tenant `{tenant}` for period `{period}`: the amount of {what} overflows 64 bits \
+         in micro-units; check the unit of each price"
     )]
     BillTooLarge {
         tenant: TenantId,

@@ -244,7 +244,7 @@ fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> 
             return Some(because(
                 Oddity::Duplicate,
                 twin,
-                "this policy duplicates another policy",
+                "this policy does the same as another policy",
             ));
         }
     }

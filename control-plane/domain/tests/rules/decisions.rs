@@ -258,28 +258,28 @@ fn a_merged_segment_stands_for_exactly_what_it_replaces() {
                 counts: fewer,
                 ..merged()
             },
-            "the counts of traces",
+            "the trace counts",
         ),
         (
             Segment {
                 policies: [].into(),
                 ..merged()
             },
-            "the counts by policy",
+            "the counts per policy",
         ),
         (
             Segment {
                 traces: times(101, 200),
                 ..merged()
             },
-            "the times or the versions of policies",
+            "the time ranges or policy versions",
         ),
         (
             Segment {
                 expires_at: UnixNano(9_999),
                 ..merged()
             },
-            "the times until when they are kept",
+            "the expiry times",
         ),
     ];
     for (wrong, what) in cases {

@@ -512,9 +512,9 @@ fn what_is_to_be_done_about_licences_is_told_in_words() {
     let told = |state: &State, days| troubles(&later(state, days), day(days)).join("; ");
     assert_eq!(told(&State::default(), 2), "");
     assert_eq!(told(&state, 2), "");
-    assert_eq!(told(&state, 53), "licence l ends within 7 days");
-    assert_eq!(told(&state, 60), "licence l is over");
-    assert!(told(&state, 70).starts_with("without a licence no tenants"));
+    assert_eq!(told(&state, 53), "licence l expires within 7 days");
+    assert_eq!(told(&state, 60), "licence l has expired");
+    assert!(told(&state, 70).starts_with("without a valid licence, tenants"));
     for (number, id) in (500..).zip(["a", "b"]) {
         let created = tenants::Event::Created {
             tenant: TenantId::new(id).unwrap(),
@@ -522,7 +522,7 @@ fn what_is_to_be_done_about_licences_is_told_in_words() {
         };
         apply(&mut state, number, vec![created.into()]);
     }
-    let too_many = "there are 2 tenants, and licences allow 1";
+    let too_many = "you have 2 tenants, but your licences allow 1";
     assert_eq!(told(&state, 2), too_many);
 }
 
@@ -731,7 +731,7 @@ fn over(state: &State, at: UnixNano, warning: &str, is_refused: bool) {
 #[test]
 fn a_limit_that_is_not_known_is_told() {
     let state = state_with(&[licence("l", r#","limits":{"tenant":2,"tenants":2}"#)]);
-    let told = "licences limit `tenant`, which is not known here";
+    let told = "a licence sets the limit `tenant`, which this version does not recognise";
     over(&state, day(1), told, false);
 }
 
@@ -745,13 +745,13 @@ fn nodes_above_a_limit_are_let_in_and_nothing_else_is_made() {
     };
     join(1);
     assert_eq!(troubles(&join(2), day(1)), Vec::<String>::new());
-    let warning = "there are 3 nodes, and licences allow 2";
+    let warning = "you have 3 nodes, but your licences allow 2";
     over(&join(3), day(1), warning, false);
     let mut state = join(4);
     over(
         &state,
         day(1),
-        "there are 4 nodes, and licences allow 2",
+        "you have 4 nodes, but your licences allow 2",
         true,
     );
     let gone = ["n3", "n4"].map(|name| {
@@ -785,9 +785,9 @@ fn ingest_is_held_against_its_limit_by_the_mean_day_of_a_month() {
     };
     let fine = at(received(month, 50), 5);
     assert_eq!(troubles(&fine, after(5)), Vec::<String>::new());
-    let warning = "there are 22 GB of ingest a day, and licences allow 20";
+    let warning = "you have 22 GB of ingest per day, but your licences allow 20";
     over(&at(received(month, 55), 5), after(5), warning, false);
-    let warning = "there are 24 GB of ingest a day, and licences allow 20";
+    let warning = "you have 24 GB of ingest per day, but your licences allow 20";
     over(&at(received(month, 60), 5), after(5), warning, true);
     // Two days say nothing of a month yet, so the last one counts, of 31 days.
     let last = Period::of(month.start().minus(Duration::from_hours(24)));

@@ -305,7 +305,7 @@ async fn forged_and_malformed_posts_are_refused_and_change_nothing() {
         "USAGE_RANGE_MISPLACED",
         "ranges",
     );
-    assert!(gap.message().contains("begins at `0`"), "{gap:?}");
+    assert!(gap.message().contains("must start at `0`"), "{gap:?}");
     let nameless = node::PostUsageRequest {
         source: String::new(),
         ..report(0, 1, 1)
@@ -420,7 +420,7 @@ async fn a_licence_is_added_shown_and_removed() {
         .into_iter()
         .map(|need| need.why)
         .collect();
-    assert_eq!(whys, ["there are 1 tenants, and licences allow 0"]);
+    assert_eq!(whys, ["you have 1 tenants, but your licences allow 0"]);
     let remove = wire::RemoveLicenceRequest {
         licence: "l-1".into(),
         ..wire::RemoveLicenceRequest::default()

@@ -139,7 +139,7 @@ async fn partitions_that_no_node_takes_need_a_person() {
     voter.clock.advance(Duration::from_secs(31));
     assert_eq!(
         crate::needs(&voter.routes).await,
-        ["2 partitions of the ring ingest have no owner"]
+        ["2 partitions of ring ingest have no owner"]
     );
     eventually("owners", async || {
         voter.beat(heartbeat("a0")).await;

@@ -211,7 +211,7 @@ async fn reckon(world: &World, expected: &[Expected]) -> anyhow::Result<()> {
             "node {node} panicked; see its log"
         );
         ensure!(
-            !said.contains("come to a different state"),
+            !said.contains("has diverged from"),
             "node {node} diverged; see its log"
         );
     }

@@ -121,7 +121,7 @@ fn regular_expressions_compile_and_are_bounded() {
     assert_eq!(path, "rule.string_attribute.values");
     assert_eq!(
         fault.to_string(),
-        "is not a regular expression that can be used: unclosed group"
+        "is not a valid regular expression: unclosed group"
     );
     assert_eq!(
         reason(pattern("(a{1000}){1000}")).1,

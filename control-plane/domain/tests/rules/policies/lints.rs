@@ -263,9 +263,9 @@ fn what_nobody_carries_out_is_said_with_what_follows_from_it() {
         ..outside.clone()
     };
     for (spec, follows) in [
-        (outside, "every trace of the tenant is kept"),
-        (at_the_head, "it has no effect"),
-        (shadow, "it is not counted"),
+        (outside, "all of the tenant's traces are kept"),
+        (at_the_head, "this policy has no effect"),
+        (shadow, "this policy's matches are not counted"),
     ] {
         let found = lint(&[spec, slow("slow")], UnixNano(1000));
         let mut found = found

@@ -87,7 +87,7 @@ fn a_segment_with_a_part_that_is_missing_is_not_read() {
     let refused = |why: &str| Err(why.to_owned());
     assert_eq!(
         read(&|it| it.id.truncate(15)),
-        refused("`segment.id` is not legal: invalid length: expected 16 bytes, found 15")
+        refused("`segment.id` is invalid: invalid length: expected 16 bytes, found 15")
     );
     assert_eq!(
         read(&|it| it.kept_filter = None),
@@ -105,7 +105,7 @@ fn a_segment_with_a_part_that_is_missing_is_not_read() {
     };
     assert_eq!(
         read(&too_wide),
-        refused("`fingerprint_bits` is not legal: out of range integral type conversion attempted")
+        refused("`fingerprint_bits` is invalid: out of range integral type conversion attempted")
     );
 }
 

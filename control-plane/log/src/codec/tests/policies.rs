@@ -125,7 +125,7 @@ fn a_policy_with_a_part_that_is_missing_or_unknown_is_not_read() {
     };
     assert_eq!(read(&|_| ()), Ok(full()));
     let missing =
-        |field| format!("`{field}` is missing, or of a kind that this version does not know");
+        |field| format!("`{field}` is missing, or has a type that this version does not support");
     assert_eq!(read(&|spec| spec.rule = None), Err(missing("rule")));
     assert_eq!(read(&|spec| spec.stage = 99), Err(missing("stage")));
     let status = |spec: &mut Spec| {

@@ -105,7 +105,7 @@ fn a_piece_that_is_gone_or_damaged_is_not_overlooked() {
     damaged[1000] ^= 1;
     put(Some(&damaged)).unwrap();
     let read = sealed.open().unwrap_err();
-    assert_eq!(read.to_string(), "the checksum of the snapshot is wrong");
+    assert_eq!(read.to_string(), "the snapshot checksum does not match");
     put(None).unwrap();
     assert!(sealed.open().is_err());
 }
