@@ -26,41 +26,41 @@ const CACHE_BYTES: u64 = 64 << 20;
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
-    /// The server's configuration file, for its `storage`; without it and `--store`, the default directory.
+    /// Server configuration file whose `storage` section locates the blocks. Without this or `--store`, the default directory is used.
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A directory or a URL such as `s3://bucket/prefix`, with a directory for each tenant. Credentials come from the environment.
-    #[arg(long, global = true, value_name = "PLACE", conflicts_with = "config")]
+    /// Directory or URL, such as `s3://bucket/prefix`, that contains one directory per tenant. Credentials are read from the environment.
+    #[arg(long, global = true, value_name = "LOCATION", conflicts_with = "config")]
     store: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the blocks that count, the newest first.
+    /// List the active blocks, newest first.
     List(show::List),
-    /// Show a block's meta, and what each of its columns takes.
+    /// Show a block's metadata and the size of each column.
     Inspect(show::Inspect),
-    /// Read blocks from end to end; exit 1 if one is damaged.
+    /// Read blocks completely to check them; exit 1 if one is damaged.
     Verify(Selection),
-    /// Write blocks anew in another format, each in the place of the old one. If it is stopped, run it again.
+    /// Rewrite blocks in another format, replacing the originals. If interrupted, run it again to continue.
     Convert(convert::Args),
-    /// Write the spans of blocks as OTLP, JSON or CSV.
+    /// Export the spans in blocks as OTLP, JSON or CSV.
     Export(export::Args),
 }
 
-/// Which blocks.
+/// Selects blocks.
 #[derive(Debug, Default, clap::Args)]
 struct Selection {
-    /// Only these; otherwise all.
+    /// Block IDs. Defaults to all blocks.
     #[arg(value_name = "BLOCK")]
     blocks: Vec<BlockId>,
-    /// Only of this tenant; may be given several times.
+    /// Select only this tenant's blocks. Can be repeated.
     #[arg(long = "tenant", value_name = "TENANT", value_parser = TenantId::new)]
     tenants: Vec<TenantId>,
-    /// Only blocks with spans after then: Unix seconds or RFC 3339.
+    /// Select only blocks with spans after this time (Unix seconds or RFC 3339).
     #[arg(long, value_parser = moment)]
     start: Option<UnixNano>,
-    /// Only blocks with spans before then.
+    /// Select only blocks with spans before this time (Unix seconds or RFC 3339).
     #[arg(long, value_parser = moment)]
     end: Option<UnixNano>,
 }
@@ -106,7 +106,7 @@ fn open(config: Option<PathBuf>, place: Option<String>) -> Result<Store> {
     if let Backend::Local { path } = &settings.backend {
         ensure!(
             path.is_dir(),
-            "there is no directory `{}`: say where the blocks are by `--config` or `--store`",
+            "directory `{}` does not exist: specify the location of the blocks with `--config` or `--store`",
             path.display()
         );
     }
@@ -118,7 +118,7 @@ async fn verify(catalogue: &Catalogue, selection: &Selection) -> Result<()> {
     let verify =
         async |meta: &Arc<Meta>, _: &ProgressBar| Ok(catalogue.store().verify(meta).await?);
     let outcome = selected.each(verify).await;
-    println!("{} sound", counted(outcome.done));
+    println!("{} verified", counted(outcome.done));
     outcome.ended()
 }
 
@@ -127,7 +127,7 @@ impl Selection {
         let mut tenants = catalogue.store().list_tenants().await?;
         if let Some(unknown) = self.tenants.iter().find(|it| !tenants.contains(it)) {
             bail!(
-                "nothing is stored of a tenant `{unknown}`; `takt block list` shows whose blocks there are"
+                "no data is stored for tenant `{unknown}`; run `takt block list` to see which tenants have blocks"
             );
         }
         tenants.retain(|tenant| self.tenants.is_empty() || self.tenants.contains(tenant));
@@ -158,11 +158,11 @@ impl Selection {
                     .any(|(_, known)| known.block == **block)
         };
         if let Some(block) = self.blocks.iter().find(|block| !is_found(block)) {
-            bail!("there is no block `{block}`; it may have been merged, converted or deleted");
+            bail!("block `{block}` not found; it may have been compacted, converted or deleted");
         }
         ensure!(
             !found.metas.is_empty() || !found.unreadable.is_empty(),
-            "there are no blocks here: name the place that has a directory for each tenant"
+            "no blocks found: specify the location that contains one directory per tenant"
         );
         found.metas.retain(|meta| meta.overlaps(time));
         Ok(Selected { tenants, ..found })
@@ -247,6 +247,6 @@ fn moment(text: &str) -> Result<UnixNano> {
         let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
         u64::try_from(time.timestamp()).ok()
     });
-    let seconds = seconds.context("write Unix seconds, or a time such as 2026-09-21T14:00:00Z")?;
+    let seconds = seconds.context("expected Unix seconds or a time such as 2026-09-21T14:00:00Z")?;
     Ok(UnixNano::from_secs(seconds))
 }

@@ -19,27 +19,27 @@ use tokio::net::TcpListener;
 use crate::config::{self, Secret};
 use crate::query::{self, Server};
 
-/// Where to send and ask, and how often.
+/// Options of the canary.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     server: Server,
-    /// Where spans are taken, by OTLP over HTTP.
+    /// OTLP/HTTP endpoint to send spans to.
     #[arg(long, default_value = "http://127.0.0.1:4318", value_name = "URL")]
     otlp: String,
-    /// Another tenant, who must not see what is sent.
+    /// A second tenant, used to check that other tenants cannot read the canary's traces.
     #[arg(long, value_name = "TENANT")]
     stranger: Option<String>,
-    /// Check that the tenant's usage at `/usage_metrics` grows by what is sent; it needs `cost_attribution.dimensions`, and no other sender.
+    /// Check that the tenant's usage at `/usage_metrics` grows by the amount sent. Requires `cost_attribution.dimensions`, and no other sender for the tenant.
     #[arg(long, requires = "tenant")]
     metered: bool,
-    /// How long a check may take to pass.
+    /// Maximum time to wait for a check to pass.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     patience: u32,
-    /// Go on until stopped, and serve `/metrics` here. Without it there is one round, and exit code 1 if a check fails.
+    /// Run continuously and serve `/metrics` on this address. By default, the canary runs one round and exits 1 if a check fails.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddr>,
-    /// The pause between two rounds.
+    /// Pause between rounds of checks.
     #[arg(
         long,
         default_value_t = 30,
@@ -90,7 +90,7 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
     let listener = TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address}"))?;
-    println!("metrics are at http://{}/metrics", listener.local_addr()?);
+    println!("serving metrics at http://{}/metrics", listener.local_addr()?);
     let rounds = async {
         loop {
             for finding in failures(canary, &metrics).await {
@@ -145,7 +145,7 @@ pub(crate) fn spawn(
             } in failures(&canary, &metrics).await
             {
                 let (kind, check, why) = (kind.name(), check.name(), outcome.err());
-                tracing::warn!(kind, check, trace, why, "a check of the canary failed");
+                tracing::warn!(kind, check, trace, why, "canary check failed");
             }
         }
     };

@@ -46,8 +46,8 @@ const UNAVAILABLE: u8 = 4;
 /// What the program exits with when the server does not know the caller, or the caller may not do this.
 const NOT_ALLOWED: u8 = 5;
 
-const EXIT_CODES: &str = "Exit codes: 0 done, 1 anything else, 2 wrong arguments, 3 refused by a rule, \
-    4 the server cannot answer now (a retry may help), 5 not allowed";
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 other error, 2 invalid arguments, 3 request rejected, \
+    4 server unavailable (a retry may help), 5 not authenticated or not authorized";
 
 /// The arguments, matched against the contract.
 #[derive(Debug, Clone)]
@@ -60,10 +60,10 @@ impl clap::Args for Args {
             .short('o')
             .global(true)
             .value_parser(value_parser!(Output))
-            .help("How answers are written; without it as tables");
+            .help("Output format; defaults to tables");
         let command = Connection::augment_args(command)
             .arg(output)
-            .mut_args(|arg| arg.help_heading("Of every command"))
+            .mut_args(|arg| arg.help_heading("Global options"))
             .subcommand_required(true)
             .arg_required_else_help(true)
             .after_help(EXIT_CODES);
@@ -78,15 +78,15 @@ impl clap::Args for Args {
                 _ => command_of,
             })
         });
-        let rules = Command::new("rules").about("Alerts and recorded series of a tenant");
+        let rules = Command::new("rules").about("Manage a tenant's alerting and recording rules");
         command
             .subcommand(rules::Command::augment_subcommands(rules))
             .subcommand(apply::command())
             .subcommand(focus::Command::augment_args(Command::new("focus")))
             .subcommand(
                 Command::new("explain")
-                    .about("What a thing and its fields mean, as in `explain tenant.state`")
-                    .arg(Arg::new("what").value_name("THING[.FIELD]").required(true)),
+                    .about("Describe a resource and its fields, for example `explain tenant.state`")
+                    .arg(Arg::new("what").value_name("RESOURCE[.FIELD]").required(true)),
             )
     }
 
@@ -115,7 +115,7 @@ enum Failure {
     Refused { message: String, reason: String },
     #[error("{message} ({reason})")]
     NotAllowed { message: String, reason: String },
-    #[error("the server at `{endpoint}` cannot answer now: {message}")]
+    #[error("the server at `{endpoint}` is unavailable: {message}")]
     Unavailable { endpoint: String, message: String },
 }
 
@@ -132,7 +132,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
 async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<()> {
     let matches = args.0;
     let schema = Schema::built_in()?;
-    let (noun, inner) = matches.subcommand().context("say what to do")?;
+    let (noun, inner) = matches.subcommand().context("a subcommand is required; see `--help`")?;
     match noun {
         "explain" => return tell(&explain::explain(&schema, word(inner, "what"))?),
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
@@ -162,11 +162,11 @@ async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<
             Err(error) => Err(error),
         }
     } else {
-        let (verb, matches) = inner.subcommand().context("say what to do")?;
+        let (verb, matches) = inner.subcommand().context("a subcommand is required; see `--help`")?;
         let found = schema
             .noun(noun)
             .and_then(|noun| Some((noun, noun.verb(verb)?)));
-        let (noun, verb) = found.with_context(|| format!("`{noun} {verb}` is unknown"))?;
+        let (noun, verb) = found.with_context(|| format!("unknown command `{noun} {verb}`"))?;
         if (noun.name.as_str(), verb.name.as_str()) == (backup::NOUN, backup::BACKUP) {
             match backup::backup(&client, verb, matches).await {
                 Ok(text) => tell(&text),
@@ -195,7 +195,7 @@ async fn carry_out(
         agreed::fill(client, verb, &mut request, &said).await?;
     }
     if verb.method.is_client_streaming() {
-        bail!("`{}` is for programs: it takes a stream", verb.path());
+        bail!("`{}` needs a stream of requests, which `takt ctl` cannot send; call it through the API", verb.path());
     }
     if verb.method.is_server_streaming() {
         let mut stream = client.stream(verb, request).await?;

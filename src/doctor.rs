@@ -108,7 +108,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             Ok(config) => here(&config.settings, connection, &mut report).await?,
             Err(error) => {
                 let seen = format!("{:#}", anyhow::Error::from(error));
-                let advice = "mend the file; docs/configuration.md lists every field";
+                let advice = "fix the configuration file; docs/configuration.md lists every field";
                 report.tell("config", [Finding::problem(seen, advice)])?;
             }
         }
@@ -149,7 +149,7 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     report.tell("kafka", machine::brokers(settings).await)?;
     match runs || is_named {
         true => report.tell("server", server::examine(&connection).await?),
-        false => report.tell("server", [Finding::ok(format!("none runs on {address}"))]),
+        false => report.tell("server", [Finding::ok(format!("no server is running on {address}"))]),
     }
 }
 
@@ -158,12 +158,12 @@ fn clock(whose: &str, said: i64, asked: tokio::time::Instant) -> Finding {
     let now = (SystemClock.now().0 / 1_000_000_000).cast_signed();
     let apart = said.abs_diff(now);
     if Duration::from_secs(apart) <= CLOCKS_AGREE_WITHIN + asked.elapsed() {
-        return Finding::ok(format!("its clock agrees with this machine's ({whose})"));
+        return Finding::ok(format!("the clock of {whose} agrees with this machine's"));
     }
     let way = if said > now { "ahead of" } else { "behind" };
     Finding::problem(
         format!("the clock of {whose} is {apart} s {way} this machine's"),
-        "let both follow a time server: `timedatectl set-ntp true`",
+        "synchronize both clocks with NTP: `timedatectl set-ntp true`",
     )
 }
 

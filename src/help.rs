@@ -99,7 +99,7 @@ pub(crate) fn completion(shell: Shell) -> Result<()> {
 pub(crate) fn man(dir: &Path) -> Result<()> {
     std::fs::create_dir_all(dir)
         .and_then(|()| clap_mangen::generate_to(command(), dir))
-        .with_context(|| format!("cannot write into `{}`", dir.display()))
+        .with_context(|| format!("cannot write to `{}`", dir.display()))
 }
 
 #[cfg(test)]

@@ -39,51 +39,51 @@ struct Cli {
 enum Command {
     /// Run the server.
     Serve(FileArgs),
-    /// Print the version and what it was built from.
+    /// Print the version and build information.
     Version,
-    /// Report every problem of a configuration file; exit 1 if there is one.
+    /// Validate a configuration file and report every problem; exit 1 if there is one.
     CheckConfig(FileArgs),
-    /// Print the effective configuration, defaults filled in.
+    /// Print the effective configuration, including defaults.
     PrintConfig(FileArgs),
     /// Replay trace files (OTLP, Jaeger, Zipkin and others) to an OTLP endpoint.
     Send(send::Args),
-    /// Search, fetch a trace, list tags and values of a running server.
+    /// Query a running server: search traces, compute metrics, fetch a trace, or list tags and values.
     Query(query::Args),
-    /// Ask why a trace was kept or dropped, bring dropped ones back, try other policies.
+    /// Explain why a trace was kept or dropped, restore dropped traces, and simulate other policies.
     Sampling(sampling::Args),
-    /// Send known traces to a Takt or a Tempo, and check what comes back.
+    /// Send test traces to Takt or Tempo, and check that queries return them.
     Canary(canary::Args),
-    /// Administer a running server: tenants, access, sampling, money, the cluster.
+    /// Administer a running server: tenants, access, sampling, billing and the cluster.
     Ctl(ctl::Args),
-    /// Come from Tempo: translate its configuration and overrides, and compare its answers with Takt's.
+    /// Migrate from Tempo: convert its configuration and overrides, and compare its query results with Takt's.
     Migrate(migrate::Args),
-    /// List, inspect, verify, convert and export the blocks in a bucket, Takt's and Tempo's; no server is needed.
+    /// List, inspect, verify, convert and export Takt and Tempo blocks in a bucket. No server is needed.
     Block(block::Args),
-    /// Look at configuration, ports, disks, bucket, clocks and cluster, and say what to do; exit 1 if there is a problem.
+    /// Check the configuration, ports, disks, bucket, clocks and cluster, and suggest fixes; exit 1 if there is a problem.
     Doctor(doctor::Args),
-    /// Show rates by tenant, lag and the slowest queries, as they are now.
+    /// Show live per-tenant rates, lag and the slowest queries.
     Top(top::Args),
-    /// Exit 0 if a process is ready, 1 otherwise: for health checks.
+    /// Health check: exit 0 if the server is ready, 1 otherwise.
     Ready(ctl::Connection),
-    /// Print the script by which a shell completes these commands.
+    /// Print a shell completion script.
     Completion {
-        /// For which shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
     /// Write a man page for each command.
     Man {
-        /// Where to; it is made if it is not there.
+        /// Output directory. It is created if it does not exist.
         dir: PathBuf,
     },
 }
 
 #[derive(Debug, clap::Args)]
 struct FileArgs {
-    /// The YAML configuration file; without it everything has its default, on loopback.
+    /// YAML configuration file. Without it, Takt uses the defaults and listens on localhost.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Which roles this process plays, with commas between: all, gateway, distributor, sampler, live-store, block-builder,
-    /// metrics-generator, query-frontend, querier, backend-scheduler, backend-worker, control-plane, canary. Without it, `target` of the file.
+    /// Comma-separated roles that this process runs: all, gateway, distributor, sampler, live-store, block-builder,
+    /// metrics-generator, query-frontend, querier, backend-scheduler, backend-worker, control-plane, canary. Defaults to `target` in the configuration file.
     #[arg(long, value_name = "ROLES")]
     target: Option<config::Target>,
 }

@@ -24,47 +24,47 @@ use takt_traceql::{Body, MetricsExpr};
 use self::client::Client;
 use self::screen::Screen;
 
-/// What to ask, and of whom.
+/// Options of a query.
 #[derive(Debug, Parser)]
 #[command(subcommand_negates_reqs = true)]
 pub(crate) struct Args {
-    /// A TraceQL query. A search is answered with a table of traces, a metrics query with charts.
+    /// TraceQL query. A search prints a table of traces; a metrics query prints charts.
     #[arg(required = true)]
     query: Option<String>,
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
     server: Server,
-    /// Only the time since then: `15m`, `2h`, `7d`.
+    /// How far back to query, such as `15m`, `2h` or `7d`.
     #[arg(long, global = true, conflicts_with_all = ["start", "end"])]
     since: Option<String>,
-    /// From when: Unix seconds or RFC 3339.
+    /// Start of the time range (Unix seconds or RFC 3339).
     #[arg(long, global = true, requires = "end")]
     start: Option<String>,
-    /// Until when: Unix seconds or RFC 3339.
+    /// End of the time range (Unix seconds or RFC 3339).
     #[arg(long, global = true, requires = "start")]
     end: Option<String>,
-    /// Most results: traces, names or values.
+    /// Maximum number of traces, tag names or values to return.
     #[arg(long, global = true)]
     limit: Option<u32>,
-    /// Searches: most spans shown of each spanset.
+    /// For searches: maximum number of spans shown per spanset.
     #[arg(long)]
     spans: Option<u32>,
-    /// Searches: the next traces, with the token the answer before came with.
+    /// For searches: fetch the next page, using the token printed with the previous page.
     #[arg(long)]
     page: Option<String>,
-    /// Metrics: time between two samples, `30s`; the server picks one otherwise.
+    /// For metrics queries: interval between samples, such as `30s`. By default, the server chooses it.
     #[arg(long)]
     step: Option<String>,
-    /// Metrics: one number for the whole time.
+    /// For metrics queries: return one value per series for the whole time range.
     #[arg(long, conflicts_with = "step")]
     instant: bool,
-    /// How the answer is printed.
+    /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
 
-/// Who is asked, and as whom.
+/// Server address and credentials.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Server {
     /// The server's HTTP address.
@@ -75,13 +75,13 @@ pub(crate) struct Server {
         default_value = "http://127.0.0.1:3200"
     )]
     pub(crate) endpoint: String,
-    /// Tenant to ask for (several with `|` between); needed where multi-tenancy is on.
+    /// Tenant to query; separate several tenants with `|`. Required when multi-tenancy is enabled.
     #[arg(long, global = true)]
     pub(crate) tenant: Option<String>,
-    /// Another header of every request, `name: value`; may be given several times.
+    /// Extra header for every request, as `name: value`. Can be repeated.
     #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     pub(crate) headers: Vec<(String, String)>,
-    /// PEM of the authority that signed the server's certificate.
+    /// CA certificate (PEM) used to verify the server's certificate.
     #[arg(long, global = true, env = "TAKT_CA", value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
 }
@@ -90,21 +90,21 @@ pub(crate) struct Server {
 pub(crate) enum Output {
     /// Tables, trees and charts.
     Text,
-    /// The server's answer as it came.
+    /// The server's JSON response, unchanged.
     Json,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// One trace as a tree.
+    /// Show one trace as a tree.
     Trace { id: String },
-    /// Names of attributes and intrinsics.
+    /// List the names of attributes and intrinsics.
     Tags {
-        /// `span`, `resource`, `event`, `link`, `instrumentation` or `intrinsic`.
+        /// List only this scope: `span`, `resource`, `event`, `link`, `instrumentation` or `intrinsic`.
         #[arg(long)]
         scope: Option<String>,
     },
-    /// Values of an attribute or intrinsic: `resource.service.name`, `.http.method`, `name`.
+    /// List the values of an attribute or intrinsic, such as `resource.service.name`, `.http.method` or `name`.
     Values { name: String },
 }
 
@@ -166,8 +166,8 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
         },
-        (Some(query), Some(_)) => bail!("`{query}` is in the way of the command after it"),
-        (None, None) => bail!("no query"),
+        (Some(query), Some(_)) => bail!("unexpected argument `{query}` before the subcommand: give either a query or a subcommand"),
+        (None, None) => bail!("a query or a subcommand is required; see `--help`"),
     };
     let mut path: Vec<String> = path.split('/').map(str::to_owned).collect();
     let scope = match &args.command {

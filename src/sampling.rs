@@ -20,7 +20,7 @@ use show::{anomalies, explained, in_one_line, simulated};
 /// So many ids fit into the address of a request.
 const IDS_AT_ONCE: usize = 200;
 
-/// What to ask, and of whom.
+/// Options of the sampling commands.
 #[derive(Debug, Parser)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -31,58 +31,58 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// What became of traces, which policy decided, and what today's policies make of them.
+    /// Show whether traces were kept or dropped, which policy decided, and what the current policies would do.
     Explain {
-        /// Their ids; `-` reads them from standard input.
+        /// Trace IDs, or `-` to read them from standard input.
         #[arg(required = true)]
         traces: Vec<String>,
-        /// Only what the decision index knows, which takes no reading: for long lists.
+        /// Use only the decision index, without reading the traces. Faster for long lists.
         #[arg(long)]
         brief: bool,
-        /// How answers are printed; as JSON, one a line.
+        /// Output format. JSON output has one result per line.
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
         output: Output,
     },
-    /// What policies of the type `anomaly` found, why, and until when more is kept for it.
+    /// List the anomalies that `anomaly` policies detected, why, and until when extra traces are kept.
     Anomalies,
-    /// Brings dropped traces back for good: by their ids, or those that match a query.
+    /// Permanently restore dropped traces, selected by ID or by a query.
     Restore {
-        /// Their ids; `-` reads them from standard input.
+        /// Trace IDs, or `-` to read them from standard input.
         #[arg(required_unless_present = "query")]
         traces: Vec<String>,
-        /// A TraceQL search, asked of what was dropped.
+        /// TraceQL search that selects the dropped traces to restore.
         #[arg(long, conflicts_with = "traces")]
         query: Option<String>,
-        /// How old the traces may be that a query finds.
+        /// How far back the query searches.
         #[arg(long, default_value = "24h")]
         since: String,
-        /// So many at most, the newest; all if nothing is said.
+        /// Maximum number of traces to restore, newest first. Defaults to all.
         #[arg(long)]
         limit: Option<usize>,
-        /// Only lists the ids that a query finds.
+        /// List the IDs that the query finds, without restoring the traces.
         #[arg(long, requires = "query", conflicts_with = "traces")]
         dry_run: bool,
     },
-    /// Prints the policies of a Collector's `tail_sampling` or of Refinery's rules as those of Takt.
+    /// Convert a Collector `tail_sampling` configuration or Refinery rules to Takt policies, and print them.
     Import {
-        /// The configuration file; `-` is standard input.
+        /// Collector or Refinery configuration file, or `-` for standard input.
         file: String,
     },
-    /// Prints policies of Takt as the configuration of another sampler.
+    /// Convert Takt policies to the configuration of another sampler, and print it.
     Export {
-        /// Policies as `takt ctl policy get-policy-set TENANT -o yaml` prints them; `-` is standard input.
+        /// Policy file in the format of `takt ctl policy get-policy-set TENANT -o yaml`, or `-` for standard input.
         file: String,
         #[arg(long)]
         to: Dialect,
     },
-    /// What other policies would have kept, of all traces that came.
+    /// Show what other policies would have kept from the traces received.
     Simulate {
-        /// Policies as `takt ctl policy get-policy-set TENANT -o yaml` prints them; `-` is standard input.
+        /// Policy file in the format of `takt ctl policy get-policy-set TENANT -o yaml`, or `-` for standard input.
         file: String,
-        /// Of the traces since then.
+        /// How far back to simulate.
         #[arg(long, default_value = "24h")]
         since: String,
-        /// Of more spans, about so many are looked at, in stretches all over that time; a trace counts as ten at least. 0 is all; the server takes 4 million.
+        /// Approximate maximum number of spans to evaluate, sampled in intervals across the time range. Each trace counts as at least 10 spans. 0 means all; the server's default is 4 million.
         #[arg(long)]
         spans: Option<u32>,
     },
@@ -90,9 +90,9 @@ enum Command {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Dialect {
-    /// The processor `tail_sampling` of the OpenTelemetry Collector.
+    /// The OpenTelemetry Collector's `tail_sampling` processor.
     Collector,
-    /// A rules file of Honeycomb's Refinery.
+    /// A Honeycomb Refinery rules file.
     Refinery,
 }
 
@@ -189,17 +189,17 @@ async fn restore(client: &Client, traces: &[String]) -> Result<()> {
     }
     let mut out = std::io::stdout().lock();
     match (restored, traces.len()) {
-        (0, 0) => writeln!(out, "nothing to bring back: no dropped trace is found")?,
+        (0, 0) => writeln!(out, "nothing to restore: no dropped traces found")?,
         (0, _) if lacking.is_empty() => {
-            writeln!(out, "nothing to bring back: all is kept already")?
+            writeln!(out, "nothing to restore: the traces are already kept")?
         }
         (0, _) => {}
-        (1, _) => writeln!(out, "1 trace brought back, with {spans} spans")?,
-        _ => writeln!(out, "{restored} traces brought back, with {spans} spans")?,
+        (1, _) => writeln!(out, "restored 1 trace with {spans} spans")?,
+        _ => writeln!(out, "restored {restored} traces with {spans} spans")?,
     }
     if !lacking.is_empty() {
         let told: String = lacking.iter().map(explained).collect();
-        bail!("not brought back:\n{}", told.trim_end());
+        bail!("these traces were not restored:\n{}", told.trim_end());
     }
     Ok(())
 }
@@ -250,7 +250,7 @@ async fn found(client: &Client, query: &str, since: String, limit: usize) -> Res
     let mut asked =
         takt_traceql::parse(query).map_err(|error| anyhow::anyhow!(error.explain(query)))?;
     if !matches!(asked.body, takt_traceql::Body::Search(_)) {
-        bail!("`{query}` finds no traces: give a search");
+        bail!("`{query}` is not a search query: use a TraceQL search to select traces");
     }
     asked.hints.push(takt_traceql::Hint {
         name: "dropped".to_owned(),

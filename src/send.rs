@@ -31,40 +31,40 @@ pub(crate) struct Args {
     /// Files to replay, in this order.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Where to send: `http://host:port` for OTLP over HTTP, `grpc://host:port` for gRPC.
+    /// OTLP endpoint: `http://host:port` for HTTP, or `grpc://host:port` for gRPC.
     #[arg(long, default_value = "http://127.0.0.1:4318", value_name = "URL")]
     endpoint: String,
-    /// Tenant to write as, the `X-Scope-OrgID` header.
+    /// Tenant to send spans for (sets the `X-Scope-OrgID` header).
     #[arg(long)]
     tenant: Option<String>,
-    /// Another header of every request, `name: value`; may be given several times.
+    /// Extra header for every request, as `name: value`. Can be repeated.
     #[arg(long = "header", value_name = "NAME: VALUE", value_parser = header)]
     headers: Vec<(String, String)>,
-    /// PEM of the authority that signed the server's certificate.
+    /// CA certificate (PEM) used to verify the server's certificate.
     #[arg(long, env = "TAKT_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// What the files hold; found out by looking when not given.
+    /// Format of the files. Detected from their content by default.
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Spans in a request.
+    /// Number of spans per request.
     #[arg(long, default_value_t = 400, value_parser = positive)]
     batch: usize,
-    /// Spans a second over all connections; as fast as answers come when not given.
+    /// Spans per second across all connections. Unlimited by default.
     #[arg(long, value_name = "SPANS_PER_SECOND", value_parser = positive)]
     rate: Option<usize>,
-    /// Requests under way at once.
+    /// Number of concurrent requests.
     #[arg(long, default_value_t = 4, value_parser = positive)]
     concurrency: usize,
-    /// How often to replay the files. From the second time on every trace gets a new id.
+    /// Number of times to replay the files. After the first time, every trace gets a new ID.
     #[arg(long, default_value_t = 1, value_parser = positive)]
     repeat: usize,
-    /// Give every trace a new id, a different one in each file. For files that use the same ids for different traces.
+    /// Give every trace a new ID, different for each file. Use this when files reuse the same IDs for different traces.
     #[arg(long)]
     fresh_ids: bool,
-    /// Shift all times so that the last span ends now.
+    /// Shift all timestamps so that the last span ends now.
     #[arg(long)]
     now: bool,
-    /// How many seconds a request is tried again before it counts as refused.
+    /// Seconds to keep retrying a request before its spans count as rejected.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     retry_for: u64,
 }
@@ -85,7 +85,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     print!("{summary}");
     anyhow::ensure!(
         summary.refused == 0,
-        "{} of {} spans were refused",
+        "{} of {} spans were rejected",
         summary.refused,
         summary.spans
     );

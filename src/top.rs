@@ -19,13 +19,13 @@ use crate::query::screen::Screen;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The processes to add up, each by its own address and not a balancer's; without any, `--endpoint`.
+    /// Addresses of the processes to aggregate. Use each process's own address, not a load balancer. Defaults to `--endpoint`.
     #[arg(value_name = "URL")]
     processes: Vec<String>,
-    /// Time between two looks, over which rates are taken.
+    /// Refresh interval. Rates are calculated over this interval.
     #[arg(long, default_value = "2s", value_parser = interval)]
     interval: Duration,
-    /// Show one interval and end; so it does where the output is no terminal.
+    /// Print one interval and exit. This is the default when the output is not a terminal.
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -81,12 +81,12 @@ async fn look(pages: &Pages, process: &str) -> Result<Look> {
     Ok(Look {
         at,
         samples,
-        slowest: slowest.with_context(|| format!("`{process}` does not answer as Takt does"))?,
+        slowest: slowest.with_context(|| format!("`{process}` returned an unexpected response; check that it is a Takt server"))?,
     })
 }
 
 fn interval(text: &str) -> Result<Duration> {
     let interval = takt_model::parse_duration(text)?;
-    ensure!(interval >= Duration::from_millis(100), "100ms is the least");
+    ensure!(interval >= Duration::from_millis(100), "the interval must be at least 100ms");
     Ok(interval)
 }

@@ -17,19 +17,19 @@ use super::{Selection, counted};
 pub(super) struct Args {
     #[command(flatten)]
     selection: Selection,
-    /// Blocks that have this format stay as they are.
+    /// Target format. Blocks already in this format are skipped.
     #[arg(long, value_name = "FORMAT", value_parser = format())]
     to: BlockFormat,
-    /// Blocks that Tempo wrote are replaced, too, as with `storage.adopt_tempo_blocks`. No Tempo may merge blocks meanwhile.
+    /// Also replace blocks that Tempo wrote, as `storage.adopt_tempo_blocks` does. Tempo must not compact blocks at the same time.
     #[arg(long)]
     pub(super) adopt: bool,
-    /// With `--adopt`, also those older than the default retention: the tenants have a `compaction.block_retention` that suits them.
+    /// With `--adopt`, also convert blocks older than the default retention. Confirms that each tenant's `compaction.block_retention` is long enough to keep them.
     #[arg(long, requires = "adopt")]
     retention_is_set: bool,
-    /// A block is cut into as many as it takes to convert it within about so much; none is cut finer than 16 MB or 130,000 spans.
+    /// Approximate memory limit. Larger blocks are split to fit, into parts no smaller than 16 MB or 130,000 spans.
     #[arg(long, value_name = "BYTES", default_value = "1GiB")]
     memory: ByteSize,
-    /// Only say what would be converted.
+    /// Show what would be converted, without changing anything.
     #[arg(long)]
     dry_run: bool,
 }
@@ -51,8 +51,8 @@ fn ensure_within_retention(metas: &[Arc<Meta>]) -> Result<()> {
         .count();
     ensure!(
         old == 0,
-        "nothing was converted: a server would delete {} of Tempo's then, with the default retention of {} days. This command \
-         does not know the tenants' `compaction.block_retention`: once that is long enough (`0s` is for ever), add `--retention-is-set`",
+        "nothing was converted: after conversion, a server would delete {} written by Tempo under the default retention of {} days. This command \
+             cannot read the tenants' `compaction.block_retention`: make sure it is long enough (`0s` keeps blocks forever), then add `--retention-is-set`",
         counted(old),
         retention.as_secs() / (24 * 3600)
     );
@@ -68,7 +68,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let foreign = all - selected.metas.len();
     if foreign > 0 {
         println!(
-            "Tempo wrote {}, left as they are; `--adopt` converts those too, once no Tempo works on this bucket any more",
+            "skipped {} written by Tempo; once Tempo no longer uses this bucket, add `--adopt` to convert those too",
             counted(foreign)
         );
     }
@@ -78,7 +78,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     if args.dry_run {
         let bytes = BinaryBytes(selected.bytes());
         println!(
-            "{} of {bytes} would become {to}",
+            "{} ({bytes}) would be converted to {to}",
             counted(selected.metas.len())
         );
         return selected.unread().ended();
@@ -87,7 +87,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let convert = async |meta: &Arc<Meta>, bar: &ProgressBar| {
         if store.is_provisional(meta).await? {
             bail!(
-                "it has a `nocompact.flg`, so Tempo may write it anew; if none runs, delete that object"
+                "the block has a `nocompact.flg` marker, so Tempo may still rewrite it; if Tempo is not running, delete that object"
             );
         }
         let wanted = Wanted {
@@ -105,7 +105,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         .await
         {
             Err(RewriteError::Gone(_)) => {
-                bail!("a server has replaced it meanwhile: run this again")
+                bail!("a server replaced the block during the conversion: run this command again")
             }
             done => {
                 let done = done?;
@@ -119,14 +119,14 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     for tenant in &selected.tenants {
         if !catalogue.hand_over(tenant).await? && args.to != BlockFormat::Native {
             println!(
-                "`{tenant}/index.json.gz` is Tempo's own, and lacks the new blocks until Tempo makes it anew"
+                "`{tenant}/index.json.gz` belongs to Tempo and will not list the new blocks until Tempo rebuilds it"
             );
         }
     }
     match outcome.done {
         0 => println!("no block was converted to {to}"),
         done => println!(
-            "{} of {} became {} of {}, {to}",
+            "converted {} ({}) into {} ({}) in format {to}",
             counted(done),
             BinaryBytes(read),
             counted(blocks),

@@ -43,21 +43,21 @@ const HEADINGS: [&str; 13] = [
 pub(super) struct Args {
     #[command(flatten)]
     selection: Selection,
-    /// How the spans are written.
+    /// Output format.
     #[arg(long, value_enum)]
     format: Format,
-    /// Write `TENANT/BLOCK.otlp`, `.jsonl` or `.csv` below this directory, and pass over the files that are there; otherwise all goes to standard output.
+    /// Write `TENANT/BLOCK.otlp`, `.jsonl` or `.csv` files under this directory, skipping files that already exist. Defaults to standard output.
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, clap::ValueEnum)]
 enum Format {
-    /// Requests in protobuf, each behind its length in 32 bits, little endian; `takt send` reads them.
+    /// OTLP protobuf requests, each prefixed with its length as a little-endian 32-bit integer. `takt send` reads this format.
     Otlp,
-    /// A request in OTLP/JSON on each line; `takt send` and the Collector's `otlpjsonfile` read them.
+    /// One OTLP/JSON request per line. `takt send` and the Collector's `otlpjsonfile` receiver read this format.
     Json,
-    /// A row for each span, with its attributes as JSON; without events, links and scopes.
+    /// One row per span, with attributes as JSON. Events, links and scopes are omitted.
     Csv,
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         let mut pairs = selected.metas.windows(2);
         ensure!(
             format == Format::Csv || pairs.all(|pair| pair[0].tenant == pair[1].tenant),
-            "the spans of several tenants could not be told apart: name one by `--tenant`, or write `--into` a directory"
+            "cannot export several tenants to one stream: select one with `--tenant`, or write to a directory with `--into`"
         );
         let mut out = BufWriter::new(std::io::stdout());
         format.begin(&mut out)?;
@@ -103,7 +103,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     };
     let outcome = selected.each(export).await;
     println!(
-        "{} written below `{}`; {there} were there already",
+        "{} written to `{}`; {there} already existed",
         counted(outcome.done - there),
         dir.display()
     );

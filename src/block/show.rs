@@ -20,19 +20,19 @@ use crate::query::units::moment;
 pub(super) struct List {
     #[command(flatten)]
     selection: Selection,
-    /// For people, or as JSON.
+    /// Output format.
     #[arg(long, short, value_enum, default_value_t)]
     output: Output,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Inspect {
-    /// Its id.
+    /// Block ID.
     block: BlockId,
-    /// Whose it is; otherwise all tenants are looked through.
+    /// Tenant that owns the block. By default, all tenants are searched.
     #[arg(long, value_parser = TenantId::new)]
     tenant: Option<TenantId>,
-    /// For people, or as JSON.
+    /// Output format.
     #[arg(long, short, value_enum, default_value_t)]
     output: Output,
 }
@@ -87,7 +87,7 @@ pub(super) async fn inspect(catalogue: &Catalogue, args: Inspect) -> Result<()> 
     selected.unread().ended()?;
     let [meta] = &selected.metas[..] else {
         bail!(
-            "several tenants have a block `{}`: name one by `--tenant`",
+            "several tenants have a block `{}`: select one with `--tenant`",
             args.block
         );
     };

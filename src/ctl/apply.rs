@@ -31,10 +31,10 @@ struct Step<'a> {
 pub(super) fn command() -> Command {
     let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
     Command::new("apply")
-        .about("Make what stands in a file so: shows the difference, asks, and carries it out")
+        .about("Apply the resources in a file: show the changes, ask for confirmation, then make them")
         .long_about(
-            "Make what stands in a file so: shows the difference, asks, and carries it out.\n\n\
-             The file has one YAML document for each thing: `kind` (as in `tenant`) and its fields. \
+            "Apply the resources in a file: show the changes, ask for confirmation, then make them.\n\n\
+             The file has one YAML document per resource, with its `kind` (such as `tenant`) and its fields. \
              `takt ctl explain KIND` lists the fields.\n\n\
              \x20   kind: tenant\n    tenant: shop\n    display_name: The shop\n    ---\n\
              \x20   kind: overrides\n    scope: { tenant: shop }\n\
@@ -48,11 +48,11 @@ pub(super) fn command() -> Command {
                 .short('f')
                 .value_name("FILE")
                 .required(true)
-                .help("YAML documents, `-` for standard input"),
+                .help("File of YAML documents, or `-` for standard input"),
         )
-        .arg(flag("yes").short('y').help("Do not ask"))
-        .arg(flag("dry-run").help("Show the difference and stop"))
-        .arg(flag("prune").help("Delete what is of a kind in the file and not in the file"))
+        .arg(flag("yes").short('y').help("Do not ask for confirmation"))
+        .arg(flag("dry-run").help("Show the changes without applying them"))
+        .arg(flag("prune").help("Delete resources that are not in the file, for each kind that the file contains"))
 }
 
 /// # Errors
@@ -63,7 +63,7 @@ pub(super) async fn run(
     matches: &ArgMatches,
     tell: &mut dyn FnMut(&str) -> Result<()>,
 ) -> Result<()> {
-    let file = matches.get_one::<String>("file").context("which file?")?;
+    let file = matches.get_one::<String>("file").context("`--file` is required")?;
     let documents = documents::read(schema, file)?;
     let mut steps = Vec::new();
     for document in &documents {
@@ -111,7 +111,7 @@ pub(super) async fn run(
 
 fn agreed() -> Result<bool> {
     let mut out = std::io::stdout().lock();
-    out.write_all(b"carry this out? [y/N] ")?;
+    out.write_all(b"apply these changes? [y/N] ")?;
     out.flush()?;
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer)?;
@@ -134,7 +134,7 @@ async fn step<'a>(
         .context("the kind was checked")?;
     let current = current(client, noun, &document.fields).await?;
     let Some(verb) = writer(noun, current.is_some()) else {
-        bail!("`{}` can be created and not changed afterwards", noun.name);
+        bail!("a `{}` cannot be changed after it is created", noun.name);
     };
     let mut json = request(verb, &document.fields, current.as_ref());
     // What was never written has version 0, which answers leave out; it is not to be overwritten unseen either.
@@ -143,7 +143,7 @@ async fn step<'a>(
     }
     let title = title(noun, &document.fields);
     let left_out = document.left_out(noun, verb, &json, current.as_ref());
-    let left_out = left_out.map(|field| format!("{title}: `{field}` is not what it is there, and is left as it is: `apply` cannot set it"));
+    let left_out = left_out.map(|field| format!("{title}: `{field}` differs from the server's value, but `apply` cannot set it; it stays unchanged"));
     let left_out = left_out.collect();
     let step = Step {
         verb,
@@ -163,7 +163,7 @@ async fn current(
     fields: &Map<String, Value>,
 ) -> Result<Option<Map<String, Value>>> {
     let Some(get) = noun.verb("get") else {
-        bail!("`{}` cannot be looked up", noun.name);
+        bail!("cannot read the current state of a `{}`: it has no `get` command", noun.name);
     };
     let asked = request(get, fields, None);
     let message = flags::message(get.method.input(), Value::Object(asked))?;
@@ -300,7 +300,7 @@ fn waits_for(made: &[String], error: &anyhow::Error) -> Option<String> {
     };
     let missed = made.iter().find(is_missed)?;
     Some(format!(
-        "(not tried: it needs {missed}, which is made first)"
+        "(not validated: it depends on {missed}, which will be created first)"
     ))
 }
 

@@ -22,7 +22,7 @@ pub(super) const BACKUP: &str = "backup";
 pub(super) const RESTORE: &str = "restore";
 
 const PLACES: &str = "A path, or a URL such as s3://bucket/key, gs://bucket/key or az://container/key; \
-    credentials are taken from the environment, as AWS_ACCESS_KEY_ID";
+    credentials are read from environment variables such as AWS_ACCESS_KEY_ID";
 
 /// What the contract cannot say of the commands of the log.
 pub(super) fn commands(log: Command) -> Command {
@@ -34,14 +34,14 @@ pub(super) fn commands(log: Command) -> Command {
             .help(PLACES)
     };
     let restore = Command::new(RESTORE)
-        .about("Make the control log of a node that has none from a backup; the node must not run")
+        .about("Restore the control log from a backup; the node must be stopped and must not have a control log yet")
         .arg(place("from"))
         .arg(
             Arg::new("config")
                 .long("config")
                 .value_name("FILE")
                 .value_parser(value_parser!(PathBuf))
-                .help("The configuration of the node, which says where its log is"),
+                .help("Configuration file of the node, used to locate its control log"),
         );
     log.mut_subcommand(BACKUP, |backup| backup.arg(place("to")))
         .subcommand(restore)
@@ -56,8 +56,8 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     let place = Place::parse(to)?;
     match place.store.head(&place.path).await {
         Err(object_store::Error::NotFound { .. }) => {}
-        Ok(_) => bail!("`{to}` exists already; nothing was written"),
-        Err(error) => return Err(error).with_context(|| format!("cannot look at `{to}`")),
+        Ok(_) => bail!("`{to}` already exists; nothing was written"),
+        Err(error) => return Err(error).with_context(|| format!("cannot check whether `{to}` exists")),
     }
     let mut stream = client.stream(verb, flags::request(verb, matches)?).await?;
     let mut file = BufWriter::new(Arc::clone(&place.store), place.path.clone());
@@ -67,7 +67,7 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
             let piece = message.get_field_by_name("piece");
             let piece: Bytes = piece
                 .and_then(|piece| piece.as_bytes().cloned())
-                .context("the server sent something else than pieces of a backup")?;
+                .context("the server's response is not backup data")?;
             bytes += piece.len();
             file.put(piece).await?;
         }
@@ -81,7 +81,7 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     }
     let finished = file.shutdown().await;
     finished.with_context(|| format!("cannot write `{to}`"))?;
-    Ok(format!("{bytes} bytes in {to}\n"))
+    Ok(format!("wrote {bytes} bytes to {to}\n"))
 }
 
 /// Makes a log on the disk of this machine.
@@ -103,7 +103,7 @@ pub(super) async fn restore(matches: &ArgMatches) -> Result<String> {
     let dir = log.dir.clone();
     let restored = tokio::task::spawn_blocking(move || log.restore(bytes)).await??;
     Ok(format!(
-        "revisions {} to {} in {}; start the node, then let others join it\n",
+        "restored revisions {} to {} into {}; start this node, then let the other nodes join it\n",
         restored.oldest,
         restored.newest,
         dir.display()

@@ -53,12 +53,12 @@ impl Client {
             }
             channel = channel
                 .tls_config(config)
-                .context("the certificates are not usable")?;
+                .context("invalid TLS certificates; check `--ca`, `--cert` and `--key`")?;
         }
         let authorization = token
             .map(|token| format!("Bearer {}", token.trim()).parse())
             .transpose()
-            .context("the token has characters that no header may have")?;
+            .context("the token contains characters that are not allowed in an HTTP header")?;
         Ok(Self {
             channel: channel.connect_lazy(),
             authorization,
@@ -99,7 +99,7 @@ impl Client {
         request.set_timeout(CALL_WITHIN);
         let mut grpc = self.grpc().await?;
         let path = verb.path().parse();
-        let path = path.map_err(|_| Status::internal("the method has no path"))?;
+        let path = path.map_err(|_| Status::internal("the API method has an invalid path"))?;
         let answer = grpc.unary(request, path, codec(verb)).await?;
         if let Some(trouble) = answer.metadata().get("x-takt-licence") {
             let trouble = trouble.to_str().unwrap_or_default();
@@ -203,7 +203,7 @@ impl Encoder for Dynamic {
     ) -> Result<(), Status> {
         message
             .encode(buffer)
-            .map_err(|error| Status::internal(format!("the request cannot be encoded: {error}")))
+            .map_err(|error| Status::internal(format!("cannot encode the request: {error}")))
     }
 }
 
@@ -214,6 +214,6 @@ impl Decoder for Dynamic {
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
         DynamicMessage::decode(self.0.clone(), buffer)
             .map(Some)
-            .map_err(|error| Status::internal(format!("the answer cannot be decoded: {error}")))
+            .map_err(|error| Status::internal(format!("cannot decode the response: {error}")))
     }
 }

@@ -18,19 +18,19 @@ const PAGE_WITHIN: Duration = Duration::from_secs(5);
 #[group(skip)]
 pub(crate) struct Connection {
     #[arg(long, global = true, env = "TAKT_ENDPOINT", value_name = "URL")]
-    #[arg(help = format!("Where the server listens; without it {ENDPOINT}"))]
+    #[arg(help = format!("Server address; defaults to {ENDPOINT}"))]
     pub(crate) endpoint: Option<String>,
-    /// A file with the token to present; without it, the admin API is shown that of a server started in this directory
+    /// File that contains the access token. By default, admin API calls use the admin token of a server started in this directory
     #[arg(long, global = true, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
     pub(crate) token_file: Option<String>,
-    /// PEM of the authority that signed the server's certificate
+    /// CA certificate (PEM) used to verify the server's certificate
     #[arg(long, global = true, env = "TAKT_CA", value_name = "FILE")]
     ca: Option<String>,
-    /// PEM of the certificate to present
+    /// Client certificate (PEM) for mutual TLS
     #[arg(long, global = true, env = "TAKT_CERT", value_name = "FILE")]
     #[arg(requires = "key")]
     cert: Option<String>,
-    /// PEM of its private key
+    /// Private key (PEM) of the client certificate
     #[arg(long, global = true, env = "TAKT_KEY", value_name = "FILE")]
     #[arg(requires = "cert")]
     key: Option<String>,
@@ -71,7 +71,7 @@ impl Connection {
         }
         if let Some(token) = read(&self.token_file)? {
             let bearer = format!("Bearer {}", token.trim()).parse();
-            let bearer = bearer.context("the token has characters that no header may have")?;
+            let bearer = bearer.context("the token contains characters that are not allowed in an HTTP header")?;
             client = client.default_headers(HeaderMap::from_iter([(AUTHORIZATION, bearer)]));
         }
         Ok(Pages(client.timeout(PAGE_WITHIN).build()?))
@@ -93,7 +93,7 @@ impl Pages {
         let url = format!("{}{path}", endpoint.trim_end_matches('/'));
         let answer = self.0.get(url).send().await;
         answer.map_err(|error| {
-            anyhow::anyhow!("`{endpoint}` does not answer: {}", takt_kit::cause(&error))
+            anyhow::anyhow!("cannot reach `{endpoint}`: {}", takt_kit::cause(&error))
         })
     }
 
@@ -105,13 +105,13 @@ impl Pages {
         let why = super::harmless(text.lines().next().unwrap_or_default(), "");
         let advice = match status.as_u16() {
             401 | 403 => {
-                "\nGive `--token-file` with a token that has `control:read` (docs/access.md); the admin token opens no such page"
+                "\nPass `--token-file` with a token that has `control:read` (docs/access.md); the admin token cannot access this endpoint"
             }
             _ => "",
         };
         ensure!(
             status.is_success(),
-            "`{endpoint}{path}` says {status}: {why}{advice}"
+            "`{endpoint}{path}` returned {status}: {why}{advice}"
         );
         Ok(text)
     }
@@ -124,7 +124,7 @@ impl Pages {
 pub(crate) fn without_password(url: &str) -> Result<()> {
     ensure!(
         !url.contains('@'),
-        "an address is no place for credentials: give them as a token or a header, see `--help`"
+        "the URL must not contain credentials: pass them as a token or a header, see `--help`"
     );
     Ok(())
 }

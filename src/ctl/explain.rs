@@ -21,7 +21,7 @@ pub(super) fn explain(schema: &Schema, words: &str) -> Result<String> {
     let mut field: Option<FieldDescriptor> = None;
     for name in names {
         if let Some(leaf) = field.as_ref().filter(|field| fields_of(field).is_none()) {
-            bail!("`{}` has no fields: it is <{}>", leaf.name(), kind(leaf));
+            bail!("`{}` has no fields: its type is <{}>", leaf.name(), kind(leaf));
         }
         let Some(found) = message.get_field_by_name(&name.replace('-', "_")) else {
             let known: Vec<String> = message
@@ -29,7 +29,7 @@ pub(super) fn explain(schema: &Schema, words: &str) -> Result<String> {
                 .map(|field| field.name().to_owned())
                 .collect();
             bail!(
-                "`{}` has no field `{name}`; it has {}",
+                "`{}` has no field `{name}`; its fields are {}",
                 message.name(),
                 known.join(", ")
             );
@@ -86,7 +86,7 @@ fn find(schema: &Schema, name: &str) -> Result<MessageDescriptor> {
         Some(message) => Ok(message.clone()),
         None => {
             let known: Vec<String> = things.iter().map(|message| kebab(message.name())).collect();
-            bail!("there is no `{name}`; there are {}", known.join(", "))
+            bail!("unknown resource `{name}`; known resources are {}", known.join(", "))
         }
     }
 }

@@ -49,7 +49,7 @@ fn command_of_verb(schema: &Schema, verb: &Verb) -> Command {
             Arg::new(WATCH)
                 .long(WATCH)
                 .action(ArgAction::SetTrue)
-                .help("Answer again whenever something changed, until interrupted"),
+                .help("Print the result again after every change, until interrupted"),
         );
     }
     if verb.method.input().fields().len() > 0 {
@@ -58,7 +58,7 @@ fn command_of_verb(schema: &Schema, verb: &Verb) -> Command {
                 .long("file")
                 .short('f')
                 .value_name("FILE")
-                .help("The request as YAML or JSON, `-` for standard input; flags fill in and win"),
+                .help("File with the request as YAML or JSON, or `-` for standard input; flags override its fields"),
         );
     }
     command
@@ -81,7 +81,7 @@ fn arg(schema: &Schema, verb: &Verb, flag: &Flag) -> Arg {
     let doc = schema.doc_of(field);
     let mut help = doc.replace('\n', " ");
     if field.kind() == Kind::Fixed64 && !field.is_list() {
-        help.push_str(" `2027-01-31T12:00:00Z` is taken, too.");
+        help.push_str(" Also accepts a time such as `2027-01-31T12:00:00Z`.");
     }
     let arg = Arg::new(flag.name.clone()).help(help);
     if is_positional(verb, flag) {
@@ -222,7 +222,7 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
 pub(super) fn message(descriptor: MessageDescriptor, mut json: Value) -> Result<DynamicMessage> {
     let name = descriptor.name().to_owned();
     text::spell_out(&descriptor, &mut json)?;
-    DynamicMessage::deserialize(descriptor, json).with_context(|| format!("not a `{name}`"))
+    DynamicMessage::deserialize(descriptor, json).with_context(|| format!("the request is not a valid `{name}`"))
 }
 
 fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {
@@ -238,7 +238,7 @@ fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {
             };
             if map.insert(key.to_owned(), one(&kind, value)?).is_some() {
                 bail!(
-                    "`{key}` is there twice, and one would replace the other; if it is a list of lines, give it once, with line breaks: $'{key}=ONE\\nTWO'"
+                    "`{key}` is given twice; to set a value with several lines, give it once with line breaks: $'{key}=ONE\\nTWO'"
                 );
             }
         }
@@ -262,7 +262,7 @@ fn one(kind: &Kind, text: &str) -> Result<Value> {
 
 fn put(json: &mut Value, path: &[FieldDescriptor], value: Value) -> Result<()> {
     let Value::Object(map) = json else {
-        bail!("the request is not an object with fields");
+        bail!("the request must be a YAML or JSON object");
     };
     let Some((field, rest)) = path.split_first() else {
         return Ok(());

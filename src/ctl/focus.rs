@@ -20,18 +20,18 @@ use tonic_types::StatusExt as _;
 use super::call::Client;
 use write::{Period, Table};
 
-/// What a month costs, for FinOps tools: a row for each charge, in the columns of FOCUS 1.2
+/// Export a month's charges for FinOps tools, one row per charge, in FOCUS 1.2 format
 #[derive(Debug, clap::Args)]
 pub(super) struct Command {
-    /// A month in UTC, as in `2026-11`. One that is not closed costs what it costs so far.
+    /// Month in UTC, such as `2026-11`. For an open month, the charges so far are exported.
     month: String,
-    /// Of this tenant only.
+    /// Export only this tenant's charges.
     #[arg(long)]
     tenant: Option<String>,
-    /// Where to write it: as Parquet if the name ends so, else as CSV. Without it, CSV is printed.
+    /// Output file: Parquet if the name ends in `.parquet`, otherwise CSV. By default, CSV is printed to standard output.
     #[arg(long, short)]
     file: Option<PathBuf>,
-    /// Who provides the service and sends the invoices.
+    /// Name of the provider that runs the service and issues the invoices.
     #[arg(long, default_value = "Takt")]
     provider: String,
 }
@@ -60,7 +60,7 @@ impl Command {
             let tenants = unpriced.into_iter().collect::<Vec<_>>().join(", ");
             let month = &self.month;
             let told = format!(
-                "no prices are agreed for {month}: {tenants}; see `takt ctl billing set-terms`\n"
+                "these tenants have no prices for {month}: {tenants}; see `takt ctl billing set-terms`\n"
             );
             // Beside the charges, which may be read by a program.
             std::io::stderr().write_all(told.as_bytes())?;
@@ -72,7 +72,7 @@ impl Command {
         // Whoever adds charges up has to know that some are not there.
         std::io::stdout().write_all(written.as_bytes())?;
         bail!(
-            "the charges of others are there, but not those of {}",
+            "the export is incomplete; it omits the charges of {}",
             missing.join("; ")
         )
     }
@@ -90,7 +90,7 @@ fn write(table: &Table, file: Option<&Path>) -> Result<String> {
         table.csv()?
     };
     std::fs::write(file, bytes).with_context(|| format!("cannot write `{}`", file.display()))?;
-    Ok(format!("{} charges in `{}`\n", table.len(), file.display()))
+    Ok(format!("wrote {} charges to `{}`\n", table.len(), file.display()))
 }
 
 /// Everybody who has an account, or the one who is meant.
@@ -115,7 +115,7 @@ async fn tenants(client: &Client, only: Option<String>) -> Result<Vec<String>> {
     }
 }
 
-const EMPTY: &str = "the server answered without an invoice";
+const EMPTY: &str = "the server's response contains no invoice";
 
 /// What there is of a tenant's month.
 enum Found {

@@ -23,44 +23,44 @@ const DAY: u64 = 86_400;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Make a key that signs licences, and print the line that stands under `control:` where it shall be believed
+    /// Create a licence signing key, and print the line to add under `control:` on servers that should trust it
     MakeKey {
-        /// What the key is called, as `acme-2026`.
+        /// Name of the key, such as `acme-2026`.
         name: String,
-        /// A file for the secret half, which only you can read.
+        /// File to write the private key to. Only your user can read it.
         #[arg(long, short)]
         file: PathBuf,
     },
     /// Sign a licence, and print it for `licence add`
     Issue {
-        /// Its id; a renewal has that of what it renews.
+        /// Licence ID. To renew a licence, reuse its ID.
         licence: String,
-        /// The name of the key.
+        /// Name of the signing key.
         #[arg(long)]
         key_name: String,
-        /// The file that `make-key` wrote.
+        /// Private key file written by `make-key`.
         #[arg(long)]
         key_file: PathBuf,
         #[arg(long)]
         customer: String,
-        /// What it is for: `control.product` of the servers.
+        /// Product that the licence is for. Must match `control.product` on the servers.
         #[arg(long, default_value = "takt")]
         product: Vec<String>,
         #[arg(long, default_value = "")]
         edition: String,
-        /// What may be used, for programs of yours that ask for it: Takt shows it and withholds nothing; may be given several times.
+        /// Licensed feature, for your own programs to check. Takt displays features but does not enforce them. Can be repeated.
         #[arg(long)]
         feature: Vec<String>,
-        /// How much, as `tenants=50`, `nodes=5` or `ingest_gb_per_day=100`; may be given several times.
+        /// Licence limit, such as `tenants=50`, `nodes=5` or `ingest_gb_per_day=100`. Can be repeated.
         #[arg(long, value_parser = limit)]
         limit: Vec<(String, u64)>,
-        /// The only cluster it is for.
+        /// Restrict the licence to the cluster with this ID.
         #[arg(long)]
         cluster: Option<Uuid>,
-        /// How long it holds from now on.
+        /// Number of days the licence is valid, starting now.
         #[arg(long, default_value_t = 365)]
         days: u64,
-        /// How long everything still works after that.
+        /// Number of days after expiry during which everything still works.
         #[arg(long, default_value_t = 30)]
         grace_days: u32,
     },
@@ -69,14 +69,14 @@ pub(super) enum Command {
 fn limit(text: &str) -> Result<(String, u64), String> {
     let parts = text.split_once('=');
     let parts = parts.and_then(|(name, most)| Some((name.to_owned(), most.parse().ok()?)));
-    let wanted = || "a name and a whole number are wanted, as `tenants=50`".to_owned();
+    let wanted = || "expected a name and a whole number, such as `tenants=50`".to_owned();
     let (name, most) = parts.ok_or_else(wanted)?;
     let known = Limit::ALL.map(Limit::name);
     if known.contains(&name.as_str()) {
         return Ok((name, most));
     }
     Err(format!(
-        "no limit is named `{name}`; nearest are {}",
+        "unknown limit `{name}`; the closest names are {}",
         takt_model::near(&name, known)
     ))
 }
@@ -119,16 +119,16 @@ impl Command {
 }
 
 fn make_key(name: &str, file: &Path) -> Result<String> {
-    let pair = Ed25519KeyPair::generate().map_err(|_| anyhow!("no key can be made here"))?;
+    let pair = Ed25519KeyPair::generate().map_err(|_| anyhow!("cannot generate a signing key"))?;
     let secret = pair
         .to_pkcs8()
-        .map_err(|_| anyhow!("no key can be written here"))?;
+        .map_err(|_| anyhow!("cannot encode the signing key as PKCS#8"))?;
     let new = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(file);
-    let mut new = new.with_context(|| format!("cannot make `{}`", file.display()))?;
+    let mut new = new.with_context(|| format!("cannot create `{}`", file.display()))?;
     new.write_all(URL_SAFE_NO_PAD.encode(secret.as_ref()).as_bytes())?;
     new.sync_all()?;
     let public = URL_SAFE_NO_PAD.encode(pair.public_key().as_ref());
@@ -142,7 +142,7 @@ fn issue(name: &str, file: &Path, payload: &serde_json::Value) -> Result<String>
     let pair = pair.and_then(|secret| Ed25519KeyPair::from_pkcs8(&secret).ok());
     let pair = pair.with_context(|| {
         format!(
-            "`{}` is not a key of `takt ctl licence make-key`",
+            "`{}` is not a key file created by `takt ctl licence make-key`",
             file.display()
         )
     })?;

@@ -32,7 +32,7 @@ fn descriptor() -> Result<MessageDescriptor> {
     let set = Schema::built_in()?
         .pool
         .get_message_by_name("takt.admin.v1.PolicySet");
-    set.context("the built-in description of the API has no policies")
+    set.context("the built-in API schema has no `PolicySet` message")
 }
 
 /// Makes such a file part of a request that is about a whole set. Policies are known by their names there, so it serves any tenant.
@@ -59,7 +59,7 @@ pub(super) fn fit(method: &str, request: &mut Value) -> Result<()> {
     if is_replaced {
         ensure!(
             policies.is_some(),
-            "give the policies with `--file`; one that says `policies: []` deletes them all, and `takt sampling import` reads those of the Collector and of Refinery"
+            "pass the policies with `--file`; to delete all policies, use a file with `policies: []`; to convert Collector or Refinery policies, run `takt sampling import`"
         );
         return Ok(());
     }

@@ -20,16 +20,16 @@ const FIELD: &str = "rules.groups";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Say everything that is wrong with a rule file, without a server.
+    /// Validate a rule file and report every problem. No server is needed.
     Check { file: PathBuf },
-    /// Check a rule file and make its rules those of a tenant, in place of all it had.
+    /// Validate a rule file and replace all of a tenant's rules with it.
     Set {
         #[command(flatten)]
         layer: Layer,
-        /// A rule file in Prometheus' shape.
+        /// Rule file in Prometheus format.
         #[arg(long, short)]
         file: PathBuf,
-        /// Only if the layer still has this version (as `get` shows it).
+        /// Apply only if the overrides still have this version (shown by `get`).
         #[arg(long)]
         if_match: Option<u64>,
     },
@@ -44,10 +44,10 @@ pub(super) enum Command {
 pub(super) struct Layer {
     #[arg(required_unless_present = "defaults", conflicts_with = "defaults")]
     tenant: Option<String>,
-    /// The layer every tenant inherits from.
+    /// Use the default overrides, which every tenant inherits.
     #[arg(long)]
     defaults: bool,
-    /// What the tenant sets for itself: the layer its own admin may write. It wins over what is set for it.
+    /// Use the tenant's user-configurable overrides, which the tenant's admin can change. They take precedence over the overrides that an operator sets.
     #[arg(long, conflicts_with = "defaults")]
     user_configurable: bool,
 }
@@ -148,7 +148,7 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
     }
     writeln!(
         said,
-        "{count} rules in {} groups are in order",
+        "{count} rules in {} groups are valid",
         groups.len()
     )?;
     Ok((groups, said))
@@ -158,7 +158,7 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
 fn compile(rule: &Rule) -> Result<Vec<String>, String> {
     let query = takt_traceql::parse(&rule.expr).map_err(|error| error.explain(&rule.expr))?;
     let Body::Metrics(metrics) = &query.body else {
-        return Err("this query finds traces; a rule needs a metrics query, such as `{ status = error } | rate() > 1`".to_owned());
+        return Err("this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`".to_owned());
     };
     let mut warnings = takt_traceql::warnings(&rule.expr);
     let compares = matches!(
@@ -169,7 +169,7 @@ fn compile(rule: &Rule) -> Result<Vec<String>, String> {
         }
     );
     if matches!(rule.purpose, Purpose::Alert(_)) && !compares {
-        warnings.push("without a comparison at the end, every series is an alert".to_owned());
+        warnings.push("the query does not end with a comparison, so every series fires an alert".to_owned());
     }
     Ok(warnings)
 }
@@ -177,7 +177,7 @@ fn compile(rule: &Rule) -> Result<Vec<String>, String> {
 fn show(answer: &wire::GetOverridesResponse) -> Result<String> {
     let field = answer.effective.iter().find(|field| field.name == FIELD);
     let Some(field) = field else {
-        bail!("the server knows no rules: it is older than this program");
+        bail!("the server does not support rules: it is older than this `takt` binary");
     };
     let groups: RuleGroups = field.value.parse()?;
     let yaml = serde_saphyr::to_string(&RuleFile { groups })?;
@@ -186,14 +186,14 @@ fn show(answer: &wire::GetOverridesResponse) -> Result<String> {
         wire::OverrideSource::BuiltIn => "configuration",
         wire::OverrideSource::Defaults => "defaults",
         wire::OverrideSource::Tenant => "tenant",
-        wire::OverrideSource::UserConfigurable => "the tenant itself",
+        wire::OverrideSource::UserConfigurable => "the tenant's user-configurable overrides",
     };
     let mut text = format!(
         "# from {from}, version {}\n{yaml}",
         answer.overrides.as_ref().map_or(0, |layer| layer.version)
     );
     if let Some(why) = answer.ignored.get(FIELD) {
-        writeln!(text, "# rules are set that have no effect: {why}")?;
+        writeln!(text, "# some rules are set but have no effect: {why}")?;
     }
     Ok(text)
 }

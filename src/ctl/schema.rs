@@ -47,7 +47,7 @@ impl Schema {
     /// When the descriptors that were built in cannot be read.
     pub(super) fn built_in() -> Result<Self> {
         let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
-            .context("the built-in description of the API cannot be read")?;
+            .context("cannot decode the built-in API schema")?;
         let comments = comments(&pool);
         let mut nouns: Vec<Noun> = pool
             .services()

@@ -111,7 +111,7 @@ fn difference(message: &DynamicMessage) -> Option<String> {
     let subject = field("subject").map(|field| whole(&field, &message.get_field(&field)));
     let what = match (message.has_field(&before), message.has_field(&after)) {
         (false, true) => " (new)",
-        (true, false) => " (gone)",
+        (true, false) => " (deleted)",
         _ => "",
     };
     let names: BTreeSet<&String> = left.keys().chain(right.keys()).collect();
@@ -174,7 +174,7 @@ fn outcome(outcome: &DynamicMessage) -> String {
     let revision = number("revision");
     let repeated = outcome.get_field_by_name("repeated");
     if repeated.is_some_and(|value| value.as_bool() == Some(true)) {
-        return format!("revision {revision}, carried out before\n");
+        return format!("revision {revision}, already applied\n");
     }
     let mut text = match (dry_run, events.len()) {
         (Some(true), 0) => "nothing to do\n".to_owned(),

@@ -42,7 +42,7 @@ pub(super) fn parse(kind: &Kind, text: &str) -> Result<Value> {
                 .find(|(short, long)| *short == wanted || long == text)
                 .map(|(_, long)| Value::String(long));
             let Some(found) = found else {
-                bail!("`{text}` is none of {}", hint(kind));
+                bail!("`{text}` is not one of {}", hint(kind));
             };
             found
         }
@@ -98,7 +98,7 @@ pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Re
                     let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
                     ensure!(
                         billionths.is_some_and(|billionths| !(1..=100).contains(&billionths)),
-                        "`{name}`: write a share in percent, such as `30%`; a bare {value} would be billionths"
+                        "`{name}`: write a percentage, such as `30%`; {value} without `%` would be read as billionths"
                     );
                 }
                 _ => {}

@@ -19,7 +19,7 @@ pub(super) async fn watch(
     tell: &mut dyn FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let verb = schema.noun("resource").and_then(|noun| noun.verb("watch"));
-    let verb = verb.context("the contract has no watch")?;
+    let verb = verb.context("the built-in API schema has no `resource watch` method")?;
     let mut watch = DynamicMessage::new(verb.method.input());
     watch.set_field_by_name("from_now", Value::Bool(true));
     if let Some(tenant) = tenant(request) {

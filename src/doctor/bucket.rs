@@ -14,7 +14,7 @@ use crate::serve::wire;
 
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 const PROBE: &[u8] = b"written by `takt doctor`; may be deleted\n";
-const ADVICE: &str = "check `storage`: endpoint, bucket and credentials, which need the rights to put, get, list and delete";
+const ADVICE: &str = "check the endpoint, bucket and credentials under `storage`; the credentials need put, get, list and delete permissions";
 
 /// A directory is a matter of the disk.
 pub(super) async fn examine(settings: &Settings) -> Vec<Finding> {
@@ -30,7 +30,7 @@ pub(super) async fn examine(settings: &Settings) -> Vec<Finding> {
         Err(error) => return vec![problem(error, ADVICE)],
     };
     findings.extend(conditions(settings).await.unwrap_or_else(|error| {
-        let advice = "a cluster needs a store that keeps `If-None-Match: *`, and rights below `cluster.prefix`";
+        let advice = "a cluster needs an object store that supports `If-None-Match: *`, and permissions under `cluster.prefix`";
         Some(problem(error, advice))
     }));
     findings
@@ -42,7 +42,7 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
         deadline: ANSWERS_WITHIN,
         ..wire::store(settings)
     };
-    let (store, prefix) = takt_store::client(&impatient).context("there is no client for it")?;
+    let (store, prefix) = takt_store::client(&impatient).context("cannot create an object store client")?;
     // No tenant can have this name.
     let dir = prefix.join(format!("=doctor-{}", takt_kit::ids::random()));
     let (probe, asked) = (dir.clone().join("probe"), Instant::now());
@@ -54,7 +54,7 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
     let (written, took) = (read?, asked.elapsed());
     Ok(vec![
         Finding::ok(format!(
-            "put, get, list and delete work, in {took:.0?} together"
+            "put, get, list and delete work ({took:.0?} in total)"
         )),
         clock("the object store", written, asked),
     ])
@@ -64,10 +64,10 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
 async fn read(store: &dyn ObjectStore, dir: &Path, probe: &Path) -> Result<i64> {
     let got = store.get(probe).await.context("cannot get an object")?;
     let written = got.meta.last_modified.timestamp();
-    ensure!(got.bytes().await? == PROBE, "it gives back other bytes");
+    ensure!(got.bytes().await? == PROBE, "the object read back differs from the object written");
     let listed = store.list(Some(dir)).try_collect::<Vec<_>>().await;
     let listed = listed.context("cannot list objects")?;
-    ensure!(listed.len() == 1, "it does not list what was just written");
+    ensure!(listed.len() == 1, "the object store does not list an object that was just written");
     Ok(written)
 }
 
@@ -79,8 +79,8 @@ async fn conditions(settings: &Settings) -> Result<Option<Finding>> {
     let (store, root) = takt_store::client(&wire::journal_store(settings, cluster))?;
     let metrics = takt_journal::Metrics::default();
     let bucket = Bucket::new(store, root, wire::bucket(settings, cluster), metrics);
-    bucket.check().await.context("it cannot hold journals")?;
+    bucket.check().await.context("the bucket cannot store journals")?;
     Ok(Some(Finding::ok(
-        "of several who create an object, one wins",
+        "conditional writes work: only one of several writers can create an object",
     )))
 }

@@ -26,25 +26,25 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 
 /// What is valid and may yet be unwise.
 pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
-    let mut findings = vec![Finding::ok("every field is in order")];
+    let mut findings = vec![Finding::ok("all fields are valid")];
     let server = &settings.server;
     findings.extend(files(settings));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != Auth::Required {
             findings.push(Finding::warning(
-                "whoever reaches this machine may send and read spans",
-                "set `auth: required` (docs/access.md), unless a proxy or the network keeps others out",
+                "authentication is off: anyone who can reach this machine can send and read spans",
+                "set `auth: required` (docs/access.md), unless a proxy or the network restricts access",
             ));
         } else if server.tls.is_none() {
             findings.push(Finding::warning(
-                "tokens cross the network in the clear",
-                "set `server.tls`, unless a proxy or a mesh encrypts",
+                "tokens are sent over the network unencrypted",
+                "set `server.tls`, unless a proxy or a service mesh encrypts the traffic",
             ));
         }
     }
     if settings.cluster.is_none() && settings.journal.fsync != Fsync::Always {
         findings.push(Finding::warning(
-            "a crash of the machine loses spans that were acknowledged",
+            "acknowledged spans can be lost if the machine crashes",
             "set `journal.fsync: always`",
         ));
     }
@@ -54,7 +54,7 @@ pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
 /// Those that a server would not start with.
 fn files(settings: &Settings) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let advice = "put the certificate or key there in PEM, and let the server's user read it";
+    let advice = "put the certificate or key at that path in PEM format, and make it readable by the server's user";
     for (tls, section) in [
         (&settings.server.tls, "server.tls"),
         (&settings.receivers.tls, "receivers.otlp.tls"),
@@ -76,8 +76,8 @@ fn files(settings: &Settings) -> Vec<Finding> {
     let file = &settings.control.auth.admin_token_file;
     if fs::read_to_string(file).is_ok_and(|text| Secret::read(text.trim()).is_none()) {
         findings.push(Finding::problem(
-            format!("`{}` has no token", file.display()),
-            "copy that of the other processes there, or remove it for a new one",
+            format!("`{}` contains no token", file.display()),
+            "copy the token file of the other processes to that path, or delete the file to generate a new token",
         ));
     }
     findings
@@ -86,7 +86,7 @@ fn files(settings: &Settings) -> Vec<Finding> {
 /// Where a server `runs`, they are taken by right.
 pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
     if runs {
-        return vec![Finding::ok("not tried, since the server runs")];
+        return vec![Finding::ok("not checked, because the server is running")];
     }
     let server = &settings.server;
     let mut ports = vec![
@@ -117,7 +117,7 @@ pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
         let error = socket.map(|it| held.push(it)).err()?;
         let advice = match error.kind() {
             io::ErrorKind::AddrInUse => format!(
-                "stop what has it (`ss -tulpn sport = :{}`), or change `{field}`",
+                "stop the process that uses the port (`ss -tulpn sport = :{}`), or change `{field}`",
                 address.port()
             ),
             _ => format!("change `{field}` to an address of this machine, with a port above 1023"),
@@ -127,7 +127,7 @@ pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
     });
     let mut findings: Vec<_> = refused.collect();
     if findings.is_empty() {
-        findings.push(Finding::ok(format!("all {} are free", ports.len())));
+        findings.push(Finding::ok(format!("all {} ports are free", ports.len())));
     }
     findings
 }
@@ -144,9 +144,9 @@ pub(super) fn disks(settings: &Settings) -> Vec<Finding> {
     let examine = |(field, dir, reserve): (_, &std::path::PathBuf, _)| {
         disk(dir, reserve).unwrap_or_else(|error| {
             Finding::problem(
-                format!("cannot write in `{}`: {error}", dir.display()),
+                format!("cannot write to `{}`: {error}", dir.display()),
                 format!(
-                    "run this as the server's user, give that the directory, or change `{field}`"
+                    "run this command as the server's user, give that user write access to the directory, or change `{field}`"
                 ),
             )
         })
@@ -162,15 +162,15 @@ pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
     match (Local::is_in_use(dir).ok()?, runs) {
         (true, false) => Some(Finding::problem(
             format!(
-                "a process that does not answer on {address} has `{}`",
+                "a process that does not respond on {address} has locked `{}`",
                 dir.display()
             ),
-            "stop it or wait for it, or give this one a `data_dir` of its own",
+            "stop that process or wait for it, or give this server its own `data_dir`",
         )),
         (false, true) if is_alone && settings.target.has(Role::Distributor) => {
             Some(Finding::warning(
-                format!("the Takt on {address} does not use `{}`", dir.display()),
-                "if it is this one, run this in its directory and with its file; else stop it, or change the ports",
+                format!("the Takt server on {address} does not use `{}`", dir.display()),
+                "to check that server, run this command in its directory and with its configuration file; otherwise stop it or change the ports",
             ))
         }
         _ => None,
@@ -197,19 +197,19 @@ fn disk(dir: &Path, reserve: u64) -> io::Result<Finding> {
     Ok(if free <= reserve {
         Finding::problem(
             seen,
-            "make room: spans are refused below `journal.reserve_bytes`",
+            "free up disk space: spans are rejected when free space is below `journal.reserve_bytes`",
         )
     } else if system.f_type == TMPFS_MAGIC {
         Finding::warning(
             seen,
-            "this is memory, and empty after a restart: use a disk",
+            "this directory is in memory and is lost on reboot: use a disk",
         )
     } else if free < reserve.saturating_add(LITTLE_ROOM) {
-        Finding::warning(seen, "make room: this is soon full")
+        Finding::warning(seen, "free up disk space: the disk is almost full")
     } else if sync > SLOW_SYNC {
         Finding::warning(
             seen,
-            "writes wait for that: use a faster or a less busy disk",
+            "every write waits for a sync: use a faster or less busy disk",
         )
     } else {
         Finding::ok(seen)
@@ -223,10 +223,10 @@ pub(super) async fn brokers(settings: &Settings) -> Vec<Finding> {
     let tried = brokers.map(async |broker| {
         let connected = timeout(BROKER_WITHIN, TcpStream::connect(broker)).await;
         match connected.unwrap_or_else(|late| Err(late.into())) {
-            Ok(_) => Finding::ok(format!("{broker} takes connections")),
+            Ok(_) => Finding::ok(format!("{broker} accepts connections")),
             Err(error) => Finding::problem(
-                format!("{broker} takes no connection: {error}"),
-                "start the broker, or mend `ingest.kafka.address`",
+                format!("cannot connect to {broker}: {error}"),
+                "start the broker, or correct `ingest.kafka.address`",
             ),
         }
     });

@@ -26,7 +26,7 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let mut answer = match connection.pages()?.ask(endpoint, "/ready").await {
         Ok(answer) => answer,
         Err(error) => {
-            let advice = "look at its log; with TLS, give the name of its certificate in `--endpoint`, and `--ca`";
+            let advice = "check the server's log; with TLS, use the host name from its certificate in `--endpoint`, and pass `--ca`";
             return Ok(vec![Finding::problem(error.to_string(), advice)]);
         }
     };
@@ -41,11 +41,11 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
         true => Finding::ok(said),
         false => Finding::problem(
             format!("not ready ({status}): {said}"),
-            "look at its log, and at docs/runbooks.md",
+            "check the server's log, and see docs/runbooks.md",
         ),
     });
     let asked = timeout(ANSWERS_WITHIN, control_plane(&connection.admin()?)).await;
-    match asked.unwrap_or_else(|_| Err(Status::deadline_exceeded("it takes too long"))) {
+    match asked.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out"))) {
         Ok(more) => findings.extend(more),
         Err(status) => findings.push(unanswered(&status)),
     }
@@ -86,20 +86,20 @@ fn members(cluster: &Cluster) -> Finding {
     let silent: Vec<_> = silent.map(|member| member.address.as_str()).collect();
     let (all, advice) = (
         cluster.members.len(),
-        "docs/control-plane.md says what to do",
+        "see docs/control-plane.md",
     );
     match (cluster.leader, silent.join(", ").as_str()) {
-        (None, "") => Finding::problem("nobody leads the control plane", advice),
+        (None, "") => Finding::problem("the control plane has no leader", advice),
         (None, silent) => {
-            let seen = format!("nobody leads the control plane, and {silent} do not answer");
-            Finding::problem(seen, format!("start them; {advice} if they are lost"))
+            let seen = format!("the control plane has no leader, and these members do not respond: {silent}");
+            Finding::problem(seen, format!("start them; if they are permanently lost, {advice}"))
         }
         (Some(_), "") => Finding::ok(format!(
-            "the control plane has a leader, and {all} of {all} answer"
+            "the control plane has a leader, and {all} of {all} members respond"
         )),
         (Some(_), silent) => {
-            let seen = format!("of the control plane's {all}, no answer from {silent}");
-            Finding::warning(seen, "start them, or `takt ctl cluster remove-member`")
+            let seen = format!("the control plane has {all} members, and these do not respond: {silent}");
+            Finding::warning(seen, "start them, or remove them with `takt ctl cluster remove-member`")
         }
     }
 }
@@ -123,13 +123,13 @@ fn versions(nodes: &[Node]) -> Option<Finding> {
         .collect();
     Some(Finding::warning(
         format!("versions differ: {}", each.join("; ")),
-        "finish the upgrade, or take it back (docs/scaling.md)",
+        "finish the upgrade, or roll it back (docs/scaling.md)",
     ))
 }
 
 fn need(need: Need) -> Finding {
     let seen = format!("{} ({})", need.what, need.why);
-    let advice = "the console's first page leads to it; see also docs/runbooks.md";
+    let advice = "see the console's first page for details, and docs/runbooks.md";
     match need.grave {
         true => Finding::problem(seen, advice),
         false => Finding::warning(seen, advice),
@@ -137,17 +137,17 @@ fn need(need: Need) -> Finding {
 }
 
 fn unanswered(status: &Status) -> Finding {
-    let seen = format!("the cluster was not looked at: {}", status.message());
+    let seen = format!("the cluster was not checked: {}", status.message());
     match status.code() {
         Code::Unauthenticated | Code::PermissionDenied => Finding::warning(
             seen,
-            "give `--token-file`, with a token that has `control:read`",
+            "pass `--token-file` with a token that has `control:read`",
         ),
         Code::Unimplemented => Finding::warning(
-            "the cluster was not looked at: the control plane is not in this process",
-            "give the `--endpoint` of one that has it",
+            "the cluster was not checked: this process does not run the control plane",
+            "set `--endpoint` to a process that runs the control plane",
         ),
-        _ => Finding::problem(seen, "look at its log, and at docs/control-plane.md"),
+        _ => Finding::problem(seen, "check the server's log, and see docs/control-plane.md"),
     }
 }
 

@@ -37,12 +37,12 @@ impl Client {
                 "x-scope-orgid",
                 tenant
                     .parse()
-                    .context("the tenant cannot stand in a header")?,
+                    .context("`--tenant` contains characters that are not allowed in an HTTP header")?,
             );
         }
         for (name, value) in &args.headers {
-            let name: HeaderName = name.parse().context("a header has no such name")?;
-            headers.insert(name, value.parse().context("a header cannot be that")?);
+            let name: HeaderName = name.parse().context("`--header` has an invalid header name")?;
+            headers.insert(name, value.parse().context("`--header` has an invalid header value")?);
         }
         let base: Url = endpoint
             .parse()
@@ -87,7 +87,7 @@ impl Client {
         let response = request
             .send()
             .await
-            .with_context(|| format!("{} does not answer", self.base))?;
+            .with_context(|| format!("cannot reach {}", self.base))?;
         let status = response.status();
         let mut remarks = remarks(response.headers());
         let next_page = response.headers().get(takt_query::NEXT_PAGE_HEADER);
@@ -96,7 +96,7 @@ impl Client {
         if !status.is_success() {
             bail!("{status}: {}", body.trim());
         }
-        let body: Value = serde_json::from_str(&body).context("the answer is not JSON")?;
+        let body: Value = serde_json::from_str(&body).context("the server's response is not JSON")?;
         // A trace by its id says it in both places.
         remarks.extend(message(&body).filter(|said| !remarks.contains(said)));
         Ok(Answer {
@@ -110,9 +110,9 @@ impl Client {
 /// What the headers of an answer say, for people.
 fn remarks(headers: &HeaderMap) -> Vec<String> {
     let said = [
-        ("x-takt-partial", "not everything: "),
+        ("x-takt-partial", "partial result: "),
         ("x-takt-warning", "warning: "),
-        ("x-takt-next-page", "more with --page "),
+        ("x-takt-next-page", "for more results, use --page "),
     ];
     said.into_iter()
         .flat_map(|(name, prefix)| {
@@ -127,7 +127,7 @@ fn remarks(headers: &HeaderMap) -> Vec<String> {
 fn message(body: &Value) -> Option<String> {
     let message = body["message"].as_str().filter(|text| !text.is_empty())?;
     let prefix = match body["status"].as_str() {
-        Some("PARTIAL") => "not everything",
+        Some("PARTIAL") => "partial result",
         _ => "warning",
     };
     Some(format!("{prefix}: {message}"))

@@ -13,7 +13,7 @@ use super::units::{duration, moment};
 pub(super) fn traces(body: &Value, screen: &Screen) -> String {
     let traces = items(body, "traces");
     if traces.is_empty() {
-        return "no trace matches".to_owned();
+        return "no traces match".to_owned();
     }
     let of_sets = keys(traces.iter().flat_map(|trace| items(trace, "spanSets")));
     let of_spans = keys(traces.iter().flat_map(spans));

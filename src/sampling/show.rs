@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::query::json::{items, number, text};
 
-const TOO_LATE: &str = "they count only for a policy without share or budget that needs no other span, unless `ingest.decision_wait` is made longer";
+const TOO_LATE: &str = "late spans count only for a policy that has no sample rate or budget and needs no other span; to include them, increase `ingest.decision_wait`";
 
 /// Seconds since the Unix epoch, for people.
 fn moment(seconds: &Value) -> Option<String> {
@@ -24,11 +24,11 @@ pub(super) fn anomalies(body: &Value) -> String {
         let policy = text(&found["policy"], "name");
         let _infallible = writeln!(
             out,
-            "{since}  {service}: {operation}\n  {why}\n  `{policy}` keeps such traces until {until}, as far as its budget and share go"
+            "{since}  {service}: {operation}\n  {why}\n  `{policy}` keeps such traces until {until}, within its budget and sample rate"
         );
     }
     if out.is_empty() {
-        out += "no policy of the type `anomaly` has found anything unusual\n";
+        out += "no `anomaly` policy has detected an anomaly\n";
     }
     out
 }
@@ -48,22 +48,22 @@ fn fate(body: &Value) -> String {
         .unwrap_or_default();
     let policy = &body["policy"];
     let name = policy["name"].as_str().map_or_else(
-        || format!("{} (deleted since)", policy["id"]),
+        || format!("{} (since deleted)", policy["id"]),
         |name| format!("`{name}`"),
     );
     let why = match (policy.is_null(), percent(body)) {
         (_, None) => String::new(),
-        (true, _) => ", as no policy keeps what had come of it by then".to_owned(),
+        (true, _) => ", because no policy matched the spans received by then".to_owned(),
         (false, Some(share)) => {
             format!(" by policy {name}, which keeps {share} of traces like it")
         }
     };
     match text(body, "outcome") {
-        "kept" if body["revived"] == true => format!("was dropped, and brought back by policy {name} for a span that came late"),
-        "kept" if body["restored"] == true => format!("was dropped{at}{why}, and brought back"),
-        "waiting" if body["waitsForRoot"] == true => "is not decided yet: it waits for its root, as such roots have come late before".to_owned(),
+        "kept" if body["revived"] == true => format!("was dropped, then restored by policy {name} because of a late span"),
+        "kept" if body["restored"] == true => format!("was dropped{at}{why}, and later restored"),
+        "waiting" if body["waitsForRoot"] == true => "is not decided yet: the sampler is waiting for its root span, because similar traces had late root spans".to_owned(),
         "waiting" => "is not decided yet".to_owned(),
-        "unknown" => "is not known: it never came, was refused unread, or was dropped longer ago than such traces are kept".to_owned(),
+        "unknown" => "is unknown: it never arrived, was rejected before it was decoded, or was dropped and has since expired".to_owned(),
         outcome => format!("was {outcome}{at}{why}"),
     }
 }
@@ -82,24 +82,24 @@ fn remarks(body: &Value) -> Vec<String> {
     let remarks = [
         moment(&refused["at"]).map(|at| {
             format!(
-                "spans of it were refused at {at}: {}",
+                "some of its spans were rejected at {at}: {}",
                 text(refused, "reason")
             )
         }),
-        (trace["hasRoot"] == false).then(|| "its root span has not come".to_owned()),
+        (trace["hasRoot"] == false).then(|| "its root span has not arrived".to_owned()),
         (trace.is_null() && body["complete"] == false)
-            .then(|| "it lacks its root, or the parent of a span".to_owned()),
-        spans("lateSpans", "came after the decision").map(|late| match text(body, "outcome") {
+            .then(|| "its root span or the parent of a span is missing".to_owned()),
+        spans("lateSpans", "arrived after the decision").map(|late| match text(body, "outcome") {
             "dropped" => format!("{late}; {TOO_LATE}"),
             _ => late,
         }),
-        spans("missingParents", "lack their parent"),
+        spans("missingParents", "have a missing parent"),
     ];
     let missing = items(body, "missing").iter().filter_map(Value::as_str);
     remarks
         .into_iter()
         .flatten()
-        .chain(missing.map(|why| format!("not everything: {why}")))
+        .chain(missing.map(|why| format!("partial result: {why}")))
         .collect()
 }
 
@@ -112,7 +112,7 @@ pub(super) fn explained(body: &Value) -> String {
     let id = text(body, "traceID");
     let mut out = format!("{id} {}\n", fate(body));
     if let Some(version) = body["version"].as_u64() {
-        let _infallible = writeln!(out, "  the policies were those of revision {version}");
+        let _infallible = writeln!(out, "  decided with the policies of revision {version}");
     }
     for remark in remarks(body) {
         let _infallible = writeln!(out, "  {remark}");
@@ -120,23 +120,23 @@ pub(super) fn explained(body: &Value) -> String {
     if let Some(until) = moment(&body["keptUntil"]) {
         let _infallible = writeln!(
             out,
-            "  until {until} it can be read, and brought back by `takt sampling restore {id}`"
+            "  until {until} you can read it, or restore it with `takt sampling restore {id}`"
         );
     }
     if !items(body, "policies").is_empty() {
-        out += "  what the policies of now do with traces like it:\n";
+        out += "  what the current policies do with traces like it:\n";
     }
     for policy in items(body, "policies") {
         let says = match (text(policy, "effect"), percent(policy)) {
             ("keep", Some(share)) => format!("keeps {share}"),
             ("adapt", _) => {
-                "keeps such traces or not, by what else comes and by its budget or share".to_owned()
+                "may keep it, depending on other traffic and on the policy's budget or sample rate".to_owned()
             }
             ("drop", _) => "drops it".to_owned(),
-            _ => "does not concern it".to_owned(),
+            _ => "does not match it".to_owned(),
         };
         let shadow = if policy["isShadow"] == true {
-            " (a shadow)"
+            " (shadow)"
         } else {
             ""
         };
@@ -150,8 +150,8 @@ fn sampled(body: &Value) -> String {
     let share = percent(body).filter(|share| share != "100 %");
     share.map_or_else(String::new, |share| {
         format!(
-            "these are estimates: {share} of the spans were looked at (stretches of time: {}), and all numbers but those of patterns scaled up\n\
-             what happened outside them, such as an incident, is not seen; `--spans 0` looks at all\n",
+            "these are estimates: {share} of the spans were evaluated (time intervals: {}), and all counts except patterns were scaled up\n\
+             events outside those intervals, such as an incident, are not included; use `--spans 0` to evaluate all spans\n",
             number(body, "stretches")
         )
     })
@@ -160,7 +160,7 @@ fn sampled(body: &Value) -> String {
 pub(super) fn simulated(body: &Value) -> String {
     if number(&body["seen"], "traces") == 0 {
         return format!(
-            "no trace of this tenant was found in that time\n{}",
+            "no traces of this tenant were found in the time range\n{}",
             sampled(body)
         );
     }
@@ -185,12 +185,12 @@ pub(super) fn simulated(body: &Value) -> String {
         "", "TRACES", "SPANS", "BYTES"
     );
     out += &row("all", &body["seen"]);
-    out += &row("in force", &body["now"]);
-    out += &row("with these", &body["kept"]);
+    out += &row("current", &body["now"]);
+    out += &row("simulated", &body["kept"]);
     let errors = &body["errors"];
     let _infallible = writeln!(
         out,
-        "\n{} of {} traces with an error are kept, and {} of {} patterns of calls",
+        "\n{} of {} traces with an error are kept, and {} of {} call patterns",
         number(errors, "kept"),
         number(errors, "traces"),
         number(&body["patterns"], "kept"),
@@ -200,17 +200,17 @@ pub(super) fn simulated(body: &Value) -> String {
         let (kept, alone) = (number(policy, "kept"), number(policy, "alone"));
         let name = text(policy, "name");
         let _infallible = match (kept, number(policy, "dropped")) {
-            _ if policy["isHead"] == true => writeln!(out, "  {name}: is for SDKs, and not tried"),
+            _ if policy["isHead"] == true => writeln!(out, "  {name}: not simulated (head policy, applied by SDKs)"),
             _ if policy["would"].is_number() => {
                 let would = number(policy, "would");
-                writeln!(out, "  {name}: is a shadow, and would decide {would}")
+                writeln!(out, "  {name}: shadow policy, would decide {would} traces")
             }
-            (_, 0) => writeln!(out, "  {name}: keeps {kept}, {alone} of them alone"),
+            (_, 0) => writeln!(out, "  {name}: keeps {kept}, {alone} of them kept by no other policy"),
             (0, dropped) => writeln!(out, "  {name}: drops {dropped}"),
             (_, dropped) => writeln!(out, "  {name}: keeps {kept}, drops {dropped}"),
         };
         if policy["isUnpriced"] == true {
-            out += "    without its budget in money: give `max_bytes_per_second` beside it to try that\n";
+            out += "    its cost budget was not simulated: also set `max_bytes_per_second` to simulate a budget\n";
         }
     }
     out += &sampled(body);
@@ -221,7 +221,7 @@ pub(super) fn simulated(body: &Value) -> String {
         let (service, name) = (text(kind, "rootServiceName"), text(kind, "rootTraceName"));
         let _infallible = writeln!(
             out,
-            "nothing is kept of {service}: {name} ({} traces)",
+            "no traces are kept for {service}: {name} ({} traces)",
             number(kind, "traces")
         );
     }

@@ -86,7 +86,7 @@ impl Client {
             Some(("grpcs", rest)) => grpc(&format!("https://{rest}"), headers, authority)?,
             Some(("http" | "https", _)) => http(endpoint, headers, authority)?,
             _ => anyhow::bail!(
-                "endpoint `{endpoint}` starts with neither http://, https://, grpc:// nor grpcs://"
+                "endpoint `{endpoint}` must start with http://, https://, grpc:// or grpcs://"
             ),
         };
         Ok(Self {
@@ -113,7 +113,7 @@ impl Client {
             match wait {
                 Some(wait) if Instant::now() + wait <= deadline => {
                     if !self.is_told.swap(true, Ordering::Relaxed) {
-                        let told = format!("not taken, and tried again: {}\n", failure.message);
+                        let told = format!("request failed, retrying: {}\n", failure.message);
                         // Whoever cannot read it misses a remark.
                         let _ = std::io::stderr().write_all(told.as_bytes());
                     }
@@ -155,8 +155,8 @@ fn header_map(headers: &BTreeMap<String, String>) -> anyhow::Result<HeaderMap> {
     headers
         .iter()
         .map(|(name, value)| {
-            let name: HeaderName = name.parse().with_context(|| format!("header `{name}`"))?;
-            let value: HeaderValue = value.parse().with_context(|| format!("header `{name}`"))?;
+            let name: HeaderName = name.parse().with_context(|| format!("invalid header name `{name}`"))?;
+            let value: HeaderValue = value.parse().with_context(|| format!("invalid value for header `{name}`"))?;
             Ok((name, value))
         })
         .collect()
@@ -174,7 +174,7 @@ pub(crate) fn trusting(authority: Option<&Path>) -> anyhow::Result<reqwest::Clie
     let certificates = reqwest::Certificate::from_pem_bundle(&read(file)?)?;
     anyhow::ensure!(
         !certificates.is_empty(),
-        "`{}` has no certificate",
+        "`{}` contains no certificate",
         file.display()
     );
     Ok(client.tls_certs_merge(certificates))
@@ -213,7 +213,7 @@ async fn attempt_http(
     let body = answer.bytes().await.map_err(lost)?;
     if status.is_success() {
         return ExportTraceServiceResponse::decode(body).map_err(|error| Failure {
-            message: format!("the answer is no ExportTraceServiceResponse: {error}"),
+            message: format!("the response is not a valid ExportTraceServiceResponse: {error}"),
             retry: Retry::Never,
         });
     }
@@ -244,7 +244,7 @@ fn explanation(body: &[u8]) -> String {
 
 fn grpc(url: &str, headers: HeaderMap, authority: Option<&Path>) -> anyhow::Result<Way> {
     let mut endpoint = Endpoint::from_shared(url.to_owned())
-        .with_context(|| format!("endpoint `{url}`"))?
+        .with_context(|| format!("invalid endpoint `{url}`"))?
         .connect_timeout(PATIENCE)
         .timeout(PATIENCE);
     if url.starts_with("https") {

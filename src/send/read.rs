@@ -21,17 +21,17 @@ use serde_json::Value;
 /// A format of trace files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
-    /// OTLP export requests in protobuf, each behind its length as a little-endian u32.
+    /// OTLP protobuf export requests, each prefixed with its length as a little-endian u32.
     OtlpProto,
-    /// OTLP export requests in JSON: one, or one after the other.
+    /// One or more OTLP/JSON export requests.
     OtlpJson,
-    /// Jaeger's JSON, as its UI downloads it and its query API answers.
+    /// Jaeger JSON, as downloaded from its UI or returned by its query API.
     Jaeger,
     /// Zipkin's v2 JSON: an array of spans.
     Zipkin,
     /// Tracetest's nested JSON.
     Tracetest,
-    /// Flat JSON spans, one a line, with the field names of OTLP (F5's otlp-arrow data).
+    /// Flat JSON with one span per line and OTLP field names (F5's otlp-arrow data).
     FlatJson,
     /// Nezha's CSV.
     Nezha,
@@ -97,11 +97,11 @@ fn detect(file: &mut Source) -> anyhow::Result<Format> {
     match start.trim_ascii_start().first() {
         Some(b'{' | b'[') => {
             let json = String::from_utf8_lossy(start);
-            detect_json(&json).context("it is JSON of no format we know; name one with `--format`")
+            detect_json(&json).context("unrecognized JSON trace format; specify the format with `--format`")
         }
         // The length of the first frame, which then starts with field 1 of its message.
         Some(_) if matches!(start, [_, _, _, _, 0x0a, ..]) => Ok(Format::OtlpProto),
-        _ => anyhow::bail!("it is of no format we know; name one with `--format`"),
+        _ => anyhow::bail!("unrecognized file format; specify the format with `--format`"),
     }
 }
 
@@ -129,5 +129,5 @@ fn detect_json(start: &str) -> Option<Format> {
 fn values(text: &[u8]) -> impl Iterator<Item = anyhow::Result<Value>> {
     serde_json::Deserializer::from_slice(text)
         .into_iter()
-        .map(|value| value.context("it is not JSON"))
+        .map(|value| value.context("the file is not valid JSON"))
 }

@@ -114,9 +114,9 @@ pub(crate) async fn replay(
     drop(requests);
     let mut sum = Summary::default();
     while let Some(done) = senders.join_next().await {
-        sum.merge(done.context("a sender was lost")?);
+        sum.merge(done.context("a sender task failed")?);
     }
-    let read = reader.await.context("the reader was lost")??;
+    let read = reader.await.context("the file reader task failed")??;
     sum.files = read.files;
     sum.traces = read.traces.len() as u64;
     sum.seconds = started.elapsed().as_secs_f64();

@@ -18,7 +18,7 @@ const DISCARDED: &str = "tempo_discarded_spans_total";
 const RATES: [(&str, &str); 4] = [
     ("SPANS/S", "tempo_distributor_spans_received_total"),
     ("BYTES/S", "tempo_distributor_bytes_received_total"),
-    ("REFUSED/S", DISCARDED),
+    ("REJECTED/S", DISCARDED),
     ("QUERIES/S", "tempo_query_frontend_queries_total"),
 ];
 
@@ -27,7 +27,7 @@ const HELD: [(&str, &str); 4] = [
     ("live spans", "takt_live_spans"),
     ("journal bytes", "takt_journal_held_bytes"),
     ("undecided traces", "takt_sampler_traces_waiting"),
-    ("queries under way", "tempo_query_frontend_queue_length"),
+    ("queries in progress", "tempo_query_frontend_queue_length"),
 ];
 
 /// In seconds; the worst of all processes.
@@ -60,7 +60,7 @@ impl Frame {
     pub(super) fn add(&mut self, before: Option<&Look>, now: &anyhow::Result<Look>) {
         let now = match now {
             Ok(now) => now,
-            Err(error) => return self.missing.push(format!("left out: {error}")),
+            Err(error) => return self.missing.push(format!("not included: {error}")),
         };
         let values = |name| now.samples.series(name).map(|(_, value)| value);
         for (sum, (_, name)) in self.held.iter_mut().zip(HELD) {
@@ -104,7 +104,7 @@ impl Frame {
     fn tenant_table(&self, room: usize) -> Table {
         let mut headings = vec![("TENANT".to_owned(), Left)];
         headings.extend(RATES.map(|(heading, _)| (heading.to_owned(), Right)));
-        headings.push(("REFUSED FOR".to_owned(), Left));
+        headings.push(("REASON".to_owned(), Left));
         let mut table = Table::new(headings);
         let row = |name: &str, rates: [f64; RATES.len()], reasons: &str| {
             let mut cells = vec![harmless(name, "").into_owned()];
@@ -136,9 +136,9 @@ impl Frame {
 
     fn slowest_table(&self) -> Table {
         let headings = [
-            ("TOOK", Right),
+            ("DURATION", Right),
             ("TENANT", Left),
-            ("SLOWEST QUERIES OF 5 MINUTES", Left),
+            ("SLOWEST QUERIES (LAST 5 MINUTES)", Left),
         ];
         let mut table = Table::new(headings.map(|(name, side)| (name.to_owned(), side)).into());
         for slow in self.slowest.iter().take(SLOWEST_SHOWN) {

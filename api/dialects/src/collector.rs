@@ -20,18 +20,18 @@ pub(crate) use import::import;
 /// What differs, in whichever direction a rule goes.
 fn remark(rule: &Rule, remarks: &mut Remarks) {
     remarks.say(match rule {
-        Rule::Probabilistic(rule) if rule.hash_salt.is_some() => "with `hash_salt` both keep the same traces, but metrics cannot weigh them",
+        Rule::Probabilistic(rule) if rule.hash_salt.is_some() => "with `hash_salt`, Takt and the Collector keep the same traces, but metrics cannot be weighted by the sample rate",
         Rule::Probabilistic(_) => {
-            "both keep the same share, but not the same traces: Takt goes by their randomness, so that metrics can weigh them \
-             (`hash_salt: default-hash-seed` picks the Collector's)"
+            "Takt and the Collector keep the same fraction of traces, but not the same traces: Takt samples by trace randomness so that metrics can be weighted \
+             (set `hash_salt: default-hash-seed` to keep the same traces as the Collector)"
         }
-        Rule::Latency(rule) if rule.up_to_ns.is_some() => "the Collector rounds down to milliseconds, and also matches a longer trace if its first spans are within the bounds",
-        Rule::Latency(_) => "the Collector rounds down to milliseconds: what is over by less than one matches only in Takt",
-        Rule::NumericAttribute(_) => "Takt compares floats by value; the Collector takes all but integers for 0",
-        Rule::BooleanAttribute(rule) if !rule.value => "only the Collector takes a text or a number for `false`",
-        Rule::StringAttribute(rule) if rule.enabled_regex_matching || rule.values.contains(&String::new()) => "an empty attribute of a span can match only in Takt",
-        Rule::BytesLimiting(_) => "Takt counts bytes as they were sent and keeps a fair sample; the Collector counts each trace with resources of its own, and keeps what comes first",
-Rule::RateLimiting(_) | Rule::Composite(_) => "beyond the budget the Collector keeps what comes first, and Takt a fair sample",
+        Rule::Latency(rule) if rule.up_to_ns.is_some() => "the Collector rounds durations down to milliseconds, and also matches a longer trace if its first spans are within the thresholds",
+        Rule::Latency(_) => "the Collector rounds durations down to milliseconds: a trace that exceeds the threshold by less than 1 ms matches only in Takt",
+        Rule::NumericAttribute(_) => "Takt compares floats by value; the Collector treats every non-integer value as 0",
+        Rule::BooleanAttribute(rule) if !rule.value => "the Collector treats a string or a number as `false`; Takt does not",
+        Rule::StringAttribute(rule) if rule.enabled_regex_matching || rule.values.contains(&String::new()) => "a span attribute with an empty value can match in Takt, but never in the Collector",
+        Rule::BytesLimiting(_) => "Takt counts bytes as they were sent and keeps a fair sample; the Collector counts resources again for each trace, and keeps the traces that arrive first",
+Rule::RateLimiting(_) | Rule::Composite(_) => "when traffic exceeds the budget, the Collector keeps the traces that arrive first, while Takt keeps a fair sample",
         _ => return,
     });
 }

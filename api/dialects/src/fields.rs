@@ -21,12 +21,12 @@ impl Fields {
         let mut fields = match object {
             Value::Null => Self(Map::new()),
             Value::Object(fields) => Self(fields.clone()),
-            other => return Err(Error::new(format!("{other} should be an object"))),
+            other => return Err(Error::new(format!("expected an object, found {other}"))),
         };
         let value = read(&mut fields)?;
         match fields.0.keys().next() {
             Some(name) => Err(Error::new(format!(
-                "`{name}` is not known here: correct it or leave it out"
+                "unknown field `{name}`: correct it or remove it"
             ))),
             None => Ok(value),
         }
@@ -47,7 +47,7 @@ impl Fields {
 
     pub(crate) fn required<T: DeserializeOwned>(&mut self, name: &str) -> Result<T> {
         self.optional(name)?
-            .ok_or_else(|| Error::new(format!("`{name}` is missing")))
+            .ok_or_else(|| Error::new(format!("required field `{name}` is missing")))
     }
 
     pub(crate) fn each<T>(
@@ -66,7 +66,7 @@ impl Fields {
         let number: f64 = self.or_default(name)?;
         match rounded(number * f64::from(unit)).and_then(|whole| whole.try_into().ok()) {
             Some(whole) => Ok((number > 0.0).then_some(whole)),
-            None => Err(Error::new(format!("`{name}` cannot be {number}"))),
+            None => Err(Error::new(format!("{number} is not a valid value for `{name}`"))),
         }
     }
 
@@ -111,7 +111,7 @@ pub(crate) fn plain(value: &Value) -> Result<String> {
         Value::String(text) => Ok(text.clone()),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
         _ => Err(Error::new(format!(
-            "{value} should be a text, a number or a flag"
+            "expected a string, a number or a boolean, found {value}"
         ))),
     }
 }

@@ -31,11 +31,11 @@ pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
         }
         [] if document["policies"].is_array() => collector::import(document),
         [] => Err(Error::new(
-            "there is neither a `tail_sampling` processor nor `Samplers` of Refinery 2; \
-             if the configuration is a text within this file, save that text by itself",
+            "the file has neither a Collector `tail_sampling` processor nor a Refinery 2 `Samplers` section; \
+             if the configuration is embedded in this file as a string, save it as a separate file",
         )),
         [(one, _), (other, _), ..] => Err(Error::new(format!(
-            "there are several samplers, `{one}` and `{other}`: leave the one that counts"
+            "the file has several samplers, `{one}` and `{other}`: remove all but the one to import"
         ))),
     }
 }
@@ -56,7 +56,7 @@ fn other_samplers(document: &Value, path: &str) -> Vec<String> {
     };
     let remark = |name| {
         format!(
-            "`{name}`: not imported: leave it in the Collector, or what it drops comes to these policies"
+            "`{name}`: not imported: keep it in the Collector, or the data that it drops will reach the imported policies"
         )
     };
     names.filter(drops).map(remark).collect()

@@ -11,5 +11,5 @@ pub(crate) use import::import;
 /// The environment that stands for all that are not named.
 const DEFAULT: &str = "__default__";
 
-const OTHER_TRACES: &str = "both keep the same share, but not the same traces";
-const EVENTS: &str = "Refinery asks and counts events and links as if they were spans, and sees attributes of scopes; Takt asks spans and their resources";
+const OTHER_TRACES: &str = "Takt and Refinery keep the same fraction of traces, but not the same traces";
+const EVENTS: &str = "Refinery evaluates and counts events and links as spans, and sees scope attributes; Takt evaluates only spans and their resources";

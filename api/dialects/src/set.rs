@@ -46,7 +46,7 @@ pub(crate) fn wrapped(rule: Rule) -> PolicyRule {
 
 pub(crate) fn said(rule: Option<&PolicyRule>) -> Result<&Rule> {
     let rule = rule.and_then(|rule| rule.rule.as_ref());
-    rule.ok_or_else(|| Error::new("a rule says nothing: give it a type"))
+    rule.ok_or_else(|| Error::new("a rule is empty: give it a type"))
 }
 
 /// The rules that must all hold, however `and` is nested.
@@ -74,13 +74,13 @@ pub(crate) fn export<T>(
     for spec in specs.iter().chain(&everything) {
         remarks.about(&spec.name, |remarks| {
             if !has_a_say(spec) {
-                remarks.say("left out: shadows and head policies decide nothing at the tail");
+                remarks.say("not exported: shadow and head policies do not affect tail sampling");
                 return Ok(());
             }
             let rule = said(spec.rule.as_ref())?;
             match timeless(spec, rule, remarks).and_then(|()| translate(spec, rule, remarks)) {
                 Err(why) if matches!(rule, Rule::Drop(_)) => {
-                    remarks.say(format!("left out, so more is kept: {why}"))
+                    remarks.say(format!("not exported, so more traces are kept: {why}"))
                 }
                 translated => all.push(translated?),
             }
@@ -96,16 +96,16 @@ fn timeless(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<()>
     }
     if matches!(rule, Rule::Drop(_) | Rule::FirstMatch(_)) {
         return Err(Error::new(
-            "it would drop at all times; take away its beginning, end and hours if it should",
+            "schedules cannot be exported, so this policy would drop traces at all times; if you want that, remove its start, end and weekly hours",
         ));
     }
-    remarks.say("keeps at all times: beginning, end and hours of the week are left out");
+    remarks.say("the exported policy applies at all times: its start, end and weekly hours are omitted");
     Ok(())
 }
 
 pub(crate) fn no_counterpart(what: &str) -> Error {
     Error::new(format!(
-        "`{what}` has no counterpart there; say it with other types, or take the policy out of the file"
+        "`{what}` has no equivalent in the target format; express it with other policy types, or remove the policy from the file"
     ))
 }
 

@@ -67,7 +67,7 @@ pub(crate) async fn serve<S, B>(
             Box::pin(speak(stream, settings, answering(peer), unwanted, tasks)).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
-        Err(_) => tracing::debug!("TLS handshake took too long"),
+        Err(_) => tracing::debug!("TLS handshake timed out"),
     }
 }
 

@@ -49,7 +49,7 @@ impl<S> IdleGuard<S> {
             ready!(self.alarm.as_mut().poll(context));
             let due = self.last_read + self.patience;
             if due <= Instant::now() {
-                let silent = format!("silent for {} s", self.patience.as_secs());
+                let silent = format!("the client sent no data for {} s", self.patience.as_secs());
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, silent));
             }
             self.alarm.as_mut().reset(due);

@@ -66,7 +66,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for Lasting<B> {
         };
         *body = None;
         *rest = Bytes::new();
-        let broken = || "whoever asked may no longer have this".into();
+        let broken = || "the caller is no longer authorized to receive this response".into();
         Poll::Ready(Some(trailers.map(Frame::trailers).ok_or_else(broken)))
     }
 

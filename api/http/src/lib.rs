@@ -142,7 +142,7 @@ where
             let (settings, answering) = &*port;
             tokio::select! {
                 () = connection::serve(stream, peer, settings, answering, own) => {}
-                () = stranger.evicted() => tracing::debug!("a connection without credentials made room"),
+                () = stranger.evicted() => tracing::debug!("closed an unauthenticated connection to free a connection slot"),
             }
             Ok::<(), Infallible>(())
         });

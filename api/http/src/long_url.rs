@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Its end is that of the connection.
 const HELPFUL: &[u8] = b"HTTP/1.1 414 URI Too Long\r\nconnection: close\r\ncontent-type: text/plain; charset=utf-8\r\n\r\n\
-    a URL has room for 65534 bytes; POST longer queries as a form (application/x-www-form-urlencoded) with the same parameters\n";
+    the URL is longer than 65534 bytes; POST longer queries as a form (application/x-www-form-urlencoded) with the same parameters\n";
 
 /// Nothing else here answers 414; a piece of some body would not end like a head.
 fn is_silent(bytes: &[u8]) -> bool {

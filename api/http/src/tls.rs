@@ -47,18 +47,18 @@ impl std::fmt::Debug for Clients {
 /// Why connections cannot be encrypted as asked.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("the {0} cannot be read as PEM")]
+    #[error("cannot parse the {0} as PEM")]
     Pem(&'static str, #[source] rustls::pki_types::pem::Error),
-    #[error("the {0} hold no certificate")]
+    #[error("no certificate found in the PEM data for the {0}")]
     Empty(&'static str),
-    #[error("the client authorities cannot be used")]
+    #[error("the client CA certificates are invalid")]
     Authorities(#[source] rustls::server::VerifierBuilderError),
-    #[error("the certificates and the private key cannot be used")]
+    #[error("the TLS certificates and private key are invalid or do not match")]
     Unusable(#[source] rustls::Error),
 }
 
 const CERTIFICATES: &str = "certificates";
-const AUTHORITIES: &str = "client authorities";
+const AUTHORITIES: &str = "client CA certificates";
 
 /// Accepts encrypted connections. Cheap to clone.
 #[derive(Clone)]

@@ -22,7 +22,7 @@ pub struct Reservation {
 
 /// There is not enough left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("memory budget of {limit} bytes is exhausted: {used} in use, {asked} more asked for")]
+#[error("memory budget of {limit} bytes is exhausted: {used} in use, {asked} more requested")]
 pub struct Exhausted {
     pub limit: usize,
     pub used: usize,

@@ -81,7 +81,7 @@ pub enum Refused {
     #[error(transparent)]
     Full(Exhausted),
     #[error(
-        "{held} are held for {whose}, with a share of {share}, and the rest is kept for others"
+        "{held} bytes are in use by {whose}, with a fair share of {share} bytes; the remaining memory is reserved for others"
     )]
     OverShare {
         whose: Whose,

@@ -57,8 +57,8 @@ impl Tasks {
             let _guard = guard;
             match AssertUnwindSafe(task).catch_unwind().await {
                 Ok(Ok(())) => return,
-                Ok(Err(error)) => tracing::error!(%error, "task failed; its group stops"),
-                Err(_said) => tracing::error!("task panicked; its group stops"),
+                Ok(Err(error)) => tracing::error!(%error, "task failed; stopping the other tasks in its group"),
+                Err(_said) => tracing::error!("task panicked; stopping the other tasks in its group"),
             }
             token.cancel();
         };

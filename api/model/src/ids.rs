@@ -15,7 +15,7 @@ pub enum IdError {
     TenantTooLong(usize),
     #[error("tenant id `{tenant}` contains unsupported character `{character}`")]
     TenantCharacter { tenant: String, character: char },
-    #[error("tenant id is `.` or `..`")]
+    #[error("tenant id must not be `.` or `..`")]
     TenantDots,
     #[error(
         "trace IDs can only contain hex characters: invalid character '{character}' at position {position}"

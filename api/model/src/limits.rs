@@ -26,7 +26,7 @@ pub use routing::{MAX_CELL_BYTES, Route, Routes, is_cell_name};
 /// Why an override cannot stand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LimitError {
-    #[error("no override is named `{0}`; nearest are {near}; `takt ctl overrides list-override-fields` lists all", near = near(.0, names()))]
+    #[error("unknown override `{0}`; the closest names are {near}; list all with `takt ctl overrides list-override-fields`", near = near(.0, names()))]
     Unknown(String),
     #[error("`{name}`: {reason}")]
     Value { name: &'static str, reason: String },
@@ -331,7 +331,7 @@ impl Kind for Strategy {
 struct Keeps;
 impl Kind for Keeps {
     type Type = KeepRules;
-    const UNIT: &'static str = "lines of a duration and a query";
+    const UNIT: &'static str = "one duration and query per line";
     fn parse(text: &str) -> Result<KeepRules, String> {
         text.parse()
     }
@@ -361,7 +361,7 @@ impl Kind for Groups {
 struct Costs;
 impl Kind for Costs {
     type Type = CostLabels;
-    const UNIT: &'static str = "an object of attribute and label";
+    const UNIT: &'static str = "JSON object mapping attributes to labels";
     fn parse(text: &str) -> Result<CostLabels, String> {
         text.parse()
     }
@@ -377,13 +377,13 @@ impl Kind for Costs {
 struct Cell;
 impl Kind for Cell {
     type Type = String;
-    const UNIT: &'static str = "name of a cell";
+    const UNIT: &'static str = "cell name";
     fn parse(text: &str) -> Result<String, String> {
         match is_cell_name(text) {
             true if text == "none" => Ok(String::new()),
             true => Ok(text.to_owned()),
             false => Err(format!(
-                "`{text}` is no name of a cell: at most {MAX_CELL_BYTES} of `a-z 0-9 -`"
+                "`{text}` is not a valid cell name: use at most {MAX_CELL_BYTES} characters from `a-z 0-9 -`"
             )),
         }
     }
@@ -418,7 +418,7 @@ impl Kind for Share {
 struct Switches;
 impl Kind for Switches {
     type Type = Routes;
-    const UNIT: &'static str = "list with commas";
+    const UNIT: &'static str = "comma-separated list";
     fn parse(text: &str) -> Result<Routes, String> {
         text.parse()
     }
@@ -431,63 +431,63 @@ impl Kind for Switches {
 }
 
 limits! {
-    /// Bytes of spans taken in per second, before requests are refused with a retry hint.
+    /// Ingestion rate limit in bytes per second. Requests above it are rejected with a retry hint.
     ingestion_rate_limit = "ingestion.rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(30_000_000), zero Allowed;
-    /// How many bytes may come at once above the rate, shared as that is; also the largest single request that can pass.
+    /// Bytes that may arrive in a burst above the rate limit, shared between processes like the rate. Also the maximum size of a single request.
     ingestion_burst = "ingestion.burst_size_bytes": Bytes as ByteSize, default ByteSize(30_000_000), zero Allowed;
-    /// Whether all processes that take spans in share the rate, each an equal part, or each has all of it. Tempo's default is `local`.
+    /// Whether the rate limit is split equally between all ingesting processes (`global`) or applies to each one (`local`). Tempo's default is `local`.
     ingestion_rate_is_shared = "ingestion.rate_strategy": Strategy as bool, default true, zero Allowed;
-    /// Spans taken in per second, and ten times as many at once; more are refused with a retry hint. 0 is no bound.
+    /// Ingestion rate limit in spans per second, with a burst of ten times as many. Requests above it are rejected with a retry hint. 0 means unlimited.
     ingestion_span_rate = "ingestion.rate_limit_spans": Count as u64, per "second", default 0, zero Unbounded;
-    /// Bytes per second that may come with the same credentials, and ten times as many at once, whatever the tenant has left. 0 is no bound.
+    /// Ingestion rate limit per credential in bytes per second, with a burst of ten times as many. Applies in addition to the tenant's rate limit. 0 means unlimited.
     credential_rate_limit = "ingestion.credential_rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(0), zero Unbounded;
-    /// Longest attribute key or string value kept; longer ones are cut at a character boundary. 0 keeps all.
+    /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary. 0 means unlimited.
     max_attribute_bytes = "ingestion.max_attribute_bytes": Bytes as ByteSize, default ByteSize(2048), zero Unbounded;
-    /// Whether refusals for rate carry a `RetryInfo`, which OpenTelemetry exporters need to retry.
+    /// Whether rate-limit errors include `RetryInfo`, which OpenTelemetry exporters need in order to retry.
     retry_info_enabled = "ingestion.retry_info_enabled": Flag as bool, default true, zero Allowed;
-    /// Most traces that may be live at once; while there are as many, requests are refused with a retry hint. 0 is no bound.
+    /// Maximum number of live traces. At the limit, requests are rejected with a retry hint. 0 means unlimited.
     max_live_traces = "ingestion.max_traces_per_user": Count as u64, default 0, zero Unbounded;
-    /// How many processes of a cluster keep the tenant's recent spans and write its blocks; few make small tenants cheap. 0 is all.
+    /// Number of processes in a cluster that store the tenant's recent spans and write its blocks. A low number makes small tenants cheaper. 0 means all.
     shard_size = "ingestion.tenant_shard_size": Count as u64, default 0, zero Unbounded;
-    /// Largest trace: spans beyond are dropped and counted, and reads of a larger trace say so. 0 is no bound.
+    /// Maximum size of a trace. Further spans are dropped and counted, and reading a larger trace reports that it exceeds the limit. 0 means unlimited.
     max_bytes_per_trace = "global.max_bytes_per_trace": Bytes as ByteSize, default ByteSize(5_000_000), zero Unbounded;
-    /// Most bytes of values in an answer to a tag-values query; a cut answer says so.
+    /// Maximum total size of the values in a tag-values response. A truncated response is marked as such.
     max_bytes_per_tag_values_query = "read.max_bytes_per_tag_values_query": Bytes as ByteSize, default ByteSize(1_000_000), zero Refused;
-    /// Most bytes of columns that one query may read; one that would read more fails and says so. 0 is no bound.
+    /// Maximum bytes of column data that one query may read. A query that would read more fails with an error. 0 means unlimited.
     max_bytes_per_query = "read.max_bytes_per_query": Bytes as ByteSize, default ByteSize(0), zero Unbounded;
-    /// Longest time range of a search. 0 is no bound.
+    /// Maximum time range of a search. 0 means unlimited.
     max_search_duration = "read.max_search_duration": Time as Duration, default Duration::from_secs(168 * 3600), zero Unbounded;
-    /// Longest time range of a metrics query. 0 is no bound.
+    /// Maximum time range of a metrics query. 0 means unlimited.
     max_metrics_duration = "read.max_metrics_duration": Time as Duration, default Duration::from_secs(24 * 3600), zero Unbounded;
-    /// Whether trace ids in search results keep their leading zeros.
+    /// Whether trace IDs in search results keep their leading zeros.
     left_pad_trace_ids = "read.left_pad_trace_ids": Flag as bool, default false, zero Allowed;
-    /// How long blocks are kept after their newest span, or after the last one came in, if that was later; 0 keeps them for ever.
+    /// How long a block is kept, counted from its newest span or from the arrival of its last span, whichever is later. 0 keeps blocks forever.
     block_retention = "compaction.block_retention": Time as Duration, default Duration::from_secs(336 * 3600), zero Unbounded;
-    /// Traces that are kept longer than `block_retention`: a line for each kind, how long and a TraceQL query, as `90d { status = error }`.
+    /// Rules that keep some traces longer than `block_retention`. Each line has a duration and a TraceQL query, such as `90d { status = error }`.
     keeps = "compaction.keep": Keeps as KeepRules, default KeepRules::default(), zero Allowed;
-    /// Blocks whose ends lie in one window are merged, and later those of a day.
+    /// Time window for compaction. Blocks that end in the same window are merged first, and blocks of the same day later.
     compaction_window = "compaction.compaction_window": Time as Duration, default Duration::from_secs(3600), zero Refused;
-    /// Whether the tenant's blocks are left as they are, but for their deletion.
+    /// Disables compaction of the tenant's blocks. Expired blocks are still deleted.
     compaction_disabled = "compaction.compaction_disabled": Flag as bool, default false, zero Allowed;
-    /// How long traces that sampling drops can still be looked at and brought back; with 0 they are gone at once.
+    /// How long traces dropped by sampling can still be read and restored. 0 discards them immediately.
     dropped_retention = "sampling.dropped_retention": Time as Duration, default Duration::from_secs(24 * 3600), zero Allowed;
-    /// Attributes that the bytes a tenant sends are told apart by, at `/usage_metrics`: an object of attribute and label, as `{"resource.team": "team"}`.
+    /// Attributes by which `/usage_metrics` breaks down the tenant's received bytes. A JSON object that maps attributes to labels, such as `{"resource.team": "team"}`.
     cost_labels = "cost_attribution.dimensions": Costs as CostLabels, default CostLabels::default(), zero Allowed;
-    /// Most combinations of their values that are told apart; 0 is 10000.
+    /// Maximum number of label combinations tracked for cost attribution. 0 means 10000.
     cost_cardinality = "cost_attribution.max_cardinality": Count as u64, default 0, zero Allowed;
-    /// Alerts and recorded series: queries asked on a schedule, as the list under `groups` in a rule file of Prometheus. `takt ctl rules` checks and sets them; they are evaluated where `ruler.enabled` is set.
+    /// Alerting and recording rules, in the format of the `groups` list of a Prometheus rule file. Validate and set them with `takt ctl rules`. They are evaluated by processes with `ruler.enabled`.
     rules = "rules.groups": Groups as RuleGroups, default RuleGroups::default(), zero Allowed;
-    /// A second cell that is asked as well, because it has older spans of the tenant; `here` is this one. See docs/routing.md.
+    /// A second cell to query, because it stores older spans of the tenant. `here` means this cell. See docs/routing.md.
     read_also = "routing.read_also": Cell as String, default String::new(), zero Allowed;
-    /// A second cell that gets copies of what the tenant sends.
+    /// A second cell that receives copies of the tenant's spans.
     mirror_cell = "routing.mirror_cell": Cell as String, default String::new(), zero Allowed;
-    /// Which part of the traces it gets, each whole.
+    /// Fraction of traces copied to the mirror cell. Traces are always copied whole.
     mirror_share = "routing.mirror_share": Share as f64, default 1.0, zero Allowed;
-    /// Requests that are refused: `writes`, `traces`, `search`, `tags`, `metrics`.
+    /// Request types to reject for the tenant: `writes`, `traces`, `search`, `tags`, `metrics`.
     routes_off = "routing.off": Switches as Routes, default Routes::default(), zero Allowed;
-    /// Bytes that the tenant is expected to send in a month; 0 is no budget. Nothing is refused for it. See docs/billing.md.
+    /// Monthly budget for bytes received from the tenant. Exceeding it does not reject requests. 0 means no budget. See docs/billing.md.
     budget_bytes = "budget.received_bytes": Bytes as ByteSize, per "month", default ByteSize(0), zero Unbounded;
-    /// What a month is expected to cost before tax, in millionths of the currency of its card; 0 is no budget.
+    /// Monthly cost budget before tax, in millionths of the rate card's currency. 0 means no budget.
     budget_amount = "budget.amount": Count as u64, per "month", default 0, zero Unbounded;
 }
 

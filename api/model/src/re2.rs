@@ -36,12 +36,12 @@ impl Expression {
         read.all(text)?;
         if read.classes > MAX_CLASSES {
             return Err(format!(
-                "it has more than {MAX_CLASSES} classes of characters"
+                "the expression has more than {MAX_CLASSES} character classes"
             ));
         }
         if read.wide_classes > MAX_WIDE_CLASSES {
             return Err(format!(
-                "it has more than {MAX_WIDE_CLASSES} classes of thousands of characters"
+                "the expression has more than {MAX_WIDE_CLASSES} large character classes (thousands of characters each)"
             ));
         }
         Ok(read)
@@ -74,7 +74,7 @@ impl Expression {
         while let Some(next) = rest.chars().next() {
             let length = repetition(rest)?;
             if length > 0 && repeated {
-                let way = "a repetition is repeated; put the first one in parentheses";
+                let way = "a repetition operator follows another one; put the first repetition in parentheses";
                 return Err(way.to_owned());
             }
             repeated = length > 0;
@@ -89,7 +89,7 @@ impl Expression {
                 '[' => rest = self.class(rest)?,
                 '(' => rest = self.group(rest, &mut open)?,
                 ')' => {
-                    open = open.checked_sub(1).ok_or("a `)` closes nothing")?;
+                    open = open.checked_sub(1).ok_or("a `)` has no matching `(`")?;
                     self.translation.push(next);
                 }
                 '{' | '}' | ']' => self.literal(next),
@@ -117,7 +117,7 @@ impl Expression {
             return Ok(rest);
         }
         if named.is_none() && text.starts_with('?') {
-            let legal = "after `(?` come flags (`(?i)`), `:` or a name (`(?P<name>`); there is no look-around";
+            let legal = "`(?` must be followed by flags (`(?i)`), `:` or a name (`(?P<name>`); look-around is not supported";
             return Err(legal.to_owned());
         }
         *open += 1;
@@ -131,7 +131,7 @@ impl Expression {
                 // Without its end it would take in what is put around the expression.
                 let (quoted, rest) = text[1..]
                     .split_once(r"\E")
-                    .ok_or(r"a `\Q` lacks its `\E`")?;
+                    .ok_or(r"a `\Q` has no closing `\E`")?;
                 quoted.chars().for_each(|c| self.literal(c));
                 return Ok(rest);
             }
@@ -154,7 +154,7 @@ impl Expression {
 
     /// What follows a `[`, to its `]`.
     fn class<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
-        const UNCLOSED: &str = "a `[` lacks its `]`";
+        const UNCLOSED: &str = "a `[` has no closing `]`";
         self.translation.push('[');
         self.classes += 1;
         let mut rest = text;
@@ -173,7 +173,7 @@ impl Expression {
             }
             if let Some(name) = posix(rest) {
                 if !POSIX.contains(&name.trim_start_matches('^')) {
-                    return Err(format!("`[:{name}:]` is no class"));
+                    return Err(format!("`[:{name}:]` is not a POSIX character class"));
                 }
                 let (named, after) = rest.split_at(name.len() + 4);
                 self.translation.push_str(named);
@@ -218,7 +218,7 @@ impl Expression {
 
     fn unicode_class<'a>(&mut self, sign: char, text: &'a str) -> Result<&'a str, String> {
         let (name, rest) = match text.strip_prefix('{') {
-            Some(inside) => inside.split_once('}').ok_or(r"a `\p{` lacks its `}`")?,
+            Some(inside) => inside.split_once('}').ok_or(r"a `\p{` has no closing `}`")?,
             None => text.split_at(text.chars().next().map_or(0, char::len_utf8)),
         };
         let (negated, name) = match name.strip_prefix('^') {
@@ -230,7 +230,7 @@ impl Expression {
                 .bytes()
                 .all(|byte| is_of_word(byte) || b" -".contains(&byte))
         {
-            return Err(format!("`{name}` is no class of Unicode"));
+            return Err(format!("`{name}` is not a Unicode character class"));
         }
         self.wide_classes += 1;
         self.translation
@@ -274,7 +274,7 @@ fn repetition(text: &str) -> Result<usize, String> {
             let end = 1 + end.unwrap_or_default();
             match counts(&text[1..end]).filter(|_| text[end..].starts_with('}')) {
                 Some(counts) if counts.iter().any(|count| *count > MAX_COUNT) => {
-                    return Err(format!("nothing is repeated more than {MAX_COUNT} times"));
+                    return Err(format!("a repetition count must not exceed {MAX_COUNT}"));
                 }
                 Some(_) => end + 1,
                 None => 0,
@@ -326,7 +326,7 @@ fn character(text: &str) -> Result<(char, &str), String> {
     let kind = text
         .chars()
         .next()
-        .ok_or(r"there is nothing after the last `\`")?;
+        .ok_or(r"the expression ends with an unescaped `\`")?;
     let rest = &text[kind.len_utf8()..];
     let octal = text
         .bytes()
@@ -357,7 +357,7 @@ fn character(text: &str) -> Result<(char, &str), String> {
         _ => (None, rest),
     };
     let character = code.and_then(char::from_u32);
-    let character = character.ok_or_else(|| format!(r"`\{kind}` is no escape that RE2 knows"))?;
+    let character = character.ok_or_else(|| format!(r"`\{kind}` is not a valid RE2 escape sequence"))?;
     Ok((character, rest))
 }
 

@@ -96,9 +96,9 @@ pub enum RuleError {
     Shape(String),
     #[error("the rules are {0} bytes long, at most {MAX_BYTES} are allowed")]
     TooLong(usize),
-    #[error("{0} groups, at most {MAX_GROUPS} are allowed")]
+    #[error("{0} rule groups are too many, at most {MAX_GROUPS} are allowed")]
     TooManyGroups(usize),
-    #[error("{0} rules, at most {MAX_RULES} are allowed")]
+    #[error("{0} rules are too many, at most {MAX_RULES} are allowed")]
     TooManyRules(usize),
     #[error("two groups are named `{0}`")]
     GroupTwice(String),
@@ -117,7 +117,7 @@ pub enum RuleError {
 /// What is wrong with one group or rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    #[error("a rule is either an `alert` or a `record`: name exactly one of them")]
+    #[error("a rule must have exactly one of `alert` and `record`")]
     Purpose,
     #[error("`{0}` is empty")]
     Empty(&'static str),
@@ -139,17 +139,17 @@ pub enum Problem {
     OutOfRange { field: &'static str, min: Duration },
     #[error("`limit` must be from 1 to {MAX_LIMIT}")]
     Limit,
-    #[error("`{0}` is for alerts, and this rule records")]
+    #[error("`{0}` is allowed only in alerting rules, but this is a recording rule")]
     AlertsOnly(&'static str),
-    #[error("`{0}` is not a metric name: letters, digits, `_` and `:`, the first one not a digit")]
+    #[error("`{0}` is not a metric name: use letters, digits, `_` and `:`, and do not start with a digit")]
     MetricName(String),
     #[error(
-        "{what} `{name}` is not a label name: letters, digits and `_`, the first one not a digit, and no `__` before it"
+        "{what} `{name}` is not a label name: use letters, digits and `_`, and do not start with a digit or `__`"
     )]
     LabelName { what: &'static str, name: String },
     #[error("the label `alertname` is the name of the rule and cannot be set")]
     AlertName,
-    #[error("{count} {what}s, at most {MAX_LABELS} are allowed")]
+    #[error("{count} {what}s are too many, at most {MAX_LABELS} are allowed")]
     TooMany { what: &'static str, count: usize },
     #[error("{what} `{name}`: {error}")]
     Template {

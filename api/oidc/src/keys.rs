@@ -38,15 +38,15 @@ pub trait Fetch: fmt::Debug + Send + Sync + 'static {
 
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    #[error("the issuer does not answer")]
+    #[error("the request to the OIDC issuer failed")]
     Http(#[from] reqwest::Error),
-    #[error("the issuer answers with status {0}")]
+    #[error("the OIDC issuer responded with status {0}")]
     Status(u16),
-    #[error("the answer has more than {MAX_BODY_BYTES} bytes")]
+    #[error("the OIDC issuer's response is larger than {MAX_BODY_BYTES} bytes")]
     TooLarge,
-    #[error("the answer cannot be read")]
+    #[error("cannot parse the OIDC issuer's response")]
     Json(#[from] serde_json::Error),
-    #[error("two keys of the set have the name `{0}`")]
+    #[error("two keys in the issuer's key set have the id `{0}`")]
     Duplicate(String),
 }
 
@@ -210,7 +210,7 @@ impl Keys {
                 tracing::warn!(
                     url,
                     error = &error as &dyn std::error::Error,
-                    "the keys of an issuer cannot be fetched"
+                    "cannot fetch the signing keys of an OIDC issuer"
                 );
             }
         }

@@ -27,13 +27,13 @@ pub struct Provider {
 /// No token came of a code.
 #[derive(Debug, thiserror::Error)]
 pub enum NotTraded {
-    #[error("too many people sign in at once")]
+    #[error("too many sign-ins are in progress; try again shortly")]
     Busy,
-    #[error("the issuer does not say where people sign in")]
+    #[error("the OIDC issuer does not publish its sign-in endpoints")]
     Silent,
-    #[error("the issuer does not take the code")]
+    #[error("cannot exchange the authorization code with the OIDC issuer")]
     Refused(#[from] FetchError),
-    #[error("the issuer answers without an ID token")]
+    #[error("the OIDC issuer's response has no ID token")]
     Tokenless,
 }
 
@@ -75,7 +75,7 @@ impl SignIns {
             match self.discover(issuer).await {
                 Ok(provider) => Some(Arc::new(provider)).filter(|it| it.issuer == issuer),
                 Err(error) => {
-                    tracing::warn!(issuer, "people cannot sign in: {error}");
+                    tracing::warn!(issuer, "sign-in through this OIDC issuer is unavailable: {error}");
                     None
                 }
             }

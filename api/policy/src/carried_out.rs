@@ -19,7 +19,7 @@ pub fn has_a_say(spec: &PolicySpec) -> bool {
 #[must_use]
 pub fn missing(spec: &PolicySpec) -> Option<&'static str> {
     if spec.stage() == PolicyStage::Head {
-        let more = "telling SDKs more than a share or a rate by exact `service.name` and `name`";
+        let more = "head sampling by anything but a sample rate or rate limit for an exact `service.name` and `name`";
         return HeadRule::of(spec).is_none().then_some(more);
     }
     spec.rule.as_ref().and_then(of_rule)
@@ -56,7 +56,7 @@ fn of_rule(rule: &PolicyRule) -> Option<&'static str> {
             .iter()
             .find_map(|part| of_rule(part.rule.as_ref()?)),
         Rule::Anomaly(rule) => of_anomaly(rule),
-        Rule::Extension(_) => Some("an evaluator outside of Takt"),
+        Rule::Extension(_) => Some("an external evaluator"),
     }
 }
 
@@ -69,12 +69,12 @@ fn of_condition(condition: &Condition) -> Option<&'static str> {
         .iter()
         .filter(|field| field.starts_with(OF_ROOT));
     let is_mixed = (1..compare.fields.len()).contains(&of_root.count());
-    is_mixed.then_some("a comparison of the root span or else another")
+    is_mixed.then_some("a comparison that mixes fields of the root span and of other spans")
 }
 
 fn of_anomaly(rule: &AnomalyRule) -> Option<&'static str> {
     if !rule.group_by.is_empty() {
-        return Some("a search for anomalies by anything but service and operation");
+        return Some("anomaly detection grouped by anything but service and operation");
     }
     rule.detectors().find_map(|detector| match detector {
         AnomalyDetector::Unspecified

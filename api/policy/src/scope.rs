@@ -29,32 +29,32 @@ impl Scope {
     #[must_use]
     pub fn meaning(self) -> &'static str {
         match self {
-            Self::Admin => "everything on the control plane, access policies and tokens among it",
+            Self::Admin => "full access to the control plane, including access policies and tokens",
             Self::BillingAdmin => {
-                "to look after the money of all tenants: months, invoices, credits and rate cards"
+                "manage billing for all tenants: months, invoices, credits and rate cards"
             }
-            Self::ControlNode => "what a node of the data plane needs: to follow, report and work",
+            Self::ControlNode => "act as a data-plane node: follow the control log, report status and run jobs",
             Self::ControlOperate => {
-                "to run the installation: ring, jobs, nodes, cluster, tenants and limits, but not who may do what, licences or money"
+                "operate the installation: ring, jobs, nodes, cluster, tenants and limits, but not access control, licences or billing"
             }
             Self::ControlRead => {
-                "to look at everything on the control plane, tokens' secrets never"
+                "read everything on the control plane except token secrets"
             }
             Self::MetricsRead => {
-                "to ask TraceQL metrics of the realms' tenants, and for no trace; `traces:read` allows that, too"
+                "run TraceQL metrics queries for the tenants in the policy's realms, without access to traces; `traces:read` includes this"
             }
-            Self::RulesRead => "to read alerting and recording rules of the realms' tenants",
-            Self::RulesWrite => "nothing yet: rules are written with `tenant:admin`",
-            Self::SamplingAdmin => "to change the sampling policies of the realms' tenants",
+            Self::RulesRead => "read alerting and recording rules of the tenants in the policy's realms",
+            Self::RulesWrite => "grants nothing yet: writing rules requires `tenant:admin`",
+            Self::SamplingAdmin => "change the sampling policies of the tenants in the policy's realms",
             Self::TenantAdmin => {
-                "to administer the realms' tenants: their sampling policies and what they may set for themselves, and to see their limits and usage"
+                "administer the tenants in the policy's realms: change their sampling policies and user-configurable overrides, and view their limits and usage"
             }
             Self::TracesForward => {
-                "beside `traces:read` and `traces:write`: to pass on what clients of another cell ask and send"
+                "forward queries and spans for the clients of another cell; use it together with `traces:read` and `traces:write`"
             }
-            Self::TracesRead => "to search and fetch traces of the realms' tenants",
-            Self::TracesWrite => "to send spans of the realms' tenants",
-            Self::UsageRead => "to see usage and invoices of the realms' tenants",
+            Self::TracesRead => "search and fetch traces of the tenants in the policy's realms",
+            Self::TracesWrite => "send spans for the tenants in the policy's realms",
+            Self::UsageRead => "view usage and invoices of the tenants in the policy's realms",
         }
     }
 

@@ -101,7 +101,7 @@ impl Selector {
     /// When there is no condition or too many, or one that makes no sense.
     pub fn new(matchers: Vec<Matcher>) -> Result<Self, String> {
         if matchers.is_empty() {
-            return Err("a selector without a condition selects everything; leave it out".into());
+            return Err("a selector without a condition matches everything; add a condition or remove the selector".into());
         }
         if matchers.len() > MAX_MATCHERS {
             return Err(format!(
@@ -137,7 +137,7 @@ impl Matcher {
         let key = &self.key;
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
             return Err(format!(
-                "an attribute's name has 1 to {MAX_KEY_BYTES} bytes"
+                "an attribute name must be 1 to {MAX_KEY_BYTES} bytes long"
             ));
         }
         match (self.comparison, &self.value) {
@@ -164,11 +164,11 @@ impl Matcher {
             ) => {}
             (Comparison::Matches | Comparison::MatchesNot, _) => {
                 return Err(format!(
-                    "`{key}` is compared with a regular expression; quote it"
+                    "the regular expression for `{key}` must be a quoted string"
                 ));
             }
             (_, Value::Text(_) | Value::Bool(_)) => {
-                return Err(format!("`{key}`: only numbers are smaller or greater"));
+                return Err(format!("`{key}`: `<`, `<=`, `>` and `>=` can compare only numbers"));
             }
         }
         if self.place == Place::Intrinsic {
@@ -176,7 +176,7 @@ impl Matcher {
         }
         match self.or_missing && self.is_of_several() {
             true => Err(format!(
-                "`{key}?`: a span may have several events and links; `?` is for what it has once"
+                "`{key}?`: `?` cannot be used with events or links, because a span can have several of them"
             )),
             false => Ok(()),
         }
@@ -203,7 +203,7 @@ impl Matcher {
         let is_exact = matches!(self.comparison, Comparison::Equal | Comparison::NotEqual);
         match &self.value {
             Value::Text(word) if is_exact && !words.contains(&word.as_str()) => Err(format!(
-                "no span has the {} `{word}`; there are {}",
+                "no span has the {} `{word}`; valid values are {}",
                 self.key,
                 words.join(", ")
             )),
@@ -230,14 +230,14 @@ impl Matcher {
             _ => {
                 let all = INTRINSICS.join(", ");
                 return Err(format!(
-                    "`{key}` is not a property of a span; there are {all}"
+                    "`{key}` is not a property of a span; valid properties are {all}"
                 ));
             }
         };
         if fits {
             return Ok(());
         }
-        Err(format!("`{key}` is never a value of this type"))
+        Err(format!("`{key}` cannot be compared with a value of this type"))
     }
 }
 
@@ -253,7 +253,7 @@ pub fn regex(expression: &str) -> Result<regex::Regex, String> {
     }
     Expression::new(expression)
         .and_then(|read| read.whole(MAX_REGEX_BYTES))
-        .map_err(|why| format!("`{expression}` is not a usable expression: {why}"))
+        .map_err(|why| format!("`{expression}` is not a valid regular expression: {why}"))
 }
 
 impl fmt::Display for Selector {

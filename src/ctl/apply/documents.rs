@@ -22,7 +22,7 @@ pub(super) struct Document {
 /// When the file cannot be read, or a document is of no kind that can be applied or has a field that its kind has not.
 pub(super) fn read(schema: &Schema, file: &str) -> Result<Vec<Document>> {
     let values: Vec<Value> = serde_saphyr::from_multiple(&text::read(file)?)
-        .with_context(|| format!("`{file}` is not YAML"))?;
+        .with_context(|| format!("`{file}` is not valid YAML"))?;
     let numbered = values.into_iter().zip(1..);
     numbered
         .map(|(value, number)| Document::read(schema, file, value, number))
@@ -32,7 +32,7 @@ pub(super) fn read(schema: &Schema, file: &str) -> Result<Vec<Document>> {
 impl Document {
     fn read(schema: &Schema, file: &str, value: Value, number: usize) -> Result<Self> {
         let Value::Object(mut fields) = value else {
-            bail!("document {number} of `{file}` has no fields");
+            bail!("document {number} of `{file}` is not a YAML mapping");
         };
         let Some(Value::String(noun)) = fields.remove("kind") else {
             bail!("document {number} of `{file}` has no `kind`");
@@ -42,7 +42,7 @@ impl Document {
             let nouns = schema.nouns.iter().filter(applied);
             let known: Vec<&str> = nouns.map(|noun| noun.name.as_str()).collect();
             let known = known.join(", ");
-            bail!("document {number}: `{noun}` cannot be applied; kinds are {known}");
+            bail!("document {number}: kind `{noun}` cannot be applied; supported kinds are {known}");
         };
         let mut document = Self {
             number,
@@ -72,7 +72,7 @@ impl Document {
         let nearest = nearest.map_or("", String::as_str);
         let (place, noun) = (self.place(), &self.noun);
         bail!(
-            "{place} has no field `{name}`; the nearest is `{nearest}`, and `takt ctl explain {noun}` tells all"
+            "{place} has no field `{name}`; did you mean `{nearest}`? Run `takt ctl explain {noun}` to list the fields"
         )
     }
 

@@ -29,7 +29,7 @@ pub(super) async fn surplus<'a>(
     for (name, documents) in by_noun {
         let noun = schema.noun(name).context("the kind was checked")?;
         let (Some(list), Some(delete)) = (noun.verb("list"), noun.verb("delete")) else {
-            bail!("`{name}` cannot be pruned: it cannot be listed and deleted");
+            bail!("`{name}` cannot be pruned: this kind does not support both `list` and `delete`");
         };
         let wanted: Vec<_> = documents
             .iter()
@@ -42,7 +42,7 @@ pub(super) async fn surplus<'a>(
                 }
                 let named = named(noun, &thing);
                 if named.len() < identity(noun).len() {
-                    bail!("`{name}` cannot be pruned: what is listed does not say its name");
+                    bail!("`{name}` cannot be pruned: the listed items do not include their names");
                 }
                 steps.push(Step {
                     verb: delete,

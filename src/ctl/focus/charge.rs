@@ -62,7 +62,7 @@ pub(super) fn invoice(
             // It stands on what it has paid.
             Kind::Commitment => {}
             Kind::Unspecified => bail!(
-                "an invoice of `{}` has a line that this version does not know; use a `takt` as new as the server",
+                "an invoice of `{}` has a line type that this version does not support; upgrade `takt` to the server's version",
                 invoice.tenant
             ),
         }
@@ -169,11 +169,11 @@ fn minimum(
     for (commitment, amount) in payers.pay(line.amount) {
         let mut row = row(table, invoice);
         if let Some(id) = commitment {
-            row.charge("Usage", "Usage-Based", "Commitment that nobody used");
+            row.charge("Usage", "Usage-Based", "Unused commitment");
             row.spend(id, amount, &invoice.currency);
             row.drawn(id, amount, &invoice.currency, "Unused");
         } else {
-            let told = "What usage falls short of the minimum";
+            let told = "Shortfall against the minimum charge";
             row.charge("Adjustment", "Recurring", told);
             row.unpriced(amount);
         }

@@ -106,12 +106,12 @@ impl Period {
         let parse = |text: &str| {
             let day = NaiveDate::parse_from_str(&format!("{text}-01"), "%Y-%m-%d");
             let day = day.ok().filter(|day| day.year() >= 1970);
-            day.with_context(|| format!("`{text}` is not a month, as in `2026-11`"))
+            day.with_context(|| format!("`{text}` is not a month such as `2026-11`"))
         };
         let end = parse(last)?.checked_add_months(Months::new(1));
         Ok(Self {
             start: start(parse(first)?),
-            end: start(end.with_context(|| format!("`{last}` is too late"))?),
+            end: start(end.with_context(|| format!("month `{last}` is too far in the future"))?),
         })
     }
 }
@@ -162,7 +162,7 @@ impl Row {
         for (column, day) in [("ChargePeriodStart", from), ("ChargePeriodEnd", until)] {
             if !day.is_empty() {
                 let day = NaiveDate::parse_from_str(day, "%Y-%m-%d")
-                    .with_context(|| format!("`{day}` is not a day, as in `2026-11-15`"))?;
+                    .with_context(|| format!("`{day}` is not a date such as `2026-11-15`"))?;
                 self.time(column, start(day));
             }
         }

@@ -31,18 +31,18 @@ impl<R: BufRead> Frames<R> {
         let mut length = [0; 4];
         self.file
             .read_exact(&mut length)
-            .context("it ends within a length")?;
+            .context("the file is truncated inside a length prefix")?;
         let length = u32::from_le_bytes(length);
         anyhow::ensure!(
             length <= MAX_FRAME,
-            "a frame of {length} bytes is no request"
+            "a frame of {length} bytes is too large to be an OTLP request"
         );
         self.frame.resize(length as usize, 0);
         self.file
             .read_exact(&mut self.frame)
-            .context("it ends within a frame")?;
+            .context("the file is truncated inside a frame")?;
         let request = ExportTraceServiceRequest::decode(self.frame.as_slice())
-            .context("a frame is no ExportTraceServiceRequest")?;
+            .context("a frame is not a valid ExportTraceServiceRequest")?;
         Ok(Some(request.resource_spans))
     }
 }

@@ -109,7 +109,7 @@ fn traces(json: &[u8]) -> anyhow::Result<Vec<Trace>> {
             one => vec![one],
         };
         for trace in several {
-            traces.push(serde_json::from_value(trace).context("it holds no trace of Jaeger's")?);
+            traces.push(serde_json::from_value(trace).context("the file contains an invalid Jaeger trace")?);
         }
     }
     Ok(traces)

@@ -37,10 +37,10 @@ pub(super) struct Rows<R: Read>(csv::DeserializeRecordsIntoIter<R, Row>);
 impl<R: Read> Rows<R> {
     pub(super) fn new(file: R) -> anyhow::Result<Self> {
         let mut reader = csv::Reader::from_reader(file);
-        let header = reader.headers().context("it has no header")?;
+        let header = reader.headers().context("the file has no CSV header")?;
         anyhow::ensure!(
             header.iter().next() == Some("TraceID"),
-            "its first column is not `TraceID`"
+            "the first CSV column is not `TraceID`"
         );
         Ok(Self(reader.into_deserialize()))
     }
@@ -52,7 +52,7 @@ impl<R: Read> Iterator for Rows<R> {
     fn next(&mut self) -> Option<Self::Item> {
         let mut grouped = Grouped::default();
         for row in self.0.by_ref().take(PIECE) {
-            match row.context("a row is not a span of Nezha's") {
+            match row.context("a row is not a valid Nezha span") {
                 Ok(row) => add(&mut grouped, &row),
                 Err(error) => return Some(Err(error)),
             }

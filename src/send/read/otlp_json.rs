@@ -7,7 +7,7 @@ use prost::Message as _;
 use serde_json::value::RawValue;
 
 pub(super) fn read(text: &[u8]) -> anyhow::Result<Vec<ResourceSpans>> {
-    const WRONG: &str = "it is not OTLP JSON";
+    const WRONG: &str = "the file is not OTLP JSON";
     let mut all = Vec::new();
     for request in serde_json::Deserializer::from_slice(text).into_iter::<&RawValue>() {
         let request = request.context(WRONG)?.get().as_bytes();

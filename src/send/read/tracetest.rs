@@ -40,7 +40,7 @@ pub(super) fn read(json: &[u8]) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut grouped = Grouped::default();
     for value in super::values(json) {
         let trace: Trace =
-            serde_json::from_value(value?).context("it is no trace of Tracetest's")?;
+            serde_json::from_value(value?).context("the file is not a valid Tracetest trace")?;
         let id = trace_id(&trace.id);
         let mut todo = vec![(String::new(), &trace.root_span)];
         while let Some((parent, node)) = todo.pop() {
@@ -110,10 +110,10 @@ fn time(nanos: Option<&str>, millis: &str) -> anyhow::Result<u64> {
     if let Some(nanos) = nanos {
         return nanos
             .parse()
-            .with_context(|| format!("`{nanos}` is no time"));
+            .with_context(|| format!("`{nanos}` is not a valid timestamp"));
     }
     let millis: u64 = millis
         .parse()
-        .with_context(|| format!("`{millis}` is no time"))?;
+        .with_context(|| format!("`{millis}` is not a valid timestamp"))?;
     Ok(millis.saturating_mul(1_000_000))
 }

@@ -9,15 +9,15 @@ use takt_formats::{Format, Options, translate};
 pub(super) fn read(json: &[u8]) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut all = TracesData::default();
     for array in serde_json::Deserializer::from_slice(json).into_iter::<&RawValue>() {
-        let array = array.context("it is not JSON")?.get().as_bytes();
+        let array = array.context("the file is not valid JSON")?.get().as_bytes();
         let request = translate(Format::ZipkinJson, array, Options::default(), &mut |_| true);
-        all.merge(&*request.context("it is not an array of Zipkin's spans")?)?;
+        all.merge(&*request.context("the file is not an array of Zipkin spans")?)?;
     }
     let scopes = all.resource_spans.iter().flat_map(|it| &it.scope_spans);
     let mut spans = scopes.flat_map(|it| &it.spans);
     anyhow::ensure!(
         all.resource_spans.is_empty() || spans.any(|it| !it.trace_id.is_empty()),
-        "it is not an array of Zipkin's spans: none has a `traceId`"
+        "the file is not an array of Zipkin spans: no element has a `traceId`"
     );
     Ok(all.resource_spans)
 }

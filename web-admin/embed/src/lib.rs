@@ -67,7 +67,7 @@ fn file(path: &str, headers: &HeaderMap) -> Response {
             response,
         )
             .into_response(),
-        None => (StatusCode::NOT_FOUND, "there is no such file\n").into_response(),
+        None => (StatusCode::NOT_FOUND, "file not found\n").into_response(),
     }
 }
 

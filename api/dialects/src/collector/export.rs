@@ -38,7 +38,7 @@ fn with_budgets(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Rule {
     match (rule, &spans, &bytes) {
         (_, None, None) | (Rule::Drop(_), ..) => rule.clone(),
         (Rule::Composite(_), ..) => {
-            remarks.say("only the budget of `composite` holds, not that of the policy");
+            remarks.say("only the budget of the `composite` rule is exported; the policy's own budget is omitted");
             rule.clone()
         }
         _ => and([rule.clone()].into_iter().chain(spans).chain(bytes)),
@@ -130,7 +130,7 @@ fn composite(rule: &mut CompositeRule, remarks: &mut Remarks) -> Result<()> {
     for part in &mut rule.parts {
         let share = at_most_whole(part.share.map_or_else(|| left / open, u64::from));
         if !share.is_multiple_of(PERCENT) {
-            remarks.say("shares of the budget are rounded up to whole percents");
+            remarks.say("budget allocations are rounded up to whole percentages");
         }
         part.share = Some(share.next_multiple_of(PERCENT));
         part.rule = Some(wrapped(match fitted(said(part.rule.as_ref())?, remarks)? {

@@ -25,19 +25,19 @@ pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
     }
     if specs.is_empty() {
         return Err(Error::new(
-            "`policies` is empty: the Collector keeps nothing then, and Takt everything",
+            "`policies` is empty: without policies the Collector drops every trace, while Takt keeps every trace; add at least one policy",
         ));
     }
     let settings = processor.as_object().into_iter().flatten();
     let wait = processor["decision_wait"].as_str().unwrap_or(USUAL_WAIT);
     remarks.say(format!(
-        "the Collector waits {wait} for the spans of a trace: unless the server's `ingest.decision_wait` is as long, policies do not see some that they saw"
+        "the Collector waits {wait} for the spans of a trace: set the server's `ingest.decision_wait` at least as long, or policies will miss late spans"
     ));
     for (name, _) in
         settings.filter(|(name, _)| !["policies", "decision_wait"].contains(&name.as_str()))
     {
         remarks.about(name, |remarks| {
-            remarks.say("left out: memory is a setting of the server (`server.max_memory`), and all policies are asked of every trace");
+            remarks.say("not imported: Takt limits memory with `server.max_memory`, and evaluates every policy for every trace");
             Ok(())
         })?;
     }
@@ -50,14 +50,14 @@ fn remark_on_words(policy: &Value, remarks: &mut Remarks) {
     if body["invert_match"] == true {
         remarks.say(
             "`invert_match` keeps every trace that does not match, as in the Collector v0.165; \
-             in older ones it vetoed those that match: for that, write a `drop`",
+             older versions dropped the traces that match: use a `drop` policy for that behavior",
         );
     }
     if body["policy_order"].is_array() {
-        remarks.say("`policy_order` has no effect, as in the Collector: parts are asked as they are written");
+        remarks.say("`policy_order` has no effect, as in the Collector: sub-policies are evaluated in the order they are written");
     }
     if policy.to_string().contains("${") {
-        remarks.say("`${…}` is taken as it stands: put the value in its place");
+        remarks.say("`${…}` variables are not expanded: replace them with their values");
     }
 }
 
@@ -67,7 +67,7 @@ fn fit(rule: &mut Rule, remarks: &mut Remarks) -> Result<()> {
         Rule::NumericAttribute(rule) => {
             for bound in [&mut rule.min_value, &mut rule.max_value] {
                 if bound.take_if(|bound| *bound == 0).is_some() {
-                    remarks.say("a bound of 0 is no bound, as in the Collector");
+                    remarks.say("a threshold of 0 means no threshold, as in the Collector");
                 }
             }
             Vec::new()
@@ -96,7 +96,7 @@ fn condition(rule: &mut PolicyRule) -> Result<&mut PolicyRule> {
     match rule.rule {
         Some(Rule::Probabilistic(_) | Rule::RateLimiting(_) | Rule::BytesLimiting(_)) => {
             Err(Error::new(
-                "a share or a budget cannot be dropped or inverted: say with `and` how much is kept",
+                "a probabilistic or rate-limiting policy cannot be used inside a drop or inverted: use an `and` policy to set how much is kept",
             ))
         }
         _ => Ok(rule),
@@ -115,7 +115,7 @@ fn allocate(rule: &mut CompositeRule, remarks: &mut Remarks) {
     if sum > whole {
         rule.spans_per_second = rule.spans_per_second.saturating_mul(sum).div_ceil(whole);
         remarks.say(format!(
-            "in the Collector the parts come to {} spans a second, so that is the budget",
+            "in the Collector the sub-policies add up to {} spans per second, so Takt uses that as the budget",
             rule.spans_per_second
         ));
     }

@@ -109,7 +109,7 @@ fn condition(kind: &str, of: &mut Fields) -> Result<Rule> {
         }),
         _ => {
             return Err(Error::new(format!(
-                "type `{kind}` is not known here; Takt's own types are written with `takt ctl policy`"
+                "unknown policy type `{kind}`; create policies of Takt's own types with `takt ctl policy`"
             )));
         }
     })
@@ -168,5 +168,5 @@ fn word<T: Into<i32>>(word: &Value, prefix: &str, named: fn(&str) -> Option<T>) 
     let known = named(&format!("{prefix}_{}", plain(word)?.to_uppercase()));
     known
         .map(Into::into)
-        .ok_or_else(|| Error::new(format!("{word} is no `{}`", prefix.to_lowercase())))
+        .ok_or_else(|| Error::new(format!("{word} is not a valid `{}`", prefix.to_lowercase())))
 }

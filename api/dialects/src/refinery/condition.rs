@@ -46,7 +46,7 @@ pub(super) fn read(of: &mut Fields, remarks: &mut Remarks) -> Result<MatchCompar
     let of_root = fields.iter().filter(|field| field.starts_with("root."));
     if (1..fields.len()).contains(&of_root.count()) {
         return Err(Error::new(
-            "`Fields` asks the root span or else any: write a rule for each",
+            "`Fields` mixes fields of the root span with fields of any span, which is not supported: write a separate rule for each",
         ));
     }
     remark_on_fields(&fields, remarks);
@@ -111,7 +111,7 @@ pub(super) fn remark_on_fields(fields: &[String], remarks: &mut Remarks) {
         let name = field.trim_start_matches("root.");
         if ADDED.iter().any(|added| name.starts_with(added)) {
             remarks.say(format!(
-                "Honeycomb adds `{name}` to spans; Takt finds it only where it is an attribute"
+                "Honeycomb adds `{name}` to spans; in Takt it matches only spans that have it as an attribute"
             ));
         }
     }
@@ -124,7 +124,7 @@ fn remark(compare: &MatchCompare, remarks: &mut Remarks) {
         .iter()
         .any(|field| field.starts_with("root."));
     match compare.operator() {
-        NotExists | NotIn | DoesNotContain if is_of_root => remarks.say("of a trace without a root span, a negative condition on `root.` holds only in Refinery"),
+        NotExists | NotIn | DoesNotContain if is_of_root => remarks.say("for a trace without a root span, a negative condition on `root.` matches in Refinery but not in Takt"),
         Matches => remarks.say("Refinery matches a missing field as the text `<nil>`; in Takt it does not match"),
         _ => {}
     }
@@ -152,16 +152,16 @@ fn datatype(
             Datatype::String
         }
         (_, Some(Datatype::Integer)) => {
-            remarks.say("for `int` Refinery cuts fractions off; Takt compares by value");
+            remarks.say("for `int`, Refinery truncates fractions; Takt compares the exact value");
             Datatype::Integer
         }
         (_, Some(Datatype::Boolean)) => {
-            remarks.say("for `bool` Refinery takes any value for true or false; Takt only `true` and `false`");
+            remarks.say("for `bool`, Refinery converts any value to true or false; Takt accepts only `true` and `false`");
             Datatype::Boolean
         }
         (_, Some(said)) => said,
         (_, None) => {
-            remarks.say("without `Datatype`, 200 and \"200\" are the same only in Takt");
+            remarks.say("without `Datatype`, 200 and \"200\" are equal in Takt but not in Refinery");
             match value {
                 Value::Bool(_) => Datatype::Boolean,
                 Value::Number(number) if number.is_i64() => Datatype::Integer,
@@ -176,7 +176,7 @@ fn named<T: Copy>(words: &[(&str, T)], word: &str) -> Result<T> {
     let found = words.iter().find(|(known, _)| *known == word);
     found.map(|(_, meaning)| *meaning).ok_or_else(|| {
         let known: Vec<_> = words.iter().map(|(known, _)| *known).collect();
-        Error::new(format!("`{word}` is none of {}", known.join(", ")))
+        Error::new(format!("`{word}` is not one of {}", known.join(", ")))
     })
 }
 

@@ -41,12 +41,12 @@ pub fn to_refinery(specs: &[PolicySpec]) -> Result<Translated<Value>> {
         let (one, other) = (&before.policy, &last.policy);
         if before.place > Place::OneIn(1) {
             return Err(Error::new(format!(
-                "`{one}` and `{other}` each keep a part, and Refinery would ask only the first: make them cases of one `first_match`"
+                "`{one}` and `{other}` each keep a fraction of traces, but Refinery would evaluate only the first: make them cases of one `first_match` policy"
             )));
         }
         if before.place != Place::Veto {
             remarks.say(format!(
-                "`{other}` is not asked about traces that other policies keep, so more may be kept"
+                "`{other}` is not evaluated for traces that other policies keep, so Refinery may keep more traces"
             ));
         }
     }
@@ -64,7 +64,7 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
         .or(spec.max_bytes_per_second)
         .is_some()
     {
-        remarks.say("its budget is left out, so more may be kept");
+        remarks.say("the policy's budget is omitted, so Refinery may keep more traces");
     }
     let policy = spec.name.clone();
     let (mut place, mut action, parts) = match rule {
@@ -113,9 +113,9 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
         (false, ..) => {}
         (true, [Rule::NumericAttribute(_)], _) => action["Scope"] = json!("span"),
         (true, _, Place::Veto) => {
-            return Err(Error::new("different spans could meet the two bounds"));
+            return Err(Error::new("cannot export this range: in Refinery, different spans could satisfy its minimum and its maximum"));
         }
-        (true, ..) => remarks.say("different spans may meet the two bounds, so more may be kept"),
+        (true, ..) => remarks.say("in Refinery, different spans can satisfy the minimum and the maximum, so it may keep more traces"),
     }
     let conditions = asked.iter().map(|rule| conditions(rule, remarks));
     let conditions = conditions.collect::<Result<Vec<_>>>()?.concat();
@@ -136,7 +136,7 @@ fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
             ("status_code", vec![("in", codes.collect())])
         }
         Rule::Latency(rule) => {
-            remarks.say("Refinery knows how long spans took, not traces: one that is slow only as a whole does not match");
+            remarks.say("Refinery compares span durations, not trace durations: a slow trace without a slow span does not match");
             let most = rule.up_to_ns.map(|most| in_units(most, MILLISECOND));
             (
                 "duration_ms",
@@ -151,7 +151,7 @@ fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
             vec![(">=", json!(rule.min_spans)), ("<=", json!(rule.max_spans))],
         ),
         Rule::StringAttribute(rule) if !rule.invert_match => {
-            remarks.say("Refinery compares numbers as texts too, and a missing field as `<nil>`");
+            remarks.say("Refinery also compares numbers as strings, and treats a missing field as `<nil>`");
             let asked = if rule.enabled_regex_matching {
                 (
                     "matches",

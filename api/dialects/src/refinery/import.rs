@@ -24,7 +24,7 @@ pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         })?;
     if samplers.len() != 1 && !samplers.contains_key(DEFAULT) {
         return Err(Error::new(
-            "`Samplers` has no `__default__`: give that name to the environment of this tenant",
+            "`Samplers` has no `__default__`: rename this tenant's environment to `__default__`",
         ));
     }
     let (mut remarks, mut names, mut specs) = (Remarks::default(), Names::default(), Vec::new());
@@ -38,7 +38,7 @@ pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         let shadow = samplers.len() > 1 && environment != DEFAULT;
         let rule = remarks.about(&name, |remarks| {
             if shadow {
-                remarks.say("a shadow, since an environment is a tenant here: for its tenant, keep only this policy and take `shadow` away");
+                remarks.say("imported as a shadow policy, because each Refinery environment is a separate tenant in Takt: for that tenant, keep only this policy and remove `shadow`");
             }
             rule(sampler, remarks)
         })?;
@@ -58,7 +58,7 @@ fn rule(sampler: &Value, remarks: &mut Remarks) -> Result<Rule> {
     let mut names = Names::default();
     let cases = Fields::read(&settings, |of| {
         if of.or_default("CheckNestedFields")? {
-            remarks.say("`CheckNestedFields` is left out: Takt does not look into values");
+            remarks.say("`CheckNestedFields` is ignored: Takt does not match fields nested inside attribute values");
         }
         of.each("Rules", |rule| {
             let name = names.give(rule["Name"].as_str().unwrap_or_default());
@@ -81,7 +81,7 @@ fn case(name: &str, of: &mut Fields, remarks: &mut Remarks) -> Result<MatchCase>
     let scope = match of.or_default::<String>("Scope")?.as_str() {
         "" | "trace" => MatchScope::AnySpan,
         "span" => MatchScope::SameSpan,
-        _ => return Err(Error::new("`Scope` is `trace` or `span`")),
+        _ => return Err(Error::new("`Scope` must be `trace` or `span`")),
     };
     let conditions = of.each("Conditions", |condition| {
         let compare = Fields::read(condition, |of| condition::read(of, remarks))?;
@@ -103,7 +103,7 @@ fn action(of: &mut Fields, remarks: &mut Remarks) -> Result<Action> {
         (Some(sampler), ..) => Action::KeepAdaptively(sampler::read(&sampler, remarks)?),
         (None, true, _) => Action::Drop(MatchDrop {}),
         (None, false, 0) => {
-            remarks.say("without a `SampleRate` it drops, as in Refinery");
+            remarks.say("the rule has no `SampleRate`, so it drops matching traces, as in Refinery");
             Action::Drop(MatchDrop {})
         }
         (None, false, 1) => Action::Keep(MatchKeep {}),

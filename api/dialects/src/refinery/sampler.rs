@@ -9,17 +9,17 @@ use crate::fields::{Fields, MILLISECOND, SECOND, WHOLE, in_units, rounded};
 use crate::remarks::{Error, Remarks, Result};
 use crate::set::no_counterpart;
 
-const FOLLOWS: &str = "goal and keys are the same, single rates are not: Takt follows the traffic within the second and \
-    holds the goal, where Refinery keeps at least one trace of each key in each interval, and all of keys beyond `MaxKeys`";
+const FOLLOWS: &str = "the target and keys are the same, but per-key rates differ: Takt adapts within a second and \
+    meets the target, while Refinery keeps at least one trace per key and interval, and all traces of keys beyond `MaxKeys`";
 
 pub(super) fn read(sampler: &Value, remarks: &mut Remarks) -> Result<AdaptiveRule> {
     let entries = Vec::from_iter(sampler.as_object().into_iter().flatten());
     let [(kind, settings)] = entries[..] else {
-        return Err(Error::new("name exactly one sampler"));
+        return Err(Error::new("specify exactly one sampler"));
     };
     let rule = Fields::read(settings, |of| {
         if of.or_default("UseClusterSize")? {
-            remarks.say("`UseClusterSize` is left out: the goal is that of each Takt");
+            remarks.say("`UseClusterSize` is ignored: the target applies to each Takt separately");
         }
         Ok(AdaptiveRule {
             algorithm: Some(algorithm(kind, of)?),
@@ -63,7 +63,7 @@ fn algorithm(kind: &str, of: &mut Fields) -> Result<Algorithm> {
             spans_per_second: of.required("GoalThroughputPerSec")?,
             interval_ns: duration(of, "ClearFrequency", 30 * SECOND)?,
         }),
-        _ => return Err(Error::new("no such sampler can stand here")),
+        _ => return Err(Error::new("this sampler type is unknown or not allowed here")),
     })
 }
 
@@ -82,7 +82,7 @@ fn duration(of: &mut Fields, name: &str, usual: u64) -> Result<u64> {
     match nanos(&of.or_default::<String>(name)?) {
         Some(0) => Ok(usual),
         Some(nanos) => Ok(nanos),
-        None => Err(Error::new("write a duration, as `1m30s`").within(name)),
+        None => Err(Error::new("expected a duration such as `1m30s`").within(name)),
     }
 }
 
@@ -112,7 +112,7 @@ pub(super) fn write(rule: &AdaptiveRule, remarks: &mut Remarks) -> Result<Value>
             return Ok(json!({ "DeterministicSampler": { "SampleRate": to.one_in } }));
         }
         _ if rule.keys.is_empty() => {
-            return Err(Error::new("Refinery's samplers need keys: name one"));
+            return Err(Error::new("Refinery's samplers need keys: add at least one key to the policy"));
         }
         Some(Algorithm::Dynamic(to)) => (
             "DynamicSampler",
@@ -173,7 +173,7 @@ pub(super) fn one_in(share: u32, remarks: &mut Remarks) -> u64 {
     let one_in = WHOLE / share.clamp(1, WHOLE);
     if WHOLE / one_in != share {
         remarks.say(format!(
-            "Refinery's rates are whole numbers: it keeps one in {one_in}, which is more"
+            "Refinery's sample rates are whole numbers: it will keep 1 in {one_in} traces, which is more than this policy keeps"
         ));
     }
     one_in.into()

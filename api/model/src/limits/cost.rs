@@ -62,7 +62,7 @@ impl FromStr for CostLabels {
         let labels: Vec<CostLabel> = labels.collect();
         if labels.len() > MOST_LABELS {
             return Err(format!(
-                "there are {} labels, of {MOST_LABELS} at most",
+                "{} labels are too many, at most {MOST_LABELS} are allowed",
                 labels.len()
             ));
         }
@@ -70,7 +70,7 @@ impl FromStr for CostLabels {
             |label: &str| ["tenant", "tracker"].contains(&label) || label.starts_with("__");
         if let Some(CostLabel { label, .. }) = labels.iter().find(|it| is_taken(&it.label)) {
             return Err(format!(
-                "label `{label}` has a meaning of its own in Prometheus or there: name another"
+                "label `{label}` is reserved by Prometheus or by Takt's usage metrics: choose another name"
             ));
         }
         Ok(Self { labels, written })

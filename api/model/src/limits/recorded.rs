@@ -84,7 +84,7 @@ const COUNT: &str = "count";
 const TIME: &str = "duration";
 pub(super) const FLAG: &str = "true or false";
 const JSON: &str = "JSON";
-const LIST: &str = "list with commas";
+const LIST: &str = "comma-separated list";
 const TEXT: &str = "text";
 
 /// With Tempo's names.
@@ -93,95 +93,95 @@ const RECORDED: &[Recorded] = &[
         "ingestion.max_global_traces_per_user",
         COUNT,
         number,
-        "Most live traces over all nodes; 0 is no bound.",
+        "Maximum number of live traces across all nodes. 0 means unlimited.",
     )
     .zero_is_unbounded(),
     of(
         "ingestion.artificial_delay",
         TIME,
         duration,
-        "How long an answer to a write is held back at least.",
+        "Minimum delay before a write request gets its response.",
     ),
     of(
         "read.max_blocks_per_tag_values_query",
         COUNT,
         number,
-        "Most blocks read for tag values; 0 is no bound.",
+        "Maximum number of blocks read for a tag-values query. 0 means unlimited.",
     )
     .zero_is_unbounded(),
     of(
         "read.max_condition_groups_per_tag_query",
         COUNT,
         number,
-        "Most alternatives in the condition of a tags query.",
+        "Maximum number of alternatives (OR groups) in the filter of a tags query.",
     ),
     of(
         "read.unsafe_query_hints",
         FLAG,
         boolean,
-        "Whether queries may carry hints that can harm others.",
+        "Whether queries may use unsafe hints, which can slow down other queries.",
     ),
     of(
         "read.metrics_spanonly_fetch",
         FLAG,
         boolean,
-        "Tempo's switch for reading spans without their traces.",
+        "Tempo's setting for reading spans without loading their whole traces.",
     ),
     of(
         "read.span_pruning_awareness",
         FLAG,
         boolean,
-        "Whether answers count spans that pruning left out.",
+        "Whether query results count spans that were removed by span pruning.",
     ),
     of(
         "read.engine_bytes_tracking",
         FLAG,
         boolean,
-        "Tempo's switch for counting bytes in the engine.",
+        "Tempo's setting for tracking bytes in the query engine.",
     ),
     of(
         "read.span_pruning_enabled",
         FLAG,
         boolean,
-        "Whether long traces are pruned in answers.",
+        "Whether long traces are pruned in responses.",
     ),
     of(
         "metrics_generator.ring_size",
         COUNT,
         number,
-        "How many generators serve the tenant; 0 is all.",
+        "Number of metrics generators that serve the tenant. 0 means all.",
     )
     .zero_is_unbounded(),
     of(
         "metrics_generator.forwarder.queue_size",
         COUNT,
         number,
-        "How many requests may wait for the generator.",
+        "Maximum number of requests queued for the metrics generator.",
     ),
     of(
         "metrics_generator.forwarder.workers",
         COUNT,
         number,
-        "How many requests go to the generator at once.",
+        "Number of concurrent requests to the metrics generator.",
     ),
     theirs(
         "metrics_generator.native_histogram_min_reset_duration",
         TIME,
         duration,
-        "How long a native histogram lives at least before its buckets are merged.",
+        "Minimum time between resets of a native histogram.",
     ),
     theirs(
         "forwarders",
         LIST,
         names,
-        "Which of the `forwarders` in the configuration get copies of the tenant's spans.",
+        "Names of the configured `forwarders` that receive copies of the tenant's spans.",
     )
     .acted_on(""),
     of(
         "storage.parquet_dedicated_columns",
         JSON,
         columns,
-        "Attributes with columns of their own in Tempo's formats, as Tempo's list.",
+        "Attributes stored in dedicated columns in Tempo's block formats. Uses Tempo's list syntax.",
     ),
 ];
 

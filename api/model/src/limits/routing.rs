@@ -55,7 +55,7 @@ impl FromStr for Routes {
         let route = |name: &str| {
             let found = Route::ALL.into_iter().find(|route| route.name() == name);
             let known = Route::ALL.map(Route::name).join("`, `");
-            found.ok_or_else(|| format!("`{name}` is none of `{known}`"))
+            found.ok_or_else(|| format!("`{name}` is not one of `{known}`"))
         };
         names.map(route).collect::<Result<_, _>>().map(Self)
     }

@@ -22,10 +22,10 @@ enum Piece {
 /// Why a text is not a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    #[error("`{{{{` at byte {0} has no `}}}}` after it")]
+    #[error("`{{{{` at byte {0} has no closing `}}}}`")]
     Open(usize),
     #[error(
-        "`{{{{{0}}}}}` cannot be filled in: `{{{{ $value }}}}` and `{{{{ $labels.name }}}}` can"
+        "template `{{{{{0}}}}}` is not supported: use `{{{{ $value }}}}` or `{{{{ $labels.name }}}}`"
     )]
     Unknown(String),
 }

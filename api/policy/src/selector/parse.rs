@@ -101,12 +101,12 @@ fn matcher(rest: &mut Rest<'_>) -> Result<Matcher, String> {
 fn unambiguous(key: &str) -> Result<(), String> {
     if let Some(name) = key.strip_prefix('.') {
         return Err(format!(
-            "`{key}` may be of the span or its resource; write `resource.{name}` or `span.{name}`"
+            "`{key}` is ambiguous: it can be a span or a resource attribute; write `resource.{name}` or `span.{name}`"
         ));
     }
     if INTRINSICS.contains(&key) {
         return Err(format!(
-            "`{key}` may be the span's own or a label; write `span:{key}` or `resource.{key}`"
+            "`{key}` is ambiguous: it can be a span intrinsic or a resource attribute; write `span:{key}` or `resource.{key}`"
         ));
     }
     Ok(())
@@ -125,7 +125,7 @@ fn value(rest: &mut Rest<'_>) -> Result<Value, String> {
         word => number(word).or_else(|| duration(word)),
     };
     let value =
-        value.ok_or_else(|| rest.refuse("a quoted text, a number, a duration, true or false"))?;
+        value.ok_or_else(|| rest.refuse("a quoted string, a number, a duration, true or false"))?;
     rest.at += word.len();
     Ok(value)
 }
@@ -225,7 +225,7 @@ impl<'a> Rest<'a> {
         };
         let hint = match next.get(..2) {
             Some("&&" | "||") => {
-                "; conditions that must all hold have `,` between them, and alternatives are selectors of their own"
+                "; separate conditions that must all match with `,`, and write alternatives as separate selectors"
             }
             _ => "",
         };

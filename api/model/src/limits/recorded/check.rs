@@ -61,7 +61,7 @@ pub(super) fn between(text: &str, least: u64, most: u64) -> Result<String, Strin
 pub(super) fn choice(text: &str, known: &[&str]) -> Result<String, String> {
     match known.contains(&text) {
         true => Ok(text.to_owned()),
-        false => Err(format!("`{}` is none of {known:?}", cut(text))),
+        false => Err(format!("`{}` is not one of {known:?}", cut(text))),
     }
 }
 
@@ -84,7 +84,7 @@ fn list(text: &str) -> Result<Vec<&str>, String> {
         ));
     }
     if text.starts_with('[') {
-        return Err("a list is written with commas and without brackets: `a,b`".to_owned());
+        return Err("write the list with commas and without brackets: `a,b`".to_owned());
     }
     let items: Vec<&str> = text
         .split(',')
@@ -99,7 +99,7 @@ fn list(text: &str) -> Result<Vec<&str>, String> {
     }
     let mut seen = BTreeSet::new();
     match items.iter().find(|item| !seen.insert(**item)) {
-        Some(twice) => Err(format!("`{}` is there twice", cut(twice))),
+        Some(twice) => Err(format!("`{}` is listed twice", cut(twice))),
         None => Ok(items),
     }
 }
@@ -110,7 +110,7 @@ pub(super) fn names(text: &str) -> Result<String, String> {
         .iter()
         .find(|item| item.len() > 256 || item.chars().any(char::is_control))
     {
-        Some(item) => Err(format!("`{}` is not the name of an attribute", cut(item))),
+        Some(item) => Err(format!("`{}` is not a valid attribute name", cut(item))),
         None => Ok(items.join(",")),
     }
 }
@@ -119,7 +119,7 @@ pub(super) fn processors(text: &str) -> Result<String, String> {
     let mut items = list(text)?;
     if let Some(unknown) = items.iter().find(|item| !PROCESSORS.contains(item)) {
         return Err(format!(
-            "`{}` is none of {}",
+            "`{}` is not one of {}",
             cut(unknown),
             PROCESSORS.join(", ")
         ));
@@ -141,11 +141,11 @@ fn collide<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     for name in names {
         let label = sanitised(name);
         if !legal_label(&label) {
-            return Err(format!("`{}` does not become a label", cut(name)));
+            return Err(format!("`{}` cannot be converted to a valid label name", cut(name)));
         }
         if let Some(other) = seen.insert(label, name) {
             return Err(format!(
-                "`{}` and `{}` become the same label",
+                "`{}` and `{}` convert to the same label name",
                 cut(other),
                 cut(name)
             ));
@@ -178,7 +178,7 @@ pub(super) fn label(text: &str) -> Result<String, String> {
     match text.is_empty() || legal_label(text) {
         true => Ok(text.to_owned()),
         false => Err(format!(
-            "`{}` is not a label: letters, digits and `_`, not a digit first",
+            "`{}` is not a valid label name: use letters, digits and `_`, and do not start with a digit",
             cut(text)
         )),
     }
@@ -197,11 +197,11 @@ pub(super) fn buckets(text: &str) -> Result<String, String> {
         .iter()
         .any(|bound| !bound.is_finite() || *bound < 0.0)
     {
-        return Err("a bound is not a number of seconds".to_owned());
+        return Err("each bucket boundary must be a valid number of seconds".to_owned());
     }
     if let Some(pair) = bounds.windows(2).find(|pair| pair[0] >= pair[1]) {
         return Err(format!(
-            "the bounds do not rise: {} is not below {}",
+            "bucket boundaries must increase: {} is not below {}",
             pair[0], pair[1]
         ));
     }
@@ -216,7 +216,7 @@ fn json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, String> {
             text.len()
         ));
     }
-    serde_json::from_str(text).map_err(|error| format!("as JSON: {error}"))
+    serde_json::from_str(text).map_err(|error| format!("invalid JSON value: {error}"))
 }
 
 fn written<T: Serialize>(value: &T) -> Result<String, String> {
@@ -239,7 +239,7 @@ pub(super) fn headers(text: &str) -> Result<String, String> {
         .keys()
         .find(|name| name.is_empty() || !name.chars().all(legal))
     {
-        Some(name) => Err(format!("`{}` is not the name of a header", cut(name))),
+        Some(name) => Err(format!("`{}` is not a valid header name", cut(name))),
         None => written(&headers),
     }
 }
@@ -268,7 +268,7 @@ pub(super) fn toggles(text: &str) -> Result<String, String> {
         "status_message",
     ];
     match toggles.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(format!("`{}` is none of {}", cut(name), known.join(", "))),
+        Some(name) => Err(format!("`{}` is not one of {}", cut(name), known.join(", "))),
         None => written(&toggles),
     }
 }
@@ -346,16 +346,16 @@ pub(super) fn filters(text: &str) -> Result<String, String> {
         let parts = [&policy.include, &policy.include_any, &policy.exclude];
         let parts: Vec<&PolicyMatch> = parts.into_iter().flatten().collect();
         if parts.is_empty() {
-            return Err("a policy includes nothing and excludes nothing".to_owned());
+            return Err("a filter policy must include or exclude something".to_owned());
         }
         for part in parts {
             if part.attributes.is_empty() {
-                return Err("a policy names no attribute".to_owned());
+                return Err("a filter policy must list at least one attribute".to_owned());
             }
             conditions += part.attributes.len();
             if conditions > MAX_CONDITIONS {
                 return Err(format!(
-                    "all policies together may name {MAX_CONDITIONS} attributes; a regular expression can stand for many values"
+                    "filter policies may list at most {MAX_CONDITIONS} attributes in total; use a regular expression to match many values"
                 ));
             }
             for attribute in &part.attributes {
@@ -373,7 +373,7 @@ fn legal_match(match_type: MatchType, attribute: &MatchAttribute) -> Result<(), 
         .any(|scope| key.strip_prefix(scope).is_some_and(|name| !name.is_empty()));
     if !scoped && !["kind", "name", "status"].contains(&key) {
         return Err(format!(
-            "`{}` is neither `span.…`, `resource.…`, `kind`, `name` nor `status`",
+            "`{}` is not a valid filter key: use `span.…`, `resource.…`, `kind`, `name` or `status`",
             cut(key)
         ));
     }
@@ -382,7 +382,7 @@ fn legal_match(match_type: MatchType, attribute: &MatchAttribute) -> Result<(), 
             .and_then(|expression| expression.within(1 << 20))
             .map(|_compiled| ())
             .map_err(|why| format!("`{}`: {why}", cut(key))),
-        (_, MatchType::Regex) => Err(format!("the expression for `{}` is not a text", cut(key))),
+        (_, MatchType::Regex) => Err(format!("the regular expression for `{}` must be a string", cut(key))),
         (
             serde_json::Value::String(_)
             | serde_json::Value::Number(_)
@@ -390,7 +390,7 @@ fn legal_match(match_type: MatchType, attribute: &MatchAttribute) -> Result<(), 
             MatchType::Strict,
         ) => Ok(()),
         (_, MatchType::Strict) => Err(format!(
-            "the value for `{}` is not a text, number or truth",
+            "the value for `{}` must be a string, a number or a boolean",
             cut(key)
         )),
     }
@@ -422,7 +422,7 @@ pub(super) fn columns(text: &str) -> Result<String, String> {
     for column in &columns {
         let name = cut(&column.name);
         if column.name.is_empty() {
-            return Err("a column has no name".to_owned());
+            return Err("a dedicated column has no name".to_owned());
         }
         choice(&column.r#type, &["string", "int"])?;
         choice(&column.scope, &["span", "resource", "event"])?;
@@ -430,7 +430,7 @@ pub(super) fn columns(text: &str) -> Result<String, String> {
             choice(option, &["array", "blob"])?;
         }
         if !seen.insert((&column.scope, &column.name)) {
-            return Err(format!("`{name}` is there twice for `{}`", column.scope));
+            return Err(format!("column `{name}` is listed twice for scope `{}`", column.scope));
         }
     }
     written(&columns)

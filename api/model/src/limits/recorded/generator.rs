@@ -69,208 +69,208 @@ pub(super) const FIELDS: &[Recorded] = &[
         "metrics_generator.processors",
         LIST,
         processors,
-        "Which metrics are made from spans, such as `span-metrics,service-graphs`; empty makes none. See docs/generator.md.",
+        "Processors that generate metrics from spans, such as `span-metrics,service-graphs`. Empty disables the generator. See docs/generator.md.",
     ).acted_on(""),
     of(
         "metrics_generator.max_active_series",
         COUNT,
         number,
-        "Most series at once for each journal or partition; more are counted under `metric_overflow`. 0 is no bound.",
+        "Maximum number of active series per journal or partition. Further series are counted under `metric_overflow`. 0 means unlimited.",
     )
     .zero_is_unbounded().acted_on("0"),
     of(
         "metrics_generator.max_active_entities",
         COUNT,
         number,
-        "The same for sets of labels, however many metrics have them.",
+        "Maximum number of active label sets per journal or partition, however many metrics use each one. 0 means unlimited.",
     )
     .zero_is_unbounded().acted_on("0"),
     of(
         "metrics_generator.max_cardinality_per_label",
         COUNT,
         number,
-        "Most values of a label; more become `__cardinality_overflow__`. 0 is no bound.",
+        "Maximum number of distinct values per label. Further values become `__cardinality_overflow__`. 0 means unlimited.",
     )
     .zero_is_unbounded().acted_on("0"),
     theirs(
         "metrics_generator.collection_interval",
         TIME,
         |text| check::between(text, 15, 300),
-        "How often series are sent: 15s to 5m. Unless it is set, as `metrics_generator.registry.collection_interval` says.",
+        "How often series are sent, from 15s to 5m. Defaults to `metrics_generator.registry.collection_interval`.",
     ).acted_on(""),
     theirs(
         "metrics_generator.disable_collection",
         FLAG,
         boolean,
-        "Whether nothing is sent by remote write; counting goes on.",
+        "Stops sending series by remote write. The generator keeps counting.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.generate_native_histograms",
         "classic, native or both",
         |text| choice(text, HISTOGRAMS),
-        "Which kind of histogram is made.",
+        "Type of histogram to generate.",
     )
     .choices(HISTOGRAMS).acted_on("classic"),
     theirs(
         "metrics_generator.trace_id_label_name",
         TEXT,
         label,
-        "The label of exemplars that names the trace.",
+        "Name of the exemplar label that contains the trace ID.",
     ).acted_on("traceID"),
     of(
         "metrics_generator.remote_write_headers",
         JSON,
         headers,
-        "Headers sent with series, as an object of texts. No place for a secret: who may read overrides or the audit log sees them.",
+        "Headers sent with remote write requests, as a JSON object of strings. Do not put secrets here: anyone who can read overrides or the audit log can see them.",
     ).acted_on("{}"),
     theirs(
         "metrics_generator.ingestion_time_range_slack",
         TIME,
         |text| check::between(text, 0, 43_200),
-        "How far from its arrival a span may end and still count: at most 12h.",
+        "Maximum difference between a span's end time and its arrival time for the span to be counted. At most 12h.",
     ).acted_on("30s"),
     theirs(
         "metrics_generator.native_histogram_bucket_factor",
         "number above 1",
         ratio,
-        "How much wider a bucket is than the one below.",
+        "Growth factor from one native histogram bucket to the next.",
     ).acted_on("1.1"),
     theirs(
         "metrics_generator.native_histogram_max_bucket_number",
         COUNT,
         number,
-        "Most buckets of a native histogram; then they become wider.",
+        "Maximum number of buckets in a native histogram. Above it, the resolution is reduced.",
     ).acted_on("100"),
     theirs(
         "metrics_generator.span_name_sanitization",
         "empty, dry_run or enabled",
         |text| choice(text, SANITIZATIONS),
-        "Whether parts that vary are taken out of span names.",
+        "Whether variable parts, such as IDs, are removed from span names.",
     )
     .choices(SANITIZATIONS).acted_on(""),
     theirs(
         "metrics_generator.processor.service_graphs.histogram_buckets",
         LIST,
         buckets,
-        "Upper bounds in seconds, rising.",
+        "Upper boundaries of the histogram buckets, in seconds and in increasing order.",
     ).acted_on("0.1,0.2,0.4,0.8,1.6,3.2,6.4,12.8"),
     theirs(
         "metrics_generator.processor.service_graphs.dimensions",
         LIST,
         attributes,
-        "Attributes that become labels.",
+        "Attributes to add as labels to service graph metrics.",
     ).acted_on(""),
     theirs(
         "metrics_generator.processor.service_graphs.peer_attributes",
         LIST,
         names,
-        "Attributes that name the other side.",
+        "Attributes that identify the peer service of a call.",
     ).acted_on("peer.service,db.name,db.system,db.system.name"),
     theirs(
         "metrics_generator.processor.service_graphs.filter_policies",
         JSON,
         filters,
-        "Which spans count, as Tempo's list of policies.",
+        "Filter policies that select the spans for service graphs. Uses Tempo's list syntax.",
     ).acted_on("[]"),
     theirs(
         "metrics_generator.processor.service_graphs.enable_client_server_prefix",
         FLAG,
         boolean,
-        "Whether dimensions say which side they are from.",
+        "Whether dimension labels are prefixed with `client_` or `server_`.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.service_graphs.enable_messaging_system_latency_histogram",
         FLAG,
         boolean,
-        "Whether time in queues is measured.",
+        "Whether to generate a latency histogram for messaging systems.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.service_graphs.enable_virtual_node_label",
         FLAG,
         boolean,
-        "Whether nodes without spans are marked.",
+        "Whether to label virtual nodes, which are services that send no spans.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.service_graphs.span_multiplier_key",
         TEXT,
         label_or_attribute,
-        "The attribute with the share of spans that were kept.",
+        "Attribute that contains the sample rate of a span, used to scale the metrics.",
     ).acted_on(""),
     theirs(
         "metrics_generator.processor.service_graphs.enable_tracestate_span_multiplier",
         FLAG,
         boolean,
-        "Whether the share that was kept is read from the trace state.",
+        "Whether to read the sample rate from the W3C trace state to scale the metrics.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.span_metrics.histogram_buckets",
         LIST,
         buckets,
-        "Upper bounds in seconds, rising.",
+        "Upper boundaries of the histogram buckets, in seconds and in increasing order.",
     ).acted_on("0.002,0.004,0.008,0.016,0.032,0.064,0.128,0.256,0.512,1.024,2.048,4.096,8.192,16.384"),
     theirs(
         "metrics_generator.processor.span_metrics.dimensions",
         LIST,
         attributes,
-        "Attributes that become labels.",
+        "Attributes to add as labels to span metrics.",
     ).acted_on(""),
     theirs(
         "metrics_generator.processor.span_metrics.intrinsic_dimensions",
         JSON,
         toggles,
-        "Which built-in labels are on, as an object of true and false.",
+        "Built-in labels to enable or disable, as a JSON object of booleans.",
     ).acted_on("{}"),
     theirs(
         "metrics_generator.processor.span_metrics.filter_policies",
         JSON,
         filters,
-        "Which spans count, as Tempo's list of policies.",
+        "Filter policies that select the spans for span metrics. Uses Tempo's list syntax.",
     ).acted_on("[]"),
     theirs(
         "metrics_generator.processor.span_metrics.dimension_mappings",
         JSON,
         mappings,
-        "Labels put together from attributes, as Tempo's list.",
+        "Labels built by renaming or joining attributes. Uses Tempo's list syntax.",
     ).acted_on("[]"),
     theirs(
         "metrics_generator.processor.span_metrics.enable_target_info",
         FLAG,
         boolean,
-        "Whether resource attributes are sent as a series of their own.",
+        "Whether to send resource attributes as a separate target info series.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.span_metrics.target_info_excluded_dimensions",
         LIST,
         names,
-        "Resource attributes left out of it.",
+        "Resource attributes to exclude from the target info series.",
     ).acted_on(""),
     theirs(
         "metrics_generator.processor.span_metrics.enable_instance_label",
         FLAG,
         boolean,
-        "Whether series name the instance.",
+        "Whether series have an `instance` label.",
     ).acted_on("true"),
     theirs(
         "metrics_generator.processor.span_metrics.span_multiplier_key",
         TEXT,
         label_or_attribute,
-        "The attribute with the share of spans that were kept.",
+        "Attribute that contains the sample rate of a span, used to scale the metrics.",
     ).acted_on(""),
     theirs(
         "metrics_generator.processor.span_metrics.enable_tracestate_span_multiplier",
         FLAG,
         boolean,
-        "Whether the share that was kept is read from the trace state.",
+        "Whether to read the sample rate from the W3C trace state to scale the metrics.",
     ).acted_on("false"),
     theirs(
         "metrics_generator.processor.host_info.host_identifiers",
         LIST,
         names,
-        "Attributes that name the host, the first that is there wins.",
+        "Attributes that identify the host. The first one present is used.",
     ).acted_on("k8s.node.name,host.id"),
     theirs(
         "metrics_generator.processor.host_info.metric_name", TEXT, host_metric,
-        "What the series of hosts is called.",
+        "Name of the host info metric.",
     ).acted_on("traces_host_info"),
 ];
 
@@ -282,7 +282,7 @@ fn host_metric(text: &str) -> Result<String, String> {
     ];
     match taken.iter().find(|begin| text.starts_with(**begin)) {
         Some(begin) => Err(format!(
-            "names that begin with `{begin}` are of other series"
+            "metric names that start with `{begin}` are reserved for other series"
         )),
         None => label(text),
     }
@@ -293,7 +293,7 @@ fn label_or_attribute(text: &str) -> Result<String, String> {
         return Ok(String::new());
     }
     names(text).and_then(|text| match text.contains(',') {
-        true => Err("one attribute is wanted".to_owned()),
+        true => Err("expected one attribute, found a list".to_owned()),
         false => Ok(text),
     })
 }
