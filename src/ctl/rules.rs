@@ -219,10 +219,10 @@ groups:
     fn a_rule_file_is_in_order_or_says_where_it_is_not() {
         let (groups, said) = check(&FILE.replace("> 2s", "> 2")).unwrap();
         assert_eq!(groups[0].rules.len(), 2);
-        assert_eq!(said, "2 rules in 1 groups are in order\n");
+        assert_eq!(said, "2 rules in 1 groups are valid\n");
         let (_, said) = check(&FILE.replace("> 2s", "")).unwrap();
         assert!(
-            said.starts_with("group `checkout`, rule 1 (`Slow`): warning: without a comparison")
+            said.starts_with("group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison")
         );
     }
 
@@ -238,7 +238,7 @@ groups:
               { name = "pay" } | quantile_over_time(duratoin, .99) > 2
                                                     ^
             did you mean `duration`?
-            group `checkout`, rule 2 (`errors:rate`): this query finds traces; a rule needs a metrics query, such as `{ status = error } | rate() > 1`"#]].assert_eq(&error);
+            group `checkout`, rule 2 (`errors:rate`): this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`"#]].assert_eq(&error);
     }
 
     #[test]

@@ -92,7 +92,7 @@ async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
     rules("{ } | rate() > 1");
     assert_eq!(
         server.ctl(&set).await,
-        "1 rules in 1 groups are in order\nversion 2\n"
+        "1 rules in 1 groups are valid\nversion 2\n"
     );
     expect_test::expect![[r##"
         # from tenant, version 2
@@ -176,7 +176,7 @@ async fn what_stands_in_a_file_is_made_so() {
     let apply = |more: &str| format!("apply -f {}{more}", file.display());
     wanted("{}");
     let made = server.ctl(&apply(" --yes")).await;
-    assert!(made.contains("it needs tenant a"), "{made}");
+    assert!(made.contains("it depends on tenant a"), "{made}");
     let overrides = server.ctl("overrides get --tenant a").await;
     assert!(overrides.contains("max_bytes_per_trace=7"), "{overrides}");
     wanted("{ team: shop }");
@@ -274,7 +274,7 @@ async fn what_a_document_says_is_carried_out_or_told() {
     file_of(&read.to_string());
     let told = server.ctl(&apply(" --yes")).await;
     assert!(
-        told.starts_with("tenant a: `state` is not what it is there")
+        told.starts_with("tenant a: `state` differs from the server's value")
             && told.ends_with("nothing to do\n"),
         "{told}"
     );
@@ -343,9 +343,9 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let to = format!("log backup --to {}", file.display());
     let said = server.ctl(&to).await;
     let size = std::fs::metadata(&file).unwrap().len();
-    assert!(said.starts_with(&format!("{size} bytes in ")), "{said}");
+    assert!(said.starts_with(&format!("wrote {size} bytes to ")), "{said}");
     let again = server.try_ctl(&to).await.unwrap_err();
-    assert!(again.to_string().contains("exists already"), "{again}");
+    assert!(again.to_string().contains("already exists"), "{again}");
     server.stop().await;
 
     let config = dir.path().join("takt.yaml");
@@ -354,7 +354,7 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let from = format!("--from {} --config {}", file.display(), config.display());
     let restore = format!("log restore {from}");
     let restored = ask("http://127.0.0.1:1", &restore).await.unwrap();
-    assert!(restored.contains("revisions 0 to 1 in "), "{restored}");
+    assert!(restored.contains("restored revisions 0 to 1 into "), "{restored}");
     let again = ask("http://127.0.0.1:1", &restore).await.unwrap_err();
     assert!(again.to_string().contains("already exists"), "{again}");
     let nowhere = "log restore --from s4://bucket/key";
@@ -406,7 +406,7 @@ async fn every_field_is_explained_by_the_contract() {
     );
     let deeper = ask("http://127.0.0.1:1", "explain tenant.state.created_at").await;
     let refused = deeper.unwrap_err().to_string();
-    assert_eq!(refused, "`state` has no fields: it is <TenantState>");
+    assert_eq!(refused, "`state` has no fields: its type is <TenantState>");
 }
 
 #[test]

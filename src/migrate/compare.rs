@@ -331,7 +331,7 @@ async fn whole(client: &Client, path: &[String], params: &[(&str, String)]) -> R
     let found = items(&answer.body, "traces").len().to_string();
     let is_full = params.contains(&("limit", found));
     let mut remarks = answer.remarks.iter();
-    match remarks.find(|it| it.starts_with("not everything")) {
+    match remarks.find(|it| it.starts_with("partial result")) {
         Some(remark) if !is_full => bail!("{remark}"),
         _ => Ok(answer.body),
     }

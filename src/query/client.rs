@@ -173,10 +173,10 @@ mod tests {
         assert_eq!(
             remarks(&headers),
             [
-                "not everything: a block is gone",
+                "partial result: a block is gone",
                 "warning: `&&` beside `||`",
                 "warning: another",
-                "more with --page abc",
+                "for more results, use --page abc",
             ]
         );
     }
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_body_may_say_something_too() {
         let body = |status: &str| serde_json::json!({"status": status, "message": "so"});
-        assert_eq!(message(&body("PARTIAL")).unwrap(), "not everything: so");
+        assert_eq!(message(&body("PARTIAL")).unwrap(), "partial result: so");
         assert_eq!(message(&body("")).unwrap(), "warning: so");
         assert_eq!(message(&serde_json::json!({})), None);
     }

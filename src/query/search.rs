@@ -133,6 +133,6 @@ mod tests {
             2023-11-14T22:13:20.000Z       0ns  f00                 <root span not yet received>
         "#]]
         .assert_eq(&traces(&body, &Screen::plain()));
-        assert_eq!(traces(&json!({}), &Screen::plain()), "no trace matches");
+        assert_eq!(traces(&json!({}), &Screen::plain()), "no traces match");
     }
 }

@@ -192,16 +192,16 @@ mod tests {
         expect_test::expect![[r#"
             held  live spans 340
             lag   Kafka 8.00s
-            left out: `c` does not answer
+            not included: `c` does not answer
 
-            TENANT  SPANS/S  BYTES/S  REFUSED/S  QUERIES/S  REFUSED FOR
-            (all)       120        0          3          0
-            shop        120        0          0          0
-            bank          0        0          3          0  rate_limited
+            TENANT  SPANS/S  BYTES/S  REJECTED/S  QUERIES/S  REASON
+            (all)       120        0           3          0
+            shop        120        0           0          0
+            bank          0        0           3          0  rate_limited
 
-             TOOK  TENANT  SLOWEST QUERIES OF 5 MINUTES
-            8.00s  shop    { name = "\u{1b}[2J" }
-            3.00s  shop    { name = "\u{1b}[2J" }
+            DURATION  TENANT  SLOWEST QUERIES (LAST 5 MINUTES)
+               8.00s  shop    { name = "\u{1b}[2J" }
+               3.00s  shop    { name = "\u{1b}[2J" }
         "#]]
         .assert_eq(&frame.draw(&Screen::plain(), 24));
         assert!(frame.draw(&Screen::plain(), 13).contains("(1 more)"));

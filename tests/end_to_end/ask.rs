@@ -82,7 +82,7 @@ async fn the_next_page_is_offered_and_continues() {
     let (first, beside) = ask_json(&server, &page).await;
     let token = beside
         .lines()
-        .find_map(|line| line.strip_prefix("more with --page "))
+        .find_map(|line| line.strip_prefix("for more results, use --page "))
         .expect("a token");
     let (second, _) = ask_json(&server, &[&page[..], &["--page", token]].concat()).await;
     for trace in second["traces"].as_array().expect("another page") {

@@ -43,7 +43,7 @@ fn problems(said: &str) -> Vec<&str> {
 fn the_doctor_names_each_problem_and_leaves_nothing_behind() {
     let dir = directory();
     let (well, said) = doctor(dir.path(), "", 0);
-    assert!(well && said.contains("none runs"), "{said}");
+    assert!(well && said.contains("no server is running"), "{said}");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -54,7 +54,7 @@ fn the_doctor_names_each_problem_and_leaves_nothing_behind() {
     assert_eq!(problems(&said), ["ports", "disk", "disk"], "{said}");
     for advice in [
         "server.http_listen_address",
-        "make room",
+        "free up disk space",
         "control.dir",
         "fsync: always",
     ] {
@@ -102,7 +102,7 @@ fn the_doctor_tries_the_rights_to_a_bucket() {
     };
     let (well, said) = with("takt-test");
     assert!(
-        well && said.contains("delete work") && said.contains("clock agrees"),
+        well && said.contains("delete work") && said.contains("agrees with this machine's"),
         "{said}"
     );
     let (well, said) = with("not-the-secret");
@@ -120,7 +120,7 @@ async fn a_running_server_is_examined_and_watched() {
     let endpoint = server.client().base().to_owned();
     let config = dir.path().join("takt.yaml").display().to_string();
     let (well, said) = takt(&["doctor", "--config", &config]);
-    assert!(well && said.contains("1 of 1 answer"), "{said}");
+    assert!(well && said.contains("1 of 1 members respond"), "{said}");
     assert!(!said.contains("does not use"), "{said}");
     let (other, http) = (directory(), endpoint.rsplit(':').next().unwrap());
     let (_, said) = doctor(other.path(), "", http.parse().unwrap());
@@ -129,7 +129,7 @@ async fn a_running_server_is_examined_and_watched() {
     let (_, said) = doctor(other.path(), &its_journal, 0);
     assert_eq!(problems(&said), ["disk"], "{said}");
     let (well, said) = takt(&["doctor", "--endpoint", &endpoint]);
-    assert!(well && said.contains("give `--token-file`"), "{said}");
+    assert!(well && said.contains("pass `--token-file`"), "{said}");
     assert!(takt(&["ready", "--endpoint", &endpoint]).0);
 
     send(&server, &shop(), 0..2).await;
@@ -149,7 +149,7 @@ async fn a_running_server_is_examined_and_watched() {
     }
     for command in ["top", "ready", "doctor"] {
         let (well, said) = takt(&[command, "--endpoint", &nobody]);
-        assert!(!well && said.contains("does not answer"), "{said}");
+        assert!(!well && said.contains("cannot reach"), "{said}");
     }
 }
 

@@ -355,15 +355,15 @@ async fn dropped_traces_stay_for_a_while() {
     let restored = ctl_sampling(&server, &["restore", dropped]);
     assert_eq!(
         restored,
-        format!("1 trace brought back, with {} spans\n", of.spans)
+        format!("restored 1 trace with {} spans\n", of.spans)
     );
     let again = ctl_sampling(&server, &["restore", dropped]);
-    assert!(again.starts_with("nothing to bring back"), "{again}");
+    assert!(again.starts_with("nothing to restore"), "{again}");
     let unknown = try_sampling(&server, &["restore", dropped, "bad"]);
     let told = String::from_utf8_lossy(&unknown.stderr);
     assert!(
         !unknown.status.success()
-            && told.contains("bad is not known")
+            && told.contains("bad is unknown")
             && !told.contains(dropped.as_str()),
         "{told}"
     );
@@ -401,7 +401,7 @@ fn simulates_what_happened(server: &Server, sent: &BTreeMap<String, Sent>) {
     let file = file.to_str().expect("a path");
     let told = ctl_sampling(server, &["simulate", file, "--since", "87600h"]);
     let kept = sent.values().filter(|trace| trace.kept() > 0).count();
-    let rows: [usize; 2] = ["in force", "with these"].map(|name| {
+    let rows: [usize; 2] = ["current", "simulated"].map(|name| {
         let row = told.lines().find_map(|line| line.strip_prefix(name));
         let traces = row.and_then(|row| row.split_whitespace().next()?.parse().ok());
         traces.expect("a number")
@@ -412,7 +412,7 @@ fn simulates_what_happened(server: &Server, sent: &BTreeMap<String, Sent>) {
     let told = ctl_sampling(server, &["simulate", file, "--since", "87600h"]);
     assert!(
         told.contains(&format!(
-            "all: is a shadow, and would decide {}\n",
+            "all: shadow policy, would decide {} traces\n",
             sent.len()
         )),
         "{told}"

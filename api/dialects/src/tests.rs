@@ -107,11 +107,11 @@ fn errors_say_where() {
     for (document, words) in [
         (
             "policies: [{name: slow, type: latency, latency: {limit: 1}}]",
-            "`slow`: `limit` is not known",
+            "`slow`: unknown field `limit`",
         ),
         (
             "policies: [{name: slow, type: latency, latency: {threshold_ms: -1}}]",
-            "`threshold_ms` cannot be -1",
+            "-1 is not a valid value for `threshold_ms`",
         ),
         (
             "{tail_sampling: {policies: []}, tail_sampling/b: {policies: []}}",
@@ -119,7 +119,7 @@ fn errors_say_where() {
         ),
         (
             "Samplers: {prod: {DynamicSampler: {}}}",
-            "`prod`: `DynamicSampler`: `SampleRate` is missing",
+            "`prod`: `DynamicSampler`: required field `SampleRate` is missing",
         ),
     ] {
         let error = import(&yaml(document)).unwrap_err().to_string();
@@ -205,7 +205,7 @@ fn other_environments_are_shadows() {
           test: {DeterministicSampler: {SampleRate: 1}}";
     let Translated { value, remarks } = import(&yaml(document)).unwrap();
     assert!(!value[0].shadow && value[1].shadow);
-    assert!(remarks[1].starts_with("`test`: a shadow"), "{remarks:?}");
+    assert!(remarks[1].starts_with("`test`: imported as a shadow"), "{remarks:?}");
     assert_eq!(
         refinery(&value)[0]["Sampler"]["DynamicSampler"]["ClearFrequency"],
         "90s"

@@ -148,15 +148,15 @@ mod tests {
         let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
         assert_eq!(
             refused(&certificate, "none"),
-            "the private key cannot be read as PEM"
+            "cannot parse the private key as PEM"
         );
         assert_eq!(
             refused("none", &key),
-            "the certificates hold no certificate"
+            "no certificate found in the PEM data for the certificates"
         );
         assert_eq!(
             refused(&certificate, &other.signing_key.serialize_pem()),
-            "the certificates and the private key cannot be used"
+            "the TLS certificates and private key are invalid or do not match"
         );
     }
 }

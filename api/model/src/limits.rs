@@ -331,7 +331,7 @@ impl Kind for Strategy {
 struct Keeps;
 impl Kind for Keeps {
     type Type = KeepRules;
-    const UNIT: &'static str = "one duration and query per line";
+    const UNIT: &'static str = "lines of a duration and a query";
     fn parse(text: &str) -> Result<KeepRules, String> {
         text.parse()
     }
@@ -361,7 +361,7 @@ impl Kind for Groups {
 struct Costs;
 impl Kind for Costs {
     type Type = CostLabels;
-    const UNIT: &'static str = "JSON object mapping attributes to labels";
+    const UNIT: &'static str = "an object of attribute and label";
     fn parse(text: &str) -> Result<CostLabels, String> {
         text.parse()
     }
@@ -377,7 +377,7 @@ impl Kind for Costs {
 struct Cell;
 impl Kind for Cell {
     type Type = String;
-    const UNIT: &'static str = "cell name";
+    const UNIT: &'static str = "name of a cell";
     fn parse(text: &str) -> Result<String, String> {
         match is_cell_name(text) {
             true if text == "none" => Ok(String::new()),
@@ -418,7 +418,7 @@ impl Kind for Share {
 struct Switches;
 impl Kind for Switches {
     type Type = Routes;
-    const UNIT: &'static str = "comma-separated list";
+    const UNIT: &'static str = "list with commas";
     fn parse(text: &str) -> Result<Routes, String> {
         text.parse()
     }

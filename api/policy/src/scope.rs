@@ -29,32 +29,32 @@ impl Scope {
     #[must_use]
     pub fn meaning(self) -> &'static str {
         match self {
-            Self::Admin => "full access to the control plane, including access policies and tokens",
+            Self::Admin => "everything on the control plane, including access policies and tokens",
             Self::BillingAdmin => {
-                "manage billing for all tenants: months, invoices, credits and rate cards"
+                "to manage billing for all tenants: months, invoices, credits and rate cards"
             }
-            Self::ControlNode => "act as a data-plane node: follow the control log, report status and run jobs",
+            Self::ControlNode => "to act as a data-plane node: follow the control log, report status and run jobs",
             Self::ControlOperate => {
-                "operate the installation: ring, jobs, nodes, cluster, tenants and limits, but not access control, licences or billing"
+                "to operate the installation: ring, jobs, nodes, cluster, tenants and limits, but not access control, licences or billing"
             }
             Self::ControlRead => {
-                "read everything on the control plane except token secrets"
+                "to read everything on the control plane except token secrets"
             }
             Self::MetricsRead => {
-                "run TraceQL metrics queries for the tenants in the policy's realms, without access to traces; `traces:read` includes this"
+                "to run TraceQL metrics queries for the realms' tenants, without access to traces; `traces:read` includes this"
             }
-            Self::RulesRead => "read alerting and recording rules of the tenants in the policy's realms",
-            Self::RulesWrite => "grants nothing yet: writing rules requires `tenant:admin`",
-            Self::SamplingAdmin => "change the sampling policies of the tenants in the policy's realms",
+            Self::RulesRead => "to read alerting and recording rules of the realms' tenants",
+            Self::RulesWrite => "nothing yet: writing rules requires `tenant:admin`",
+            Self::SamplingAdmin => "to change the sampling policies of the realms' tenants",
             Self::TenantAdmin => {
-                "administer the tenants in the policy's realms: change their sampling policies and user-configurable overrides, and view their limits and usage"
+                "to administer the realms' tenants: change their sampling policies and user-configurable overrides, and view their limits and usage"
             }
             Self::TracesForward => {
-                "forward queries and spans for the clients of another cell; use it together with `traces:read` and `traces:write`"
+                "to forward queries and spans for the clients of another cell (together with `traces:read` and `traces:write`)"
             }
-            Self::TracesRead => "search and fetch traces of the tenants in the policy's realms",
-            Self::TracesWrite => "send spans for the tenants in the policy's realms",
-            Self::UsageRead => "view usage and invoices of the tenants in the policy's realms",
+            Self::TracesRead => "to search and fetch traces of the realms' tenants",
+            Self::TracesWrite => "to send spans of the realms' tenants",
+            Self::UsageRead => "to view usage and invoices of the realms' tenants",
         }
     }
 

@@ -304,7 +304,7 @@ async fn what_takes_its_time_ends_when_it_would_be_refused() {
         );
     for (path, content, status, end) in [
         ("/api/search", "", 401, "invalid or expired token"),
-        ("/api/search/tags", "", 200, "may no longer"),
+        ("/api/search/tags", "", 200, "no longer authorized"),
         (
             "/tempopb.StreamingQuerier/Search",
             "application/grpc",

@@ -255,7 +255,7 @@ fn frames_are_read_plain_and_packed() {
     let (_dir, path) = written("cut", &frames[..frames.len() - 1]);
     let error = read_as(&path, None).unwrap_err();
     assert!(
-        format!("{error:#}").contains("ends within a frame"),
+        format!("{error:#}").contains("truncated inside a frame"),
         "{error:#}"
     );
 }
@@ -270,16 +270,16 @@ fn json_lines_are_read_like_a_whole_file() {
 #[test]
 fn what_is_no_trace_file_is_refused_by_name() {
     for (content, format, expected) in [
-        (&b"hello"[..], None, "no format we know"),
-        (b"", None, "no format we know"),
-        (b"{\"a\": 1}", None, "JSON of no format we know"),
+        (&b"hello"[..], None, "unrecognized file format"),
+        (b"", None, "unrecognized file format"),
+        (b"{\"a\": 1}", None, "unrecognized JSON trace format"),
         (
             b"[{}]",
             Some(Format::Zipkin),
-            "not an array of Zipkin's spans",
+            "not an array of Zipkin spans",
         ),
         (b"a,b\n1,2\n", Some(Format::Nezha), "not `TraceID`"),
-        (b"\xff\xff\xff\xff\x0a", None, "is no request"),
+        (b"\xff\xff\xff\xff\x0a", None, "too large to be an OTLP request"),
         (b"{\"resourceSpans\": 7}", None, "not OTLP JSON"),
     ] {
         let (_dir, path) = written("bad-file", content);

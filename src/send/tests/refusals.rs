@@ -84,7 +84,7 @@ async fn the_command_fails_if_any_span_was_refused() {
     let file = data("otlp.json");
     let args = ["send", "--endpoint", &url, file.to_str().unwrap()];
     let refused = run(Command::parse_from(args).args).await.unwrap_err();
-    assert_eq!(refused.to_string(), "1 of 2 spans were refused");
+    assert_eq!(refused.to_string(), "1 of 2 spans were rejected");
     run(Command::parse_from(args).args).await.unwrap();
 }
 

@@ -89,7 +89,7 @@ async fn as_a_role_it_counts_what_it_finds_and_stops_with_its_server() {
     found.await.expect("a round is over");
     let searched = r#"takt_canary_freshness_seconds_count{kind="late",check="search"}"#;
     assert!(metric(&server, searched).await.unwrap() > 0);
-    assert!(server.log().contains("a check of the canary failed"));
+    assert!(server.log().contains("canary check failed"));
     assert!(server.stop().await.expect("the server stops").success());
 }
 

@@ -82,11 +82,11 @@ async fn policies_are_tried_on_all_hours_and_learn_from_one_block_to_the_next() 
     };
     let all = simulate("0");
     assert!(
-        all.contains("kinds: keeps 10, 5 of them alone") && !all.contains("scaled up"),
+        all.contains("kinds: keeps 10, 5 of them kept by no other policy") && !all.contains("scaled up"),
         "{all}"
     );
     let some = simulate("3000");
-    let (looked_at, errors) = ("37.5 % of the spans were looked at", "errors: keeps ");
+    let (looked_at, errors) = ("37.5 % of the spans were evaluated", "errors: keeps ");
     let errors = some
         .split_once(errors)
         .and_then(|(_, rest)| rest.split_once(',')?.0.parse().ok());

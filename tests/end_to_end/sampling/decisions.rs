@@ -90,7 +90,7 @@ async fn the_index_tells_what_became_of_each_trace_and_reads_no_block() {
     let fate = "was dropped by policy `half`, which keeps 50 % of traces like it";
     assert_eq!(
         told,
-        format!("{dropped} {fate}\n{restored} {fate}, and brought back\n")
+        format!("{dropped} {fate}\n{restored} {fate}, and later restored\n")
     );
     let wrong = server
         .client()

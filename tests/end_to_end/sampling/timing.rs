@@ -75,9 +75,9 @@ async fn an_error_does_not_wait_and_what_came_before_it_follows_once() {
     send_span(&server, 0, false).await;
     let told = ctl_sampling(&server, &["explain", TRACE, "2"]);
     assert!(
-        told.contains("was refused")
+        told.contains("was rejected")
             && told.contains("invalid_span_id")
-            && told.contains("2 is not known"),
+            && told.contains("2 is unknown"),
         "{told}"
     );
     assert_eq!(
@@ -281,7 +281,7 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     let told = get(&server, &format!("/api/sampling/explain/{TRACE}")).await;
     assert_eq!(told["outcome"], "waiting", "{told}");
     let told = ctl_sampling(&server, &["explain", TRACE]);
-    assert!(told.contains("waits for its root"), "{told}");
+    assert!(told.contains("waiting for its root"), "{told}");
     let held = metric(&server, "takt_sampler_traces_held_total").await;
     assert_eq!(held.expect("a metric"), 1);
 

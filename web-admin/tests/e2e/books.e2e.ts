@@ -90,7 +90,7 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   await dialog.getByLabel("Tenant", { exact: true }).fill("*");
   expect(await faults(page)).toEqual([]);
   await dialog.getByRole("button", { name: "Create policy" }).click();
-  await expect(page.getByText("May look at everything on the control plane")).toBeVisible();
+  await expect(page.getByText("May read everything on the control plane")).toBeVisible();
 
   await page.getByRole("button", { name: "Tokens" }).click();
   await page.getByRole("button", { name: "Create token" }).click();

@@ -84,7 +84,7 @@ const COUNT: &str = "count";
 const TIME: &str = "duration";
 pub(super) const FLAG: &str = "true or false";
 const JSON: &str = "JSON";
-const LIST: &str = "comma-separated list";
+const LIST: &str = "list with commas";
 const TEXT: &str = "text";
 
 /// With Tempo's names.

@@ -54,7 +54,7 @@ fn what_is_wrong_is_named_with_its_place() {
         ),
         (
             r#"{"record":"a","expr":"x","for":"1m"}"#,
-            "`for` is for alerts",
+            "`for` is allowed only in alerting rules",
         ),
         (
             r#"{"record":"a","expr":"x","labels":{"1":""}}"#,
@@ -70,7 +70,7 @@ fn what_is_wrong_is_named_with_its_place() {
         ),
         (
             r#"{"alert":"A","expr":"x","annotations":{"s":"{{ printf }}"}}"#,
-            "annotation `s`: `{{ printf }}` cannot be filled in",
+            "annotation `s`: template `{{ printf }}` is not supported",
         ),
         (
             r#"{"alert":"A","expr":"x","annotations":{"s":"a {{ $value"}}"#,

@@ -45,7 +45,7 @@ fn what_makes_no_sense_is_refused_with_the_place() {
         ("", "expected `{` at byte 0, found the end"),
         (
             "{}",
-            "a selector without a condition selects everything; leave it out",
+            "a selector without a condition matches everything; add a condition or remove the selector",
         ),
         (r#"{a="b""#, "expected `,` at byte 6, found the end"),
         (
@@ -58,44 +58,44 @@ fn what_makes_no_sense_is_refused_with_the_place() {
         ),
         (
             "{a=b}",
-            "expected a quoted text, a number, a duration, true or false at byte 3, found `b}`",
+            "expected a quoted string, a number, a duration, true or false at byte 3, found `b}`",
         ),
         (
             "{a~1}",
             "expected one of = != =~ !~ > >= < <= at byte 2, found `~1}`",
         ),
-        (r#"{a>"b"}"#, "`a`: only numbers are smaller or greater"),
+        (r#"{a>"b"}"#, "`a`: `<`, `<=`, `>` and `>=` can compare only numbers"),
         (
             "{a=~1}",
-            "`a` is compared with a regular expression; quote it",
+            "the regular expression for `a` must be a quoted string",
         ),
         (
             r#"{a=~"("}"#,
-            "`(` is not a usable expression: unclosed group",
+            "`(` is not a valid regular expression: unclosed group",
         ),
         (
             r#"{a=~"(?=x)"}"#,
-            "`(?=x)` is not a usable expression: after `(?` come flags (`(?i)`), `:` or a name (`(?P<name>`); there is no look-around",
+            "`(?=x)` is not a valid regular expression: `(?` must be followed by flags (`(?i)`), `:` or a name (`(?P<name>`); look-around is not supported",
         ),
         (
             r#"{event.a? = 1}"#,
-            "`a?`: a span may have several events and links; `?` is for what it has once",
+            "`a?`: `?` cannot be used with events or links, because a span can have several of them",
         ),
         (
             r#"{name="GET"}"#,
-            "`name` may be the span's own or a label; write `span:name` or `resource.name`",
+            "`name` is ambiguous: it can be a span intrinsic or a resource attribute; write `span:name` or `resource.name`",
         ),
         (
             r#"{.team="a"}"#,
-            "`.team` may be of the span or its resource; write `resource.team` or `span.team`",
+            "`.team` is ambiguous: it can be a span or a resource attribute; write `resource.team` or `span.team`",
         ),
         (
             r#"{span:duration="x"}"#,
-            "`duration` is never a value of this type",
+            "`duration` cannot be compared with a value of this type",
         ),
         (
             r#"{span:rootName="x"}"#,
-            "`rootName` is not a property of a span; there are name, kind, status, statusMessage, duration",
+            "`rootName` is not a property of a span; valid properties are name, kind, status, statusMessage, duration",
         ),
     ] {
         let refused = Selector::parse(text).unwrap_err();

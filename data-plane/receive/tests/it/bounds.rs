@@ -163,7 +163,7 @@ async fn a_token_whose_requests_hang_keeps_no_other_of_its_tenant_out() {
     eventually(|| world.metrics().contains(held)).await;
     let (status, hint, why) = send(&world, 1).await;
     assert_eq!((status, hint), (429, true), "{why}");
-    assert!(why.contains("849 are held for these credentials"), "{why}");
+    assert!(why.contains("849 bytes are in use by these credentials"), "{why}");
     assert_eq!(send(&world, 2).await.0, 200);
 }
 

@@ -399,7 +399,7 @@ fn a_set_with_a_policy_that_is_not_carried_out_is_not_carried_out() {
     let hindered = of(&[policy(errors()), outside()]).unwrap_err();
     assert_eq!(
         hindered.to_string(),
-        "policy `p` cannot be applied: an evaluator outside of Takt is not supported yet"
+        "policy `p` cannot be applied: an external evaluator is not supported yet"
     );
     let shadow = PolicySpec {
         shadow: true,

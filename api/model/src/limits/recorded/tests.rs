@@ -69,7 +69,7 @@ fn illegal_values_are_refused_with_the_reason() {
         (
             "metrics_generator.processor.span_metrics.histogram_buckets",
             "2,1".to_owned(),
-            "do not rise",
+            "must increase",
         ),
         (
             "metrics_generator.native_histogram_bucket_factor",
