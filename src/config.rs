@@ -119,8 +119,8 @@ fn parse(name: &str, text: &str, surroundings: &Surroundings<'_>) -> Result<Conf
 pub(crate) fn check(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<ExitCode> {
     load(path, target)?;
     match path {
-        Some(path) => println!("{} is in order", path.display()),
-        None => println!("no file given; the defaults are in order"),
+        Some(path) => println!("{} is valid", path.display()),
+        None => println!("no configuration file given; the defaults are valid"),
     }
     Ok(ExitCode::SUCCESS)
 }

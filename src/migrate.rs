@@ -32,30 +32,30 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Prints Tempo's configuration (2.x or 3.x) as Takt's, with a remark on each line that has no counterpart.
+    /// Converts a Tempo configuration (2.x or 3.x) to a Takt configuration, and reports each setting that has no equivalent.
     ///
-    /// Exits with 1 if the result does not pass `takt check-config`; the remarks say what to mend.
+    /// Exits with 1 if the result does not pass `takt check-config`; the notes on standard error say what to fix.
     Config {
         /// Tempo's configuration file.
         file: PathBuf,
-        /// Ask nobody for a token, as Tempo does: for a network where everybody may do everything.
+        /// Turn authentication off, as in Tempo. Use this only on a fully trusted network.
         #[arg(long)]
         open: bool,
     },
-    /// Prints Tempo's overrides, and their tenants, as documents for `takt ctl apply`.
+    /// Converts Tempo's overrides and their tenants to documents for `takt ctl apply`.
     Overrides {
-        /// The file of `per_tenant_override_config`, or user-configurable overrides as `TENANT/overrides.json`.
+        /// Tempo's `per_tenant_override_config` file, or user-configurable overrides as `TENANT/overrides.json`.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Prints the policies of a Collector's `tail_sampling` or of Refinery's rules as those of Takt.
+    /// Converts OpenTelemetry Collector `tail_sampling` policies or Refinery rules to Takt sampling policies.
     Sampling {
-        /// The configuration file; `-` is standard input.
+        /// The configuration file; `-` reads standard input.
         file: String,
     },
-    /// Asks a Tempo and a Takt that get the same spans the same questions, and says where the answers differ.
+    /// Runs the same queries against a Tempo and a Takt that receive the same spans, and reports differences.
     ///
-    /// Exits with 1 if answers differ, a question fails, or there was nothing to compare.
+    /// Exits with 1 if results differ, a query fails, or there was nothing to compare.
     Compare(Box<compare::Args>),
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 layers.extend(overrides::layers(&read(file)?, file, &mut remarks)?);
                 tell(file, &remarks)?;
             }
-            ensure!(!layers.is_empty(), "no tenant has overrides in there");
+            ensure!(!layers.is_empty(), "the given files contain no tenant overrides");
             (overrides::documents(&layers), true)
         }
         Command::Sampling { file } => (crate::sampling::imported(&file)?, true),
@@ -88,7 +88,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 fn read(file: &Path) -> Result<Node> {
     let name = file.display();
     let text = std::fs::read_to_string(file).with_context(|| format!("cannot read `{name}`"))?;
-    source::parse(&text).with_context(|| format!("cannot make sense of `{name}`"))
+    source::parse(&text).with_context(|| format!("cannot parse `{name}`"))
 }
 
 fn tell(file: &Path, remarks: &Remarks) -> std::io::Result<()> {

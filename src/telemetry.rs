@@ -26,17 +26,17 @@ const FLUSH_BUDGET: Duration = Duration::from_secs(3);
 /// Why telemetry cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TelemetryError {
-    #[error("cannot send own traces to `{endpoint}`")]
+    #[error("cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)")]
     Exporter {
         endpoint: String,
         #[source]
         source: opentelemetry_otlp::ExporterBuildError,
     },
-    #[error("tenant `{0}` cannot be a gRPC header")]
+    #[error("tenant `{0}` (`telemetry.self_tracing.tenant`) is not a valid gRPC header value")]
     Tenant(String),
-    #[error("`telemetry.self_tracing.token` cannot be a gRPC header")]
+    #[error("`telemetry.self_tracing.token` contains characters that are not allowed in a gRPC header")]
     Token,
-    #[error("another logger is installed already")]
+    #[error("cannot start logging: another logger is already installed")]
     Installed(#[source] tracing_subscriber::util::TryInitError),
 }
 
@@ -71,7 +71,7 @@ impl Running {
         let shutdown =
             tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(FLUSH_BUDGET));
         if let Ok(Err(error)) = shutdown.await {
-            tracing::warn!(%error, "the last own spans were not sent");
+            tracing::warn!(%error, "failed to export Takt's own remaining spans at shutdown");
         }
     }
 }

@@ -133,7 +133,7 @@ class Kubelet:
         process.terminate()
         code = process.wait(pod.spec["terminationGracePeriodSeconds"] - delay)
         log = self.log(name)
-        assert code == 0 and "drain budget is used up" not in log, f"{name} has ended with {code}:\n{log[-3000:]}"
+        assert code == 0 and "shutdown exceeded `server.drain_budget`" not in log, f"{name} has ended with {code}:\n{log[-3000:]}"
 
     def address(self, pod, port):
         return f"{self.hosts[pod.host]}:{port + SHIFT}"

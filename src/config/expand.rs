@@ -43,7 +43,7 @@ fn lookup(inner: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Stri
     if name.is_empty() || !name.chars().all(legal) || name.starts_with(|c: char| c.is_ascii_digit())
     {
         return Err(format!(
-            "`${{{inner}}}` is not understood: write `${{NAME}}` or `${{NAME:-default}}`"
+            "`${{{inner}}}` is not a valid variable reference: write `${{NAME}}` or `${{NAME:-default}}`"
         ));
     }
     match (variable(name).filter(|value| !value.is_empty()), default) {
@@ -92,9 +92,9 @@ mod tests {
             ("${MISSING}", "`MISSING` is not set"),
             ("${EMPTY}", "`EMPTY` is not set"),
             ("${HOST", "no closing `}`"),
-            ("${}", "not understood"),
-            ("${a b}", "not understood"),
-            ("${1}", "not understood"),
+            ("${}", "not a valid variable reference"),
+            ("${a b}", "not a valid variable reference"),
+            ("${1}", "not a valid variable reference"),
         ] {
             let error = with(text).unwrap_err();
             assert!(error.contains(words), "{text}: {error}");

@@ -246,7 +246,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
             Some((Kind::Text(_) | Kind::List(_), found)) => fields.complain(
                 found,
                 fields.path.join("."),
-                "expected a section: its fields on lines of their own, indented",
+                "expected a section, with its fields indented on the following lines",
             ),
         }
         let value = read(&mut fields);
@@ -319,10 +319,10 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
             path.push(&pair.key);
             let path = path.join(".");
             if !self.known.contains(&pair.key.as_str()) {
-                let message = format!("unknown field; known here are: {}", self.known.join(", "));
+                let message = format!("unknown field; expected one of: {}", self.known.join(", "));
                 self.complain(pair.key_place, path, message);
             } else if let Some(first) = pairs[..index].iter().find(|other| other.key == pair.key) {
-                let message = format!("given twice; first on line {}", first.key_place.line);
+                let message = format!("duplicate field; first set on line {}", first.key_place.line);
                 self.complain(pair.key_place, path, message);
             }
         }

@@ -44,11 +44,11 @@ pub(super) fn reference(entries: &[Entry]) -> String {
     let mut out = String::from(
         "# Configuration\n\n\
          <!-- Generated from the definitions in src/config; `make fix` writes it, a test checks it. -->\n\n\
-         One YAML file, given by `--config`; without one every default below holds. All problems of a file are\n\
-         reported at once (`takt check-config`), and `takt print-config` prints what is in force.\n\n\
-         `${VAR}` in a value is replaced by the environment variable, `${VAR:-default}` by the default if it is\n\
-         unset or empty; `$${` stands for `${` itself. Durations are written `500ms`, `30s`, `1h30m`, `14d`; sizes\n\
-         `64MiB`, `5MB` or bare bytes. An empty value means the default.\n",
+         Takt reads one YAML file, passed with `--config`. Without one, the defaults below apply. `takt check-config` reports\n\
+         all problems in a file at once, and `takt print-config` prints the effective configuration.\n\n\
+         `${VAR}` in a value expands to that environment variable. `${VAR:-default}` uses the default if the variable is\n\
+         unset or empty. Write `$${` for a literal `${`. Write durations as `500ms`, `30s`, `1h30m` or `14d`, and sizes as\n\
+         `64MiB`, `5MB` or a number of bytes. An empty value selects the default.\n",
     );
     let mut in_table = false;
     for entry in entries {
@@ -63,7 +63,7 @@ pub(super) fn reference(entries: &[Entry]) -> String {
             }
             Some(field) => {
                 if !in_table {
-                    out.push_str("\n| field | default | unit | why |\n|---|---|---|---|\n");
+                    out.push_str("\n| field | default | type | description |\n|---|---|---|---|\n");
                     in_table = true;
                 }
                 let name = entry.path.last().map_or("", String::as_str);

@@ -78,7 +78,7 @@ impl Settings {
         let data: PathBuf = fields.value(
             "data_dir",
             "./takt-data",
-            "Where everything is kept that is not told otherwise: `journal/`, `blocks/` and `control/`.",
+            "Default parent directory for all local data: `journal/`, `blocks/` and `control/`.",
         );
         let target = Target::read(fields);
         let callers = auth::Callers::read(fields);

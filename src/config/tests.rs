@@ -58,7 +58,7 @@ fn the_processes_of_a_cluster_need_no_line_of_their_own() {
 #[test]
 fn a_cluster_needs_a_port_a_shared_store_and_a_place_where_names_are_no_tenants() {
     let one_bucket = problems(&shared_file().replace(", prefix: blocks", ""));
-    assert!(one_bucket.contains("neither may lie within the other"));
+    assert!(one_bucket.contains("must not overlap"));
     let bare = problems("cluster: { enabled: true }");
     assert!(bare.contains("such as `0.0.0.0:9096`") && bare.contains("all its processes share"));
 }
@@ -78,28 +78,28 @@ fn the_caches_of_the_guide_are_read_as_meant() {
 #[test]
 fn tempos_blocks_are_not_left_to_a_retention_that_nobody_chose() {
     let adopt = "storage: { adopt_tempo_blocks: true }\n";
-    assert!(problems(adopt).contains("`0s` is for ever"));
+    assert!(problems(adopt).contains("`0s` keeps blocks forever"));
     let given = |it| format!("{adopt}overrides: {{ defaults: {{ compaction: {{ {it} }} }} }}");
-    assert!(problems(&given("")).contains("`0s` is for ever"));
+    assert!(problems(&given("")).contains("`0s` keeps blocks forever"));
     assert!(read(&given("block_retention: 336h")).is_ok());
 }
 
 #[test]
 fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
     for (caches, said) in [
-        ("a: { ttl: 1h }", "either `redis.endpoint` or"),
+        ("a: { ttl: 1h }", "exactly one of `redis.endpoint` and"),
         (
             "a: { redis: { endpoint: 'b:1', username: u } }",
-            "goes with `password`",
+            "requires `password`",
         ),
-        ("a: { roles: [bloom] }", "Leave Tempo's others out"),
+        ("a: { roles: [bloom] }", "Tempo's other roles are not needed"),
         (
             "a: { redis: { endpoint: 'redis://:word@b:1' } }",
-            "nothing before it",
+            "without a scheme or credentials",
         ),
         (
             "a: { redis: { endpoint: 'b:1,c:1', db: 1 } }",
-            "another `db`",
+            "a `db` other than 0",
         ),
         (
             "a: { redis: { endpoint: 'b:1' } }, c: { redis: { endpoint: 'd:1' } }",
@@ -157,7 +157,7 @@ query:
   api_timeout: 5s
 ";
     expect![[r#"
-        takt.yaml:2:3: server.http_listen_addr: unknown field; known here are: http_listen_address, grpc_listen_address, drain_budget, max_memory, tls, cors
+        takt.yaml:2:3: server.http_listen_addr: unknown field; expected one of: http_listen_address, grpc_listen_address, drain_budget, max_memory, tls, cors
             2 |   http_listen_addr: 0.0.0.0:3200
               |   ^^^^^^^^^^^^^^^^
         takt.yaml:3:17: server.drain_budget: `soon` is not a duration: write numbers with units ns, us, ms, s, m, h, d or w, such as `30s` or `1h30m`
@@ -169,16 +169,16 @@ query:
         takt.yaml:11:13: storage.s3.bucket: the environment variable `BUKET` is not set; set it, or write `${BUKET:-default}`
            11 |     bucket: ${BUKET}
               |             ^^^^^^^^
-        takt.yaml:12:10: journal: expected a section: its fields on lines of their own, indented
+        takt.yaml:12:10: journal: expected a section, with its fields indented on the following lines
            12 | journal: []
               |          ^
-        takt.yaml:14:35: query.search.default_result_limit: `50` is more than the largest that may be asked for, 10
+        takt.yaml:14:35: query.search.default_result_limit: `50` exceeds the configured maximum of 10
            14 |   search: { default_result_limit: 50, max_result_limit: 10 }
               |                                   ^^
         takt.yaml:17:36: overrides.defaults.ingestion.rate_limit_bytes: `fast` is not a size: write a number and a unit, such as `64MiB`, `5MB` or `1024`
            17 |     ingestion: { rate_limit_bytes: fast }
               |                                    ^^^^
-        takt.yaml:18:1: query: given twice; first on line 13
+        takt.yaml:18:1: query: duplicate field; first set on line 13
            18 | query:
               | ^^^^^
         8 problems in takt.yaml"#]].assert_eq(&problems(text));
@@ -187,19 +187,19 @@ query:
 #[test]
 fn a_file_that_is_not_yaml_says_where_it_stops_being_it() {
     expect![[r#"
-        takt.yaml:3:8: not YAML: illegal placement of ':' indicator
+        takt.yaml:3:8: invalid YAML: illegal placement of ':' indicator
             3 | journal:
               |        ^
         1 problem in takt.yaml"#]]
     .assert_eq(&problems("server:\n  drain_budget: [30s\njournal:\n"));
     expect![[r#"
-        takt.yaml:1:7: anchors and tags are not supported; write the value out
+        takt.yaml:1:7: YAML anchors and tags are not supported; write the value in full
             1 | a: &x 1
               |       ^
         1 problem in takt.yaml"#]]
     .assert_eq(&problems("a: &x 1\n"));
     expect![[r#"
-        takt.yaml:3:1: a second document begins here; one file holds one configuration
+        takt.yaml:3:1: a second YAML document starts here; the file must contain only one
             3 | data_dir: b
               | ^
         1 problem in takt.yaml"#]]
@@ -249,8 +249,8 @@ fn a_node_is_alone_unless_others_can_reach_it() {
     assert_eq!(control.log.start, Start::Wait { join });
     assert_eq!(control.log.address.as_deref(), Some("127.0.0.1:9096"));
     let said = problems("control: { join: 'a:9096', tls: { cert_file: a.pem } }");
-    assert!(said.contains("needs `control.listen_address`"), "{said}");
-    assert!(said.contains("go together"), "{said}");
+    assert!(said.contains("requires `control.listen_address`"), "{said}");
+    assert!(said.contains("must be set together"), "{said}");
 }
 
 #[test]
@@ -278,10 +278,10 @@ fn what_opens_a_port_to_other_machines_is_said_twice() {
     let elsewhere = "auth: required\nquery: { queriers: 'http://querier:9095' }";
     assert!(problems(elsewhere).contains("query.queriers: "));
     let known = "auth: required\ncertificates: CN=ada=readers";
-    assert!(problems(known).contains("certificates: are asked from nobody"));
-    assert!(problems("auth: required\ncertificates: CN=ada").contains("is not like"));
+    assert!(problems(known).contains("certificates: has no effect because no port requests"));
+    assert!(problems("auth: required\ncertificates: CN=ada").contains("is not a valid entry"));
     let asked = "forward_auth: { url: 'http://who' }";
-    assert!(problems(asked).contains("forward_auth: is of no use"));
+    assert!(problems(asked).contains("forward_auth: has no effect"));
     assert!(read(&format!("auth: required\n{asked}")).is_ok());
     assert!(problems("query: { querier_token: secret }").contains("query.querier_token: "));
 }
@@ -379,13 +379,13 @@ receivers:
       cors: { allowed_headers: ['*'] }
 ";
     expect![[r#"
-        takt.yaml:3:22: server.cors.allowed_origins: `shop.example.com` is no origin: write it as browsers do, scheme, host and port without a path, such as `https://shop.example.com`, with at most one `*`
+        takt.yaml:3:22: server.cors.allowed_origins: invalid origin `shop.example.com`: write the scheme, host and optional port with no path and at most one `*`, such as `https://shop.example.com`
             3 |     allowed_origins: [shop.example.com]
               |                      ^
-        takt.yaml:4:22: server.cors.allowed_headers: `X Y` is not the name of a header
+        takt.yaml:4:22: server.cors.allowed_headers: `X Y` is not a valid HTTP header name
             4 |     allowed_headers: ['X Y']
               |                      ^
-        takt.yaml:8:7: receivers.otlp.http.cors.allowed_origins: names nobody, so the headers are for nobody
+        takt.yaml:8:7: receivers.otlp.http.cors.allowed_origins: must list at least one origin when `allowed_headers` or `exposed_headers` is set
             8 |       cors: { allowed_headers: ['*'] }
               |       ^^^^
         3 problems in takt.yaml"#]].assert_eq(&problems(text));
@@ -402,7 +402,7 @@ fn a_role_says_what_it_lacks() {
     let elsewhere = ", addresses: \"c:9096\"";
     for (text, lacks) in [
         ("target: querier".to_owned(), "`ingest.kafka.address`"),
-        ("target: ingestor".to_owned(), "is no role"),
+        ("target: ingestor".to_owned(), "is not a valid role"),
         (
             "ingest: { kafka: { address: k } }".to_owned(),
             "`cluster.enabled`",
@@ -456,11 +456,11 @@ fn receivers_and_forwarders_say_what_they_lack() {
         ("receivers: { zipkin: {} }".to_owned(), "has no default"),
         (
             udp("127.0.0.1") + "multitenancy: { enabled: true }",
-            "whose these spans are",
+            "spans carry no tenant",
         ),
         (udp("127.0.0.1") + "auth: required", "`traces:write`"),
         (udp("0.0.0.0") + "auth: required", "UDP has no credentials"),
-        (udp("0.0.0.0"), "whoever reaches 0.0.0.0:6831"),
+        (udp("0.0.0.0"), "anyone who can reach 0.0.0.0:6831"),
         (
             "forwarders: { a: { endpoint: 'http://a/v1/traces' } }".to_owned(),
             "`protocol: http`",

@@ -75,7 +75,7 @@ pub(super) fn parse(text: &str) -> Result<Node, Problem> {
             _ if root.is_some() => {
                 return Err(problem(
                     place,
-                    "a second document begins here; one file holds one configuration",
+                    "a second YAML document starts here; the file must contain only one",
                 ));
             }
             other => root = Some(builder.node(other, place)?),
@@ -132,7 +132,7 @@ impl<'a> Builder<'a> {
             _ => {
                 return Err(problem(
                     place,
-                    "aliases are not supported; write the value out",
+                    "YAML aliases are not supported; write the value in full",
                 ));
             }
         };
@@ -164,7 +164,7 @@ impl<'a> Builder<'a> {
             let Event::Scalar(key, _, 0, None) = event else {
                 return Err(problem(
                     key_place,
-                    "expected the name of a field, a plain word",
+                    "expected a plain field name",
                 ));
             };
             let (event, place) = self.next()?;
@@ -191,7 +191,7 @@ fn plain(anchor: usize, tagged: bool, place: Place) -> Result<(), Problem> {
     } else {
         Err(problem(
             place,
-            "anchors and tags are not supported; write the value out",
+            "YAML anchors and tags are not supported; write the value in full",
         ))
     }
 }
@@ -215,7 +215,7 @@ fn not_yaml(error: &ScanError) -> Problem {
         column: error.marker().col() + 1,
         width: 1,
     };
-    problem(place, &format!("not YAML: {}", error.info()))
+    problem(place, &format!("invalid YAML: {}", error.info()))
 }
 
 fn problem(place: Place, message: &str) -> Problem {

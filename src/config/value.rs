@@ -51,7 +51,7 @@ impl Value for String {
     const UNIT: &'static str = "text";
     fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("expected a text, found nothing".to_owned());
+            return Err("must not be empty".to_owned());
         }
         Ok(text.to_owned())
     }
@@ -88,7 +88,7 @@ impl Value for Json {
 
 /// What stands between commas.
 impl Value for Vec<String> {
-    const UNIT: &'static str = "texts";
+    const UNIT: &'static str = "list of strings";
     const IS_LIST: bool = true;
     fn parse(text: &str) -> Result<Self, String> {
         let items = text.split(',').map(str::trim);
@@ -127,7 +127,7 @@ macro_rules! counts {
         impl Value for $type {
             const UNIT: &'static str = "count";
             fn parse(text: &str) -> Result<Self, String> {
-                text.parse().map_err(|_| format!("`{text}` is not a whole number up to {}", Self::MAX))
+                text.parse().map_err(|_| format!("`{text}` is not a whole number from 0 to {}", Self::MAX))
             }
             fn print(&self) -> String {
                 self.to_string()
@@ -194,7 +194,7 @@ impl Value for Url {
             format!("`{text}` is not a URL such as `http://127.0.0.1:9093` or `https://host/path`")
         })?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err("a URL is no place for credentials: it is printed and logged".to_owned());
+            return Err("the URL must not contain a user name or password, because URLs are printed and logged".to_owned());
         }
         Ok(url)
     }

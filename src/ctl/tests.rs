@@ -359,7 +359,7 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     assert!(again.to_string().contains("already exists"), "{again}");
     let nowhere = "log restore --from s4://bucket/key";
     let nowhere = ask("http://127.0.0.1:1", nowhere).await.unwrap_err();
-    assert!(nowhere.to_string().contains("nowhere anything can be kept"));
+    assert!(nowhere.to_string().contains("as a storage location"));
 
     let other = Server::over(&data.join("control")).await;
     let tenants = other.ctl("tenant list").await;

@@ -51,43 +51,43 @@ pub(super) struct Args {
     /// Takt's HTTP address.
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:3200")]
     takt: String,
-    /// Tenant to ask for; needed where multi-tenancy is on.
+    /// Tenant to query; required when multi-tenancy is enabled.
     #[arg(long)]
     tenant: Option<String>,
-    /// A header for Tempo alone; may be given several times.
+    /// HTTP header to send only to Tempo; can be repeated.
     #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     tempo_header: Vec<(String, String)>,
-    /// A header for Takt alone, such as `authorization: Bearer …`; may be given several times.
+    /// HTTP header to send only to Takt, such as `authorization: Bearer …`; can be repeated.
     #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     takt_header: Vec<(String, String)>,
-    /// PEM of the authorities that signed the servers' certificates.
+    /// PEM file with the CA certificates that verify both servers.
     #[arg(long, env = "TAKT_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// How long a time is compared. Both must have got the same spans for all of it.
+    /// Length of the time range to compare. Both servers must have received the same spans throughout it.
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     window: Duration,
-    /// How long ago that time ends at least, so that no span of it is still on its way.
+    /// Minimum gap between the end of the time range and now, so that all its spans have arrived.
     #[arg(long, default_value = "2m", value_parser = parse_duration)]
     settle: Duration,
-    /// When it ends instead, in Unix seconds.
+    /// Fixed end of the time range, in Unix seconds; replaces `--settle`.
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["settle", "watch"])]
     end: Option<u64>,
-    /// A search or a metrics query of your own, in place of the built-in ones; may be given several times.
+    /// Search or metrics query to run instead of the built-in ones; can be repeated.
     #[arg(long = "query", value_name = "TRACEQL")]
     queries: Vec<String>,
-    /// Kinds of questions that are not asked, with commas between.
+    /// Comma-separated kinds of queries to skip.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     skip: Vec<Kind>,
-    /// Most traces of a search; one that finds as many is asked about a shorter time.
+    /// Maximum number of traces per search. A search that reaches it is repeated with a shorter time range.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(2..))]
     limit: u32,
-    /// How many of the traces that searches find are fetched by id and compared span by span.
+    /// Number of traces from the search results to fetch by ID and compare span by span.
     #[arg(long, default_value_t = 20)]
     traces: usize,
-    /// By which part of the larger one two samples may differ.
+    /// Maximum difference between two metric samples, as a fraction of the larger one.
     #[arg(long, default_value_t = 1e-6)]
     tolerance: f64,
-    /// Compare again after each such pause, until Ctrl-C.
+    /// Repeat the comparison with this pause between rounds, until Ctrl-C.
     #[arg(long, value_name = "PAUSE", value_parser = parse_duration)]
     watch: Option<Duration>,
 }
@@ -165,10 +165,10 @@ fn queries(args: &Args) -> Result<Vec<(Kind, &str)>> {
 
 impl<'a> Both<'a> {
     fn new(args: &'a Args) -> Result<Self> {
-        ensure!(args.window.as_secs() > 0, "`--window` is a second or more");
+        ensure!(args.window.as_secs() > 0, "`--window` must be at least 1s");
         ensure!(
             args.tempo.trim_end_matches('/') != args.takt.trim_end_matches('/'),
-            "`--tempo` and `--takt` are the same server"
+            "`--tempo` and `--takt` point to the same server; use two different addresses"
         );
         let client = |endpoint: &str, headers: &[(String, String)]| {
             Client::new(&Server {
@@ -208,7 +208,7 @@ impl<'a> Both<'a> {
         }
         if !self.args.skip.contains(&Kind::Tags) {
             let names = self.tags("api/v2/search/tags", facts::names, window).await;
-            report.add("names of attributes", "names", self.judge(names));
+            report.add("attribute names", "names", self.judge(names));
             for tag in TAGS {
                 let path = format!("api/v2/search/tag/{tag}/values");
                 let values = self.tags(&path, |it| facts::values(tag, it), window).await;
@@ -246,7 +246,7 @@ impl<'a> Both<'a> {
             let length = (window.end - window.start) / 3;
             ensure!(
                 length > 0,
-                "finds {limit} traces or more within two seconds: raise `--limit`"
+                "the search matches {limit} or more traces within two seconds; raise `--limit`"
             );
             let middle = facts::start_seconds(&full[full.len() / 2]);
             let start = middle
@@ -301,7 +301,7 @@ impl<'a> Both<'a> {
                 spans.extend(facts::spans(id, answer));
             }
         }
-        ensure!(spans.iter().any(|it| !it.is_empty()), "neither has them");
+        ensure!(spans.iter().any(|it| !it.is_empty()), "neither server returned the traces when they were fetched by ID");
         Ok(spans)
     }
 

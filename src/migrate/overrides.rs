@@ -53,7 +53,7 @@ pub(super) struct Found<'a> {
 pub(super) fn layers(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Vec<Layer>> {
     let layers = match root.get("overrides") {
         Some(all) if all.get("defaults").is_some() || root.get("storage").is_some() => {
-            bail!("`{}` is for `takt migrate config`", file.display())
+            bail!("`{}` is a Tempo configuration file, not an overrides file; use `takt migrate config`", file.display())
         }
         Some(all) => of_the_operator(all, remarks)?,
         None => vec![of_a_tenant(root, file, remarks)?],
@@ -63,7 +63,7 @@ pub(super) fn layers(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<
 }
 
 fn of_the_operator(all: &Node, remarks: &mut Remarks) -> Result<Vec<Layer>> {
-    remarks.on(all, Why::Differs, "what an entry does not name is inherited from `*` and the configuration's defaults; in Tempo it is 0, which for most limits is no bound");
+    remarks.on(all, Why::Differs, "fields that an entry omits are inherited from `*` and the configured defaults; in Tempo they are 0, which usually means no limit");
     let mut layers = Vec::new();
     for entry in &all.children {
         let scope = match entry.key.as_str() {
@@ -83,7 +83,7 @@ fn of_the_operator(all: &Node, remarks: &mut Remarks) -> Result<Vec<Layer>> {
         if !names.is_empty() {
             let names = names.join("`, `");
             let text = format!(
-                "now inherits `{names}` from `*`, which it did not in Tempo; give it its own if that is not wanted"
+                "this tenant now inherits `{names}` from `*`, unlike in Tempo; set explicit values if you do not want that"
             );
             remarks.on(entry, Why::ToDo, text);
         }
@@ -95,7 +95,7 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
     let directory = file.parent().and_then(Path::file_name);
     let Some(tenant) = directory.filter(|_| file.ends_with("overrides.json")) else {
         bail!(
-            "`{}` has no `overrides`; give user-configurable ones as they lie in the bucket, `TENANT/overrides.json`",
+            "`{}` has no `overrides` section; pass user-configurable overrides with the path that they have in the bucket, `TENANT/overrides.json`",
             file.display()
         );
     };
@@ -106,7 +106,7 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
             remarks.on(
                 it.node,
                 Why::ToDo,
-                "is left out: only an operator may set it",
+                "omitted because only an operator can set this override",
             );
         }
         is_theirs
@@ -114,7 +114,7 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
     found.retain(|it| {
         let is_processors = it.name == PROCESSORS;
         if is_processors && !it.value.is_empty() {
-            let text = "these take the place of the operator's; some versions of Tempo run both, so add those here if they are to go on";
+            let text = "these processors replace those set by the operator; some Tempo versions run both lists, so add the operator's processors here to keep them";
             remarks.on(it.node, Why::ToDo, text);
         }
         // None would turn the operator's off.
@@ -128,7 +128,7 @@ impl Layer {
     fn of(scope: Scope, found: Vec<Found<'_>>, remarks: &mut Remarks) -> Self {
         for it in found.iter().filter(|it| it.value.contains("${")) {
             let text =
-                "`takt ctl apply` does not put variables in: pass the documents through `envsubst`";
+                "`takt ctl apply` does not expand variables; pipe the documents through `envsubst` first";
             remarks.on(it.node, Why::ToDo, text);
         }
         let fields = found.into_iter().map(|it| (it.name, it.value)).collect();
@@ -192,12 +192,12 @@ fn value(node: &Node, known: Override, remarks: &mut Remarks) -> Option<String> 
     if !known.acted_on {
         match super::reasons::of(name) {
             Some((why, _, text)) => remarks.on_all_of(node, *why, *text),
-            None => remarks.on_all_of(node, Why::NotBuilt, "nothing in Takt acts on it"),
+            None => remarks.on_all_of(node, Why::NotBuilt, "this override has no effect in Takt"),
         }
         return None;
     }
     if name.ends_with("_headers") {
-        let text = "headers may be secrets, and overrides keep none: give keys in `tenants` of the `remote_write`, and set other headers by `takt ctl overrides change`";
+        let text = "omitted because headers can contain secrets, which overrides do not store; put credentials in the `tenants` section of the `remote_write` destination, and set other headers with `takt ctl overrides change`";
         remarks.on_all_of(node, Why::ToDo, text);
         return None;
     }
@@ -210,17 +210,17 @@ fn value(node: &Node, known: Override, remarks: &mut Remarks) -> Option<String> 
         _ => node.text.clone(),
     };
     if ZERO_IS_UNSET.contains(&name) && matches!(value.as_str(), "0" | "0s") {
-        remarks.on(node, Why::NotNeeded, "to Tempo, 0 means that it is not set");
+        remarks.on(node, Why::NotNeeded, "omitted because 0 means unset in Tempo");
         return None;
     }
     if let Err(error) = OverridesPatch::default().set(name, &value)
         && !value.contains("${")
     {
-        remarks.on_all_of(node, Why::ToDo, format!("is left out: {error}"));
+        remarks.on_all_of(node, Why::ToDo, format!("omitted: {error}"));
         return None;
     }
     if name == "ingestion.max_traces_per_user" && value != "0" {
-        let text = "beyond it, requests are refused with a retry hint, where Tempo drops spans; by default Takt has no such bound";
+        let text = "above this limit Takt rejects requests with a retry hint, whereas Tempo drops spans; by default Takt has no such limit";
         remarks.on(node, Why::Differs, text);
     }
     Some(value)
@@ -230,7 +230,7 @@ fn list(node: &Node, name: &str, remarks: &mut Remarks) -> String {
     let mut items = node.texts();
     if name == PROCESSORS && items.contains(&"local-blocks") {
         items.retain(|item| *item != "local-blocks");
-        let text = "`local-blocks`: TraceQL metrics read the same spans as searches";
+        let text = "`local-blocks` was removed, because TraceQL metrics queries read the same spans as searches";
         remarks.on(node, Why::NotNeeded, text);
     }
     items.join(",")

@@ -69,7 +69,7 @@ impl Remarks {
             };
             let why = match remark.why {
                 Why::ToDo => "to do",
-                Why::NotBuilt => "not built",
+                Why::NotBuilt => "not supported",
                 Why::Differs => "differs",
                 Why::NotNeeded => "not needed",
                 Why::Unknown => "unknown",
@@ -100,7 +100,7 @@ impl Remarks {
             None => self.on_all_of(
                 node,
                 Why::Unknown,
-                "no setting of Tempo that is known here; it is left out",
+                "not a recognized Tempo setting; it was omitted",
             ),
         }
     }

@@ -39,12 +39,12 @@ pub(super) fn parse(text: &str) -> Result<Node> {
         anchors: HashMap::new(),
         aliased: 0,
     };
-    let mut root = builder.node()?.context("it is empty")?;
+    let mut root = builder.node()?.context("the file is empty")?;
     ensure!(
         builder.node()?.is_none_or(|more| more.is_blank()),
-        "it has several documents; give one"
+        "the file has several documents; expected a single YAML document"
     );
-    ensure!(!root.is_list && root.text.is_empty(), "it has no fields");
+    ensure!(!root.is_list && root.text.is_empty(), "the file has no fields; expected a YAML mapping");
     root.name("");
     Ok(root)
 }
@@ -219,7 +219,7 @@ impl Builder<'_> {
             } else if key.text == "<<" {
                 merged.extend(value.children);
             } else if fields.iter().any(|field| field.key == key.text) {
-                bail!("line {}: `{}` is given twice", key.line, key.text);
+                bail!("line {}: duplicate key `{}`", key.line, key.text);
             } else {
                 (value.key, value.line) = (key.text, key.line);
                 fields.push(value);
@@ -235,15 +235,15 @@ impl Builder<'_> {
 
     fn alias(&mut self, anchor: usize, line: usize) -> Result<Node> {
         let node = self.anchors.get(&anchor);
-        let node = node.with_context(|| format!("line {line}: an alias stands for itself"))?;
+        let node = node.with_context(|| format!("line {line}: a YAML alias refers to itself"))?;
         self.aliased += node.size();
         ensure!(
             self.aliased <= ALIASED_NODES_MAX,
-            "line {line}: aliases stand for more than {ALIASED_NODES_MAX} values"
+            "line {line}: YAML aliases expand to more than {ALIASED_NODES_MAX} values"
         );
         ensure!(
             node.depth() <= ALIASED_DEPTH_MAX,
-            "line {line}: an alias stands for more than {ALIASED_DEPTH_MAX} levels"
+            "line {line}: a YAML alias expands to more than {ALIASED_DEPTH_MAX} levels of nesting"
         );
         Ok(node.clone())
     }

@@ -199,12 +199,12 @@ fn a_file_that_is_something_else_is_refused() {
     for (text, said) in [
         ("", "empty"),
         ("just words", "no fields"),
-        ("a: 1\na: 2", "line 2: `a` is given twice"),
+        ("a: 1\na: 2", "line 2: duplicate key `a`"),
         ("a: 1\n---\nb: 2", "several documents"),
         ("a: [1", "line "),
         ("apiVersion: v1\nkind: ConfigMap", "manifest"),
-        (&bomb, "aliases stand for more"),
-        (&heavy, "aliases stand for more"),
+        (&bomb, "aliases expand to more"),
+        (&heavy, "aliases expand to more"),
     ] {
         let made = source::parse(text).and_then(|it| translate(&it, false));
         let error = made.err().unwrap().to_string();

@@ -14,12 +14,12 @@ pub(super) fn settings(auth: &Auth, clients_are_asked: bool) -> Result<Settings>
     if let Some(role) = auth.anonymous {
         tracing::warn!(
             role = role.name(),
-            "whoever reaches the port may call the control plane (`control.auth.anonymous`)"
+            "`control.auth.anonymous` is set: anyone who can reach the port can call the control plane without credentials"
         );
     }
     if !auth.certificates.is_empty() && !clients_are_asked {
         tracing::warn!(
-            "nobody is known by a certificate: `control.auth.certificates` needs `server.tls.client_ca_file`"
+            "`control.auth.certificates` has no effect because client certificates are not requested; set `server.tls.client_ca_file`"
         );
     }
     Ok(Settings {
@@ -37,7 +37,7 @@ pub(super) fn settings(auth: &Auth, clients_are_asked: bool) -> Result<Settings>
 fn show(auth: &Auth, secret: &Secret) {
     let file = auth.admin_token_file.display();
     eprintln!(
-        "the admin token of this control plane, shown only now and kept in `{file}`:\n\n  {}\n\nuse it with `takt ctl --token-file {file} …`; it opens the control plane, and neither spans nor metrics\n",
+        "Created the admin token for this control plane. It is shown only once, and is saved in `{file}`:\n\n  {}\n\nUse it with `takt ctl --token-file {file} …`. It gives access to the control plane, but not to traces or metrics.\n",
         secret.reveal()
     );
 }

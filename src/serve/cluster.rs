@@ -59,7 +59,7 @@ impl Server<'_> {
         let target = &self.settings.target;
         if target.has_any(&[Role::ControlPlane, Role::BlockBuilder, Role::Sampler]) {
             let checked = bucket.check().await;
-            checked.context("this process cannot be one of a cluster")?;
+            checked.context("cannot join the cluster: the check of the cluster's bucket failed")?;
         }
         if !target.has(Role::ControlPlane) {
             return Ok(Entered {
@@ -76,7 +76,7 @@ impl Server<'_> {
         let generation = place.enter(&mut log, dial).await?;
         let token = &self.settings.control.auth.admin_token_file;
         if log.start != takt_log::Start::Alone && !token.exists() {
-            tracing::warn!(file = %token.display(), "this process makes an admin token that opens no other; copy the file of the first one here");
+            tracing::warn!(file = %token.display(), "creating an admin token that other processes of the cluster will not accept; copy the first process's token file to this path");
         }
         let control = Some((generation, log));
         Ok(Entered { bucket, control })
@@ -96,7 +96,7 @@ impl Server<'_> {
             taken.log.close().await;
             if is_left {
                 bail!(
-                    "`{}` has spans that are in no block: start once more without `cluster.enabled`, wait for `ingest.decision_wait`, and stop with SIGTERM",
+                    "the local journal `{}` has spans that are not yet in a block; to flush them, start once without `cluster.enabled`, wait for `ingest.decision_wait`, and stop with SIGTERM",
                     journal.dir.display()
                 );
             }
@@ -127,7 +127,7 @@ impl Server<'_> {
     ) -> Result<(Lanes, Peers, Keeper)> {
         let settings = self.settings;
         let Nodes::Here(router) = control.replicas.clone() else {
-            bail!("a process of a cluster has a control plane of its own");
+            bail!("a cluster without Kafka requires a control plane in every process; remove `control.addresses`");
         };
         let census = Census::new(bucket, vec![parts.kept.clone(), parts.dropped.clone()]);
         let (view, clock) = (parts.view.clone(), Arc::clone(&self.clock));
@@ -238,7 +238,7 @@ impl Membership {
 impl Standing for Membership {
     fn check(&self) -> Result<String, String> {
         if !self.is_introduced.load(Ordering::Relaxed) {
-            return Err("Joining the cluster; the log says what is waited for".to_owned());
+            return Err("Joining the cluster; see this process's log for what it is waiting for".to_owned());
         }
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }
@@ -254,7 +254,7 @@ impl Standing for Membership {
 pub(super) fn takes_work(view: &View, node: &str) -> Result<(), String> {
     match view.node(node).is_some_and(|it| it.is_draining) {
         true => Err(format!(
-            "Node is draining; `takt ctl node resume {node}` ends that"
+            "Node is draining; to resume it, run `takt ctl node resume {node}`"
         )),
         false => Ok(()),
     }

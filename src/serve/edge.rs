@@ -145,12 +145,12 @@ impl Readiness {
         let status = self.following.status();
         let Some(age) = status.age(self.clock.now()) else {
             return Err(
-                "Control plane not heard yet, and no earlier view on disk; see `control.addresses`"
+                "Control plane not reached yet, and no saved view on disk; check `control.addresses`"
                     .to_owned(),
             );
         };
         let (away, revision) = (
-            if status.connected { "followed" } else { "away" },
+            if status.connected { "connected" } else { "unreachable" },
             status.revision,
         );
         Ok(format!(
@@ -190,7 +190,7 @@ pub(super) fn pages(
             let mut text = String::new();
             match prometheus_client::encoding::text::encode(&mut text, &registry.lock()) {
                 Ok(()) => text,
-                Err(error) => format!("# metrics cannot be written: {error}\n"),
+                Err(error) => format!("# cannot encode metrics: {error}\n"),
             }
         }),
         services: Box::new(move || {
@@ -303,7 +303,7 @@ async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
     if decides {
         let reached = admin.following.reached(admin.services.revision());
         if timeout(IN_FORCE_WITHIN, reached).await.is_err() {
-            tracing::warn!("a decision was answered before it was in force in this process");
+            tracing::warn!("responded to an admin request before its change took effect in this process");
         }
     }
     response

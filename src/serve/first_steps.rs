@@ -12,7 +12,7 @@ pub(super) fn text(settings: &Settings) -> String {
     if !settings.target.is_all() {
         let (version, target) = (env!("CARGO_PKG_VERSION"), &settings.target);
         return format!(
-            "Takt {version} as {target}.\n\n  Look after   {base}/ready   {base}/partition/ring   {base}/status   {base}/metrics\n"
+            "Takt {version} is running as {target}.\n\n  Monitor      {base}/ready   {base}/partition/ring   {base}/status   {base}/metrics\n"
         );
     }
     let api = format!("{base}{}", settings.query.http_api_prefix);
@@ -22,7 +22,7 @@ pub(super) fn text(settings: &Settings) -> String {
         (Auth::Off, false) => "",
     };
     let token = match settings.gateway.auth {
-        Auth::Required => " TOKEN=…   (docs/access.md tells how to make one)",
+        Auth::Required => " TOKEN=…   (see docs/access.md to create a token)",
         Auth::Off => "",
     };
     let grpc = reachable(settings.receivers.grpc);
@@ -38,21 +38,21 @@ pub(super) fn text(settings: &Settings) -> String {
     };
     format!(
         "\
-Takt {version} takes traces in by OTLP and answers TraceQL as Grafana Tempo does.
+Takt {version} receives traces over OTLP and serves Grafana Tempo's query API.
 
-  Look         {base}/   in a browser
+  Console      {base}/   (open in a browser)
   Send spans   OTLP/gRPC  {grpc}
                OTLP/HTTP  {http}/v1/traces
-  Ask          {api}/api/search   (in Grafana: a data source of type Tempo at {api})
-  Look after   {base}/status   {base}/metrics   {base}/ready
+  Query        {api}/api/search   (in Grafana, add a Tempo data source with the URL {api})
+  Monitor      {base}/status   {base}/metrics   {base}/ready
 
-Something to look at, from another terminal:
+To load demo traces and query them, run this in another terminal:
 
   make demo{elsewhere}{token}
   curl -sG{caller} {api}/api/search --data-urlencode 'q={{ status = error }}'
   curl -sG{caller} {api}/api/metrics/query_range --data-urlencode 'q={{ }} | rate() by (resource.service.name)'
 
-`make demo` needs a checkout. Without one, docs/start.md has a trace to send by `curl`.
+`make demo` needs a source checkout. Without one, see docs/start.md to send a trace with `curl`.
 ",
         version = env!("CARGO_PKG_VERSION"),
     )

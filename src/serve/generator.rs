@@ -133,19 +133,19 @@ impl Page {
         let tenant = TenantId::new(tenant).map_err(|error| unknown(error.to_string()))?;
         if !self.multitenancy && tenant != TenantId::single() {
             return Err(unknown(format!(
-                "there is one tenant, `{}`",
+                "multi-tenancy is off, so the only tenant is `{}`",
                 TenantId::SINGLE
             )));
         }
         if sees_a_part {
-            let text = "these series tell of all spans, and the caller may see only some: use a token without label policies or redaction";
+            let text = "generated metrics cover all spans, but this caller can see only some of them; use a token without label policies or redaction";
             return Err(Reject::new(Code::Denied, "NOT_ALLOWED", text));
         }
         let view = self.view.load();
         view.admit(&tenant)?;
         if !view.limits(&tenant).generator.is_on() {
             let text = format!(
-                "no metrics are made for `{tenant}`: set its override `metrics_generator.processors`, as to `span-metrics,service-graphs`"
+                "the metrics generator is off for tenant `{tenant}`; set its `metrics_generator.processors` override, for example to `span-metrics,service-graphs`"
             );
             return Err(Reject::new(Code::NotFound, "GENERATOR_OFF", text));
         }

@@ -30,7 +30,7 @@ const FAREWELL: Duration = Duration::from_secs(2);
 pub(super) fn credentials(nodes: &Nodes) -> Result<Option<Credentials>> {
     let Some(tls) = &nodes.tls else {
         if let Some(listen) = nodes.listen.filter(|listen| !listen.ip().is_loopback()) {
-            tracing::warn!(%listen, "whoever reaches this port can write the control plane; set `control.tls` or keep it private");
+            tracing::warn!(%listen, "anyone who can reach this port can modify the control plane; set `control.tls` or keep the port private");
         }
         return Ok(None);
     };
@@ -51,7 +51,7 @@ pub(super) fn voters(nodes: &Nodes) -> Voters {
     let names = names.unwrap_or_default();
     if names.is_empty() && nodes.listen.is_some() && nodes.tls.is_some() {
         tracing::warn!(
-            "whoever has a certificate of `control.tls.ca_file` can write the control plane; name those of voters in `control.tls.voters`"
+            "any certificate signed by `control.tls.ca_file` can modify the control plane; list the voters' certificates in `control.tls.voters`"
         );
     }
     Voters::named(names)
@@ -65,7 +65,7 @@ pub(super) fn dial(credentials: Option<&Credentials>) -> Arc<dyn Dial> {
 /// Where decisions go before they are forgotten, if anywhere.
 pub(super) fn archive(place: Option<&str>) -> Result<Option<Archive>> {
     let place = place.map(Place::parse).transpose();
-    let place = place.context("`control.audit_archive` cannot be used")?;
+    let place = place.context("cannot open the audit archive (`control.audit_archive`)")?;
     Ok(place.map(|Place { store, path }| Archive { store, dir: path }))
 }
 
@@ -87,7 +87,7 @@ pub(super) fn serve(
             .identity(identity)
             .client_ca_root(Certificate::from_pem(&credentials.authority));
         let tls = server.tls_config(tls);
-        server = tls.context("the certificates of `control.tls` cannot be used")?;
+        server = tls.context("cannot load the certificates in `control.tls`")?;
     }
     // What a server is told of it goes for listeners of its own only.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));

@@ -31,7 +31,7 @@ impl Sockets {
         for (transport, field, address) in ports.filter(|_| settings.target.has(Role::Distributor))
         {
             if !matches!(transport, Transport::Grpc | Transport::Http) {
-                tracing::info!(receiver = transport.name(), %address, "spans are taken in here too");
+                tracing::info!(receiver = transport.name(), %address, "receiver is listening for spans");
             }
             if transport.is_udp() {
                 let socket = UdpSocket::bind(address).await;
@@ -66,7 +66,7 @@ impl Sockets {
                 &topic.group,
                 topic.from_first,
             );
-            let messages = messages.context("`receivers.kafka` cannot be used")?;
+            let messages = messages.context("cannot start the Kafka receiver (`receivers.kafka`)")?;
             let inlet = Inlet::of_topic(receiver.clone(), topic.form, topic.headers.clone());
             tasks.spawn("kafka_receiver", inlet.consume(messages, tasks.clone()));
         }

@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 type Shared = State<Arc<Roles>>;
 
 pub(super) fn router(roles: Arc<Roles>) -> Router {
-    let by_hand = "the control plane keeps as many partitions active as the ring should have, and would undo this: say how many with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
+    let by_hand = "partition states cannot be changed here, because the control plane manages them; set the number of partitions with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
     let ring = get(ring).post(move || async move { (StatusCode::CONFLICT, by_hand) });
     // Tempo's live stores have the first, its generators the second.
     let mut router = Router::new()
@@ -136,7 +136,7 @@ fn why_not(roles: &Roles) -> Option<&'static str> {
             Some("a partition of this live store is pending; try again when it is active\n")
         }
         Standing::Active if !others.any(|it| it.zone == own.zone && !it.is_draining) => Some(
-            "this is the last live store of its zone, so its partitions have nowhere to go; start another, or just stop it\n",
+            "this is the last live store in its zone, so its partitions cannot be reassigned; start another live store, or stop this one without draining\n",
         ),
         Standing::Active | Standing::Inactive => None,
     }
@@ -161,7 +161,7 @@ async fn drain(roles: &Roles, drain: bool) -> Response {
         Ok(Some(why)) => (StatusCode::CONFLICT, why).into_response(),
         Err(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "the control plane does not answer; try again\n",
+            "the control plane is not responding; try again later\n",
         )
             .into_response(),
     }
@@ -185,7 +185,7 @@ async fn marker(State(roles): Shared) -> &'static str {
 
 async fn mark(State(roles): Shared) -> Response {
     if standing(&roles) != Standing::Inactive {
-        let text = "a partition of this live store takes spans: POST /live-store/prepare-partition-downscale first, and wait for `PartitionInactive`\n";
+        let text = "a partition of this live store still accepts spans; POST /live-store/prepare-partition-downscale first, and wait for `PartitionInactive`\n";
         return (StatusCode::CONFLICT, text).into_response();
     }
     roles.goes_for_good.store(true, Ordering::Relaxed);

@@ -68,7 +68,7 @@ impl Server<'_> {
         let kafka = self.kafka(kafka, following)?;
         let dir = &settings.journal.dir;
         std::fs::create_dir_all(dir)
-            .with_context(|| format!("cannot make `{}` (`journal.dir`)", dir.display()))?;
+            .with_context(|| format!("cannot create the directory `{}` (`journal.dir`)", dir.display()))?;
         let meter = Meter::open(
             &dir.join("usage.json"),
             LogId(Uuid::nil()),
@@ -150,7 +150,7 @@ impl Server<'_> {
             topics
         };
         if target.has_any(&KAFKA) {
-            kafka.connect().context("`ingest.kafka` cannot be used")?;
+            kafka.connect().context("cannot create the Kafka client (`ingest.kafka`)")?;
             tasks.spawn("kafka", kafka.clone().tend(wanted));
         }
         Ok(kafka)
@@ -194,7 +194,7 @@ async fn found_ring(control: Router, following: Following, tasks: Tasks) -> Resu
                 spec: None,
             };
             if let Err(status) = client.update_ring(request).await {
-                tracing::debug!(%status, "the ring is not made yet");
+                tracing::debug!(%status, "could not create the ingest ring yet; retrying");
             }
             sleep(LOOK_EVERY).await;
         }
@@ -218,7 +218,7 @@ impl Roles {
         let mut written = view.partitions.iter().filter(|it| it.standing.writable());
         let there_are = self.kafka.partitions(Topic::SPANS);
         if self.has(Role::Distributor) && !written.any(|it| it.number < there_are) {
-            return Err("No partition takes spans yet: one needs a `live-store` for ten seconds; see `/partition/ring`".to_owned());
+            return Err("No partition accepts spans yet: a partition becomes active once it has had a `live-store` for ten seconds; see `/partition/ring`".to_owned());
         }
         if self.has(Role::LiveStore) {
             // With a view of an earlier run it serves while the control plane is away.

@@ -61,7 +61,7 @@ impl Stages {
         let stopped = select_all(stages.map(|(_, tasks)| Box::pin(tasks.stopped())));
         tokio::select! {
             () = signals.heard() => Ok(()),
-            ((), at, _) = stopped => bail!("the {} cannot go on; the log says why", stages[at].0),
+            ((), at, _) = stopped => bail!("the `{}` component stopped unexpectedly; see the earlier errors in the log", stages[at].0),
         }
     }
 
@@ -75,7 +75,7 @@ impl Stages {
                 .drain(deadline.saturating_duration_since(Instant::now()))
                 .await;
             if !late.is_empty() {
-                tracing::warn!(stage = name, busy = ?late, "the drain budget is used up; what is not stored stays in the journal");
+                tracing::warn!(stage = name, busy = ?late, "shutdown exceeded `server.drain_budget`; spans that are not yet in a block remain in the journal");
             }
         }
     }

@@ -14,7 +14,7 @@ pub(super) fn acceptor(server: &Server) -> Result<Option<Acceptor>> {
     let Some(tls) = &server.tls else {
         let ports = [server.http_listen_address, server.grpc_listen_address];
         for listen in ports.iter().filter(|listen| !listen.ip().is_loopback()) {
-            tracing::warn!(%listen, "tokens and spans can be read on the way to this port; set `server.tls`, or keep it behind something that encrypts");
+            tracing::warn!(%listen, "this port has no TLS, so tokens and spans travel unencrypted; set `server.tls`, or use a proxy that terminates TLS");
         }
         return Ok(None);
     };
@@ -25,7 +25,7 @@ pub(super) fn acceptor(server: &Server) -> Result<Option<Acceptor>> {
 /// When the files of a `section` cannot be read, or are no certificate and its key.
 pub(crate) fn usable(tls: &config::Tls, section: &str) -> Result<Acceptor> {
     let acceptor = Acceptor::new(&pem(tls, section)?, &[b"h2", b"http/1.1"]);
-    acceptor.with_context(|| format!("`{section}` cannot be used"))
+    acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))
 }
 
 /// Reads the files of a `section`.
@@ -55,6 +55,6 @@ pub(super) fn authorities(file: Option<&Path>, section: &str) -> Result<Vec<Cert
     let named = format!("`{}` (`{section}.ca_file`)", file.display());
     let pem = fs::read(file).with_context(|| format!("cannot read {named}"))?;
     let authorities = Certificate::from_pem_bundle(&pem).unwrap_or_default();
-    ensure!(!authorities.is_empty(), "{named} has no certificate in PEM");
+    ensure!(!authorities.is_empty(), "{named} contains no PEM certificate");
     Ok(authorities)
 }

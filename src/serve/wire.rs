@@ -114,7 +114,7 @@ pub(super) fn replicas(addresses: &[String], dial: &dyn Dial) -> Result<Vec<Chan
     let channels = addresses.iter().map(|address| dial.dial(address));
     channels
         .collect::<Result<_, _>>()
-        .context("`control.addresses` has none that can be used")
+        .context("cannot set up connections to the addresses in `control.addresses`")
 }
 
 pub(crate) fn store(settings: &Settings) -> takt_store::Settings {

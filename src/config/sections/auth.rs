@@ -15,16 +15,16 @@ words!(Auth, "`off` or `required`": Auth::Off = "off", Auth::Required = "require
 
 /// A company's own service that knows callers.
 fn forward(fields: &mut Fields<'_, '_, '_>) -> Option<forward::Settings> {
-    fields.section("forward_auth", "A service of your own that is asked who a caller is whom nobody here knows, as nginx (`auth_request`) and Traefik (`ForwardAuth`) ask.", |fields| {
-        let url: Option<String> = fields.optional("url", "none: nobody is asked", "Gets `Authorization` and `Cookie` of the caller. Answers 200 for somebody it knows, and 401 or 403 for others; anything else refuses the request with a retry hint.");
-        let header: String = fields.value("policies_header", "x-takt-policies", "The header of its answers that names access policies, with commas between.");
-        let keep = fields.value("keep", "10s", "How long an answer holds: as long may somebody come in whom it no longer knows.");
-        let timeout = fields.value("timeout", "2s", "How long it may take to answer.");
-        let name: Option<String> = fields.optional("name_header", "none: by policies and address", "The header of its answers that says who the caller is, such as `x-auth-request-user`: by it callers are told apart in limits and in the log.");
+    fields.section("forward_auth", "An external authentication service for callers whose credentials Takt does not recognize. It works like nginx's `auth_request` and Traefik's `ForwardAuth`.", |fields| {
+        let url: Option<String> = fields.optional("url", "none: disabled", "URL of the service. It receives the caller's `Authorization` and `Cookie` headers and must return 200 for a known caller, or 401 or 403 otherwise. On any other response, Takt rejects the request with a retry hint.");
+        let header: String = fields.value("policies_header", "x-takt-policies", "Response header in which the service lists the caller's access policies, separated by commas.");
+        let keep = fields.value("keep", "10s", "How long a result is cached. A revoked user keeps access for this long.");
+        let timeout = fields.value("timeout", "2s", "Timeout for a request to the service.");
+        let name: Option<String> = fields.optional("name_header", "none: callers are identified by policies and address", "Response header that contains the caller's name, such as `x-auth-request-user`. Takt uses the name for rate limits and in log lines.");
         let mut named = |field, text: String| {
             let name = HeaderName::try_from(&text);
             if name.is_err() {
-                fields.refuse(field, format!("`{text}` is not the name of a header"));
+                fields.refuse(field, format!("`{text}` is not a valid HTTP header name"));
             }
             name.ok()
         };
@@ -52,22 +52,22 @@ impl Callers {
         let auth = fields.value(
             "auth",
             "off",
-            "Whether callers have to say who they are: with `required`, who sends spans or asks for them shows a token, see docs/access.md. The control plane always asks.",
+            "Whether clients must authenticate. With `required`, sending and querying spans needs a token; see docs/access.md. This setting does not affect the control plane, which has its own authentication.",
         );
         let certificates: Certificates<String> = fields.value(
             "certificates",
             "",
-            "Which access policies the client certificates stand for that TLS has verified (`client_ca_file` of `server.tls` and `receivers.otlp.tls`), by URI, DNS name or `CN=…`; a `*` at the end stands for anything, the first that fits counts.",
+            "Maps verified TLS client certificates to access policies, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins. Requires `client_ca_file` in `server.tls` or `receivers.otlp.tls`.",
         );
         let requests_per_second = fields.value(
             "requests_per_second",
             "0",
-            "Requests that may come with the same credentials, whatever their tenant may do, and ten times as many after a pause; more are refused with a retry hint. Processes that take spans in share it. 0 is no bound.",
+            "Rate limit per credential, independent of tenant limits, with a burst of ten times this value. Further requests are rejected with a retry hint. The limit is shared among the processes that receive spans. 0 means no limit.",
         );
         let is_open = fields.value(
             "open_to_everybody",
             "false",
-            "Says a second time what opens a port to whoever reaches it from another machine: `auth: off`, `control.listen_address` without `control.tls`, or `control.auth.anonymous`. Only for networks where everybody may do everything.",
+            "Confirms that other machines may reach an unprotected port. Required for non-loopback addresses with `auth: off`, with `control.auth.anonymous`, or with `control.listen_address` but no `control.tls`. Use it only on a fully trusted network.",
         );
         Self {
             auth,
@@ -97,12 +97,12 @@ impl Callers {
         if !self.certificates.is_empty() && tls.all(|tls| tls.client_authority.is_none()) {
             fields.refuse(
                 "certificates",
-                "are asked from nobody: set `client_ca_file` in `server.tls`, `receivers.otlp.tls` or both",
+                "has no effect because no port requests client certificates; set `client_ca_file` in `server.tls`, `receivers.otlp.tls` or both",
             );
         }
         if self.auth == Auth::Off {
             let nobody =
-                "is of no use while `auth` is `off`, for nobody is asked: set `auth: required`";
+                "has no effect while `auth` is `off`; set `auth: required`";
             if !self.certificates.is_empty() {
                 fields.refuse("certificates", nobody);
             }
@@ -123,7 +123,7 @@ impl Callers {
         {
             fields.refuse(
                 "open_to_everybody",
-                format!("must be `true` for `{field}`: UDP has no credentials, so whoever reaches {port} sends with those of `receivers.jaeger.authorization`"),
+                format!("must be `true` to use `{field}`: UDP has no credentials, so anyone who can reach {port} sends spans with the credentials in `receivers.jaeger.authorization`"),
             );
         }
         if self.auth == Auth::Off
@@ -131,7 +131,7 @@ impl Callers {
         {
             fields.refuse(
                 "auth",
-                format!("is `off`, and whoever reaches {port} may read and write everything: set `auth: required`, or `open_to_everybody: true` if that is meant"),
+                format!("is `off`, so anyone who can reach {port} can read and write all traces; set `auth: required`, or confirm with `open_to_everybody: true`"),
             );
         }
         if control.auth.anonymous.is_some()
@@ -139,7 +139,7 @@ impl Callers {
         {
             fields.refuse(
                 "control.auth.anonymous",
-                format!("opens the control plane to whoever reaches {port}: leave it out, or set `open_to_everybody: true` if that is meant"),
+                format!("opens the control plane to anyone who can reach {port}; remove this setting, or confirm with `open_to_everybody: true`"),
             );
         }
         if control.nodes.tls.is_none()
@@ -147,7 +147,7 @@ impl Callers {
         {
             fields.refuse(
                 "control.listen_address",
-                format!("is not encrypted, and whoever reaches {port} is believed to be a voter: set `control.tls`, or `open_to_everybody: true` if that is meant"),
+                format!("has no TLS, so anyone who can reach {port} is trusted as a control plane voter; set `control.tls`, or confirm with `open_to_everybody: true`"),
             );
         }
     }

@@ -12,9 +12,9 @@ use crate::config::Secret;
 use crate::config::fields::Fields;
 
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
-    let doc = "Redis or memcached behind the caches that each process has anyway, so that one which starts, or is asked for the first time, reads less; see docs/caches.md.";
+    let doc = "Shared Redis or memcached caches behind each process's in-memory caches. They reduce object store reads when a process's own caches are cold. See docs/caches.md.";
     fields.section("cache", doc, |fields| {
-        let caches = fields.named_sections("caches", "One cache, under any name.", cache);
+        let caches = fields.named_sections("caches", "A cache, under a name of your choice.", cache);
         let caches: Vec<Settings> = caches.into_values().flatten().collect();
         let mut taken = BTreeMap::new();
         for Settings { name, roles, .. } in &caches {
@@ -22,7 +22,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
                 if let Some(other) = taken.insert(role, name) {
                     let role = role.name();
                     let twice = format!(
-                        "`{other}` and `{name}` both have the role `{role}`; leave it to one"
+                        "caches `{other}` and `{name}` both have the role `{role}`; assign it to only one of them"
                     );
                     fields.refuse("caches", twice);
                 }
@@ -35,15 +35,15 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
 /// Nothing if it lacks something, which is a problem of the file.
 fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     let roles = roles(fields);
-    let timeout: Duration = fields.value("timeout", "100ms", "How long a read is waited for. Then it is a miss; a cache that answers nothing within this time is not asked until it does.");
+    let timeout: Duration = fields.value("timeout", "100ms", "Timeout for a read, after which it counts as a miss. A cache that stops responding within this time is bypassed until it recovers.");
     let ttl: Duration = fields.value(
         "ttl",
         "24h",
-        "How long an item stays, unless the server needs the room.",
+        "How long an item stays in the cache, unless the server evicts it earlier.",
     );
-    let max_item_size: ByteSize = fields.value("max_item_size", "1000KiB", "Larger items are not kept. Memcached refuses those beyond its `-I`, by default 1 MiB with the name.");
+    let max_item_size: ByteSize = fields.value("max_item_size", "1000KiB", "Maximum size of a cached item. Memcached rejects items above its `-I` limit, by default 1 MiB including the key.");
     if timeout.is_zero() {
-        fields.refuse("timeout", "must be longer than zero");
+        fields.refuse("timeout", "must be greater than zero");
     }
     if max_item_size.0 == 0 {
         fields.refuse("max_item_size", "must be greater than zero");
@@ -51,7 +51,7 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     if ttl < Duration::from_secs(1) {
         fields.refuse(
             "ttl",
-            "must be a second or more: nothing else takes out what was kept of a deleted block",
+            "must be at least 1s, because only expiry removes the cached data of deleted blocks",
         );
     }
     let servers = match (redis(fields), memcached(fields)) {
@@ -60,7 +60,7 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
         (None, None) | (Some(_), Some(_)) => {
             fields.refuse(
                 "redis",
-                "give either `redis.endpoint` or `memcached.addresses`",
+                "set exactly one of `redis.endpoint` and `memcached.addresses`",
             );
             return None;
         }
@@ -77,15 +77,15 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
 
 fn roles(fields: &mut Fields<'_, '_, '_>) -> BTreeSet<Role> {
     let all = Role::ALL.map(|role| role.name().to_owned()).to_vec();
-    let names = fields.value_or("roles", all, "all three", "What it keeps: `trace-id-index` (the index of a block), `parquet-footer`, `frontend-search` (what a search or a metrics query found in a block).");
+    let names = fields.value_or("roles", all, "all three", "What this cache stores: `trace-id-index` (block indexes), `parquet-footer` (Parquet footers) and `frontend-search` (per-block results of searches and metrics queries).");
     if names.is_empty() {
-        fields.refuse("roles", "must name one at least");
+        fields.refuse("roles", "must list at least one role");
     }
     let mut roles = BTreeSet::new();
     for name in names {
         match Role::ALL.into_iter().find(|role| role.name() == name) {
             Some(role) => _ = roles.insert(role),
-            None => fields.refuse("roles", format!("`{name}` is none of `trace-id-index`, `parquet-footer` and `frontend-search`. Leave Tempo's others out: filters and page indexes come with these, and pages are kept in the process")),
+            None => fields.refuse("roles", format!("`{name}` is not a supported cache role; use `trace-id-index`, `parquet-footer` or `frontend-search`. Tempo's other roles are not needed: these three include filters and page indexes, and pages are cached in memory")),
         }
     }
     roles
@@ -93,12 +93,12 @@ fn roles(fields: &mut Fields<'_, '_, '_>) -> BTreeSet<Role> {
 
 fn memcached(fields: &mut Fields<'_, '_, '_>) -> Option<Vec<String>> {
     fields.section("memcached", "Memcached 1.6 or later, without TLS.", |fields| {
-        addresses(fields, "addresses", "`host:port` of each server. Every address that a name has is a server, as with a headless service; names are resolved every minute.")
+        addresses(fields, "addresses", "`host:port` of each server. Every IP address that a name resolves to counts as a server, which suits a headless service. Names are resolved every minute.")
     })
 }
 
 fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
-    fields.section("redis", "Redis, or what speaks like it.", |fields| {
+    fields.section("redis", "Redis or a compatible server.", |fields| {
         let endpoints = addresses(
             fields,
             "endpoint",
@@ -107,49 +107,49 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
         let master: Option<String> = fields.optional(
             "master_name",
             "no Sentinel",
-            "The name under which the sentinels know the master.",
+            "Name of the master in Redis Sentinel.",
         );
         let several = endpoints.as_ref().is_some_and(|it| it.len() > 1) && master.is_none();
         let is_cluster = fields.value_or(
             "cluster",
             several,
-            "with several endpoints and no `master_name`",
-            "Whether it is a Redis Cluster.",
+            "`true` with several endpoints and no `master_name`",
+            "Whether the endpoints belong to a Redis Cluster.",
         );
         let shown = credentials(
             fields,
             ["username", "password"],
             [
-                "The user of an ACL.",
-                "Its password, or that of `requirepass`.",
+                "Redis ACL user name.",
+                "Password of the ACL user, or the `requirepass` password.",
             ],
         );
         let to_sentinels = credentials(
             fields,
             ["sentinel_username", "sentinel_password"],
-            ["The user for the sentinels themselves.", "Its password."],
+            ["User name for the sentinels.", "Password for the sentinels."],
         );
-        let db = fields.value("db", "0", "The number of the database.");
+        let db = fields.value("db", "0", "Redis database number.");
         let (tls, authority) = tls(fields);
         if is_cluster && (master.is_some() || db != 0) {
             fields.refuse(
                 "cluster",
-                "has neither a `master_name` nor another `db` than 0",
+                "Redis Cluster cannot be combined with `master_name` or a `db` other than 0",
             );
         }
         if to_sentinels.password.is_some() && master.is_none() {
-            fields.refuse("sentinel_password", "counts only with `master_name`");
+            fields.refuse("sentinel_password", "requires `master_name`");
         }
         if endpoints.is_none() && (tls || master.is_some() || shown.password.is_some()) {
             fields.refuse(
                 "endpoint",
-                "is missing, and nothing else of this section counts without it",
+                "is required when other Redis settings are present",
             );
         }
         if several && !is_cluster {
             fields.refuse(
                 "endpoint",
-                "names several, which takes `cluster` or `master_name`",
+                "lists several endpoints, which requires `cluster: true` or `master_name`",
             );
         }
         Some(Redis {
@@ -172,19 +172,19 @@ fn tls(fields: &mut Fields<'_, '_, '_>) -> (bool, Option<Vec<u8>>) {
     let tls: bool = fields.value(
         "tls_enabled",
         "false",
-        "Whether servers and sentinels are reached over TLS.",
+        "Whether to connect to servers and sentinels over TLS.",
     );
     let authority: Option<PathBuf> = fields.optional(
         "tls_ca_path",
-        "those that the machine trusts",
-        "PEM file with the authority of their certificates.",
+        "the system's CA certificates",
+        "PEM file with the CA certificate that verifies the servers and sentinels.",
     );
     let authority = authority.and_then(|path| {
         let why = match std::fs::read_to_string(&path) {
-            Ok(_) if !tls => "counts only with `tls_enabled: true`".to_owned(),
+            Ok(_) if !tls => "requires `tls_enabled: true`".to_owned(),
             Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(pem.into()),
-            Ok(_) => format!("`{}` has no certificate", path.display()),
-            Err(error) => format!("`{}` cannot be read: {error}", path.display()),
+            Ok(_) => format!("`{}` contains no PEM certificate", path.display()),
+            Err(error) => format!("cannot read `{}`: {error}", path.display()),
         };
         fields.refuse("tls_ca_path", why);
         None
@@ -197,10 +197,10 @@ fn credentials(
     names: [&'static str; 2],
     docs: [&'static str; 2],
 ) -> Credentials {
-    let username: Option<String> = fields.optional(names[0], "the default one", docs[0]);
+    let username: Option<String> = fields.optional(names[0], "the default user", docs[0]);
     let password: Option<Secret> = fields.optional(names[1], "none", docs[1]);
     if username.is_some() && password.is_none() {
-        fields.refuse(names[0], format!("goes with `{}`", names[1]));
+        fields.refuse(names[0], format!("requires `{}`", names[1]));
     }
     let password = password.map(|it| it.reveal().to_owned());
     Credentials { username, password }
@@ -211,7 +211,7 @@ fn addresses(
     name: &'static str,
     doc: &'static str,
 ) -> Option<Vec<String>> {
-    let all: Vec<String> = fields.optional(name, "not this kind", doc)?;
+    let all: Vec<String> = fields.optional(name, "none", doc)?;
     let is_address = |address: &String| {
         address.parse::<SocketAddrV6>().is_ok()
             || address.rsplit_once(':').is_some_and(|(host, port)| {
@@ -220,7 +220,7 @@ fn addresses(
             })
     };
     if all.is_empty() || !all.iter().all(is_address) {
-        fields.refuse(name, "must be `host:port` each, with nothing before it");
+        fields.refuse(name, "each address must be `host:port`, without a scheme or credentials");
     }
     Some(all)
 }

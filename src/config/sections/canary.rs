@@ -34,25 +34,25 @@ pub(super) fn read(
 ) -> Option<Canary> {
     let api = own(server.http_listen_address, server.tls.is_some());
     let otlp = own(receivers.http, receivers.tls.is_some());
-    let doc = "Sends known traces and reads them back, as `takt canary` does. What it finds is in `/metrics` and, if it is wrong, in the log.";
+    let doc = "Sends known traces and reads them back, as `takt canary` does. Results appear in `/metrics`, and failures are logged.";
     fields.section("canary", doc, |fields| {
-        let tenant: Option<TenantId> = fields.optional("tenant", "no canary runs", "Whose its traces are. They are stored and billed like others, so give it a tenant of its own.");
-        let stranger = fields.optional("stranger", "not checked", "Another tenant, who must see none of them.");
-        let metered = fields.value("metered", "false", "Whether the tenant's usage is checked; it needs `cost_attribution.dimensions`, and no other sender.");
-        let token = fields.optional("token", "none", "With `traces:write` and `traces:read` for the tenant, where `auth` is `required`.");
-        let api_url = fields.value_or("api_url", api.clone(), "this process", "Where it asks; a load balancer's address has that checked, too.");
-        let otlp_url = fields.value_or("otlp_url", otlp.clone(), "this process", "Where it sends, by OTLP over HTTP.");
-        let ca_file = fields.optional("ca_file", "those of the system", "PEM of the authority that signed the certificates at these addresses.");
-        let pause: Duration = fields.value("pause", "30s", "Before each round of five traces with some 5,000 spans.");
-        let patience = fields.value("patience", "1m", "How long a check may take to pass; more than `ingest.decision_wait`.");
+        let tenant: Option<TenantId> = fields.optional("tenant", "none: the canary is off", "Tenant for the canary's traces. They are stored and billed like any others, so use a dedicated tenant.");
+        let stranger = fields.optional("stranger", "not checked", "A second tenant used to check isolation: it must not see the canary's traces.");
+        let metered = fields.value("metered", "false", "Whether to check the tenant's metered usage. Requires the `cost_attribution.dimensions` override, and the canary must be the tenant's only sender.");
+        let token = fields.optional("token", "none", "Token with the scopes `traces:write` and `traces:read` for the tenant. Needed when `auth` is `required`.");
+        let api_url = fields.value_or("api_url", api.clone(), "this process", "URL of the query API. Use a load balancer's address to test the load balancer too.");
+        let otlp_url = fields.value_or("otlp_url", otlp.clone(), "this process", "URL of the OTLP/HTTP endpoint to which the canary sends spans.");
+        let ca_file = fields.optional("ca_file", "the system's CA certificates", "PEM file with the CA that verifies `api_url` and `otlp_url`.");
+        let pause: Duration = fields.value("pause", "30s", "Pause before each round. A round sends five traces with about 5,000 spans.");
+        let patience = fields.value("patience", "1m", "How long a check can take to pass. Set it higher than `ingest.decision_wait`.");
         if pause < Duration::from_secs(1) {
             fields.refuse("pause", "expected at least `1s`");
         }
         target.has(Role::Canary).then_some(())?;
         let lacking = [
-            ("tenant", tenant.is_none() && !target.is_all(), "says whose traces the role `canary` sends; give it"),
-            ("api_url", api_url == api && !target.has(Role::QueryFrontend), "is this process, which is no `query-frontend`; name one"),
-            ("otlp_url", otlp_url == otlp && !target.has(Role::Distributor), "is this process, which is no `distributor`; name one"),
+            ("tenant", tenant.is_none() && !target.is_all(), "is required for the `canary` role; set the tenant for the canary's traces"),
+            ("api_url", api_url == api && !target.has(Role::QueryFrontend), "points to this process, which does not have the `query-frontend` role; set the URL of a query frontend"),
+            ("otlp_url", otlp_url == otlp && !target.has(Role::Distributor), "points to this process, which does not have the `distributor` role; set the URL of a distributor"),
         ];
         for (name, _, why) in lacking.into_iter().filter(|(_, lacks, _)| *lacks) {
             fields.refuse(name, why);
@@ -72,13 +72,13 @@ impl Canary {
         if self.stranger.is_some() && !multitenancy.enabled {
             fields.refuse(
                 "canary.stranger",
-                "sees all spans as long as tenants are not told apart: set `multitenancy.enabled`",
+                "cannot check tenant isolation while multi-tenancy is off; set `multitenancy.enabled`",
             );
         }
         if self.token.is_none() && auth == Auth::Required {
             fields.refuse(
                 "canary.tenant",
-                "takes no spans without a token where `auth` is `required`: set `canary.token`",
+                "the canary needs a token when `auth` is `required`; set `canary.token`",
             );
         }
     }

@@ -48,18 +48,18 @@ impl Company {
         ingest: &Ingest,
     ) -> Self {
         if ingest.kafka.is_none() && !target.is_all() {
-            fields.refuse("target", format!("is `{target}`, and roles apart meet in Kafka: set `ingest.kafka.address` and `cluster.enabled`, or play `all`"));
+            fields.refuse("target", format!("running only the roles `{target}` requires Kafka; set `ingest.kafka.address` and `cluster.enabled`, or use `target: all`"));
         }
         match (cluster, &ingest.kafka) {
             (None, None) => Self::Alone,
             (Some(_), None) => Self::Bucket,
             (None, Some(_)) => {
-                fields.refuse("ingest.kafka.address", "needs `cluster.enabled`, which says where in the bucket it is noted what is in blocks");
+                fields.refuse("ingest.kafka.address", "requires `cluster.enabled`, because Takt stores its Kafka checkpoints in the cluster's bucket");
                 Self::Alone
             }
             (Some(cluster), Some(_)) => {
                 if cluster.ack == Ack::Disk {
-                    fields.refuse("cluster.ack", "is for journals in the bucket; over Kafka spans are acknowledged when all in-sync replicas have them");
+                    fields.refuse("cluster.ack", "`disk` cannot be used with Kafka, where spans are acknowledged once all in-sync replicas have them; remove this setting");
                 }
                 Self::Kafka {
                     has_control: target.has(Role::ControlPlane),
@@ -72,25 +72,25 @@ impl Company {
 impl Cluster {
     /// Nothing for a process that is alone.
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Option<Self> {
-        fields.section("cluster", "Many processes with this same file behind any balancer, and nothing beside them but the object store of `storage`; see docs/scaling.md.", |fields| {
-            let enabled: bool = fields.value("enabled", "false", "Whether this process is one of them. Its journal is in the bucket then, or in `ingest.kafka`. The bucket is where it also finds the others; they reach it at `control.listen_address`.");
+        fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
+            let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
             let cluster = Self {
-                bucket: fields.optional("bucket", "that of the blocks; for a directory, `PATH-cluster` beside it", "The bucket, container or shared directory for journals and for the backup of the control plane. It is reached like that of the blocks."),
-                prefix: fields.value("prefix", "takt-cluster", "Below which they are there. It must lie outside the prefix of the blocks, where every name is taken for a tenant's."),
-                ack: fields.value("ack", "bucket", "`bucket`: spans are acknowledged when the bucket has them, after up to `interval` and one request, and no machine's loss loses any. `disk`: when `journal.dir` has them, also while the bucket is away; a lost disk takes what was not sent yet. For SDKs that export without a collector."),
-                interval: fields.value("interval", "250ms", "The shortest time between two entries of a journal. Half of it makes answers come sooner, and requests to the bucket cost twice as much."),
-                max_lanes: fields.value("max_lanes", "4", "How many journals of processes that are gone this one brings into blocks at once. Together they may take `ingest.max_live_bytes` once more."),
-                restore_after: fields.value("restore_after", "2m", "How long the control plane must have shown no life, with no voter that has its disk, until a process restores it from the bucket."),
+                bucket: fields.optional("bucket", "the bucket of `storage`; for a local directory, `PATH-cluster` next to it", "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`."),
+                prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, where every name is treated as a tenant."),
+                ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
+                interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. Halving it lowers acknowledgement latency and doubles the cost of bucket requests."),
+                max_lanes: fields.value("max_lanes", "4", "Maximum number of journals from departed processes that this process turns into blocks at the same time. Together they can use an additional `ingest.max_live_bytes` of memory."),
+                restore_after: fields.value("restore_after", "2m", "How long the control plane must be down, with no voter that still has its disk, before a process restores it from the bucket."),
             };
             if cluster.max_lanes == 0 {
                 fields.refuse("max_lanes", "must be greater than zero");
             }
             if cluster.interval > Duration::from_secs(2) {
-                fields.refuse("interval", "must be 2 s or less: exporters give up when they wait for long");
+                fields.refuse("interval", "must be 2 s or less, because exporters time out if acknowledgements take too long");
             }
             if cluster.restore_after < 2 * BEACON_EVERY {
                 let every = BEACON_EVERY.as_secs();
-                fields.refuse("restore_after", format!("must be {} s or more: the leader shows every {every} s that it lives", 2 * every));
+                fields.refuse("restore_after", format!("must be {} s or more, because the leader writes a heartbeat every {every} s", 2 * every));
             }
             if cluster.prefix.trim_matches('/').is_empty() {
                 fields.refuse("prefix", "must not be empty");
@@ -123,12 +123,12 @@ impl Cluster {
     /// Tempo takes every name below its prefix for a tenant, and may delete what one without blocks holds.
     pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>, blocks: &Backend, data: &Path) {
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
-            fields.refuse("cluster", "needs a `storage` that all its processes share, and this one is in `data_dir`: name a bucket, or a shared directory as `storage.local.path`");
+            fields.refuse("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");
         }
         let (journals, blocks) = (whereabouts(&self.backend(blocks)), whereabouts(blocks));
         if journals.starts_with(&blocks) || blocks.starts_with(&journals) {
             let (journals, blocks) = (journals.display(), blocks.display());
-            fields.refuse("cluster", format!("would have its journals at `{journals}`, and blocks are at `{blocks}`: neither may lie within the other. Give the blocks a `prefix` in `storage`, or the journals a `cluster.bucket` of their own"));
+            fields.refuse("cluster", format!("the journal location `{journals}` and the block location `{blocks}` must not overlap; set a `prefix` for the blocks in `storage`, or set a separate `cluster.bucket`"));
         }
     }
 }

@@ -13,35 +13,35 @@ const IDLE: u32 = 12;
 
 /// `None` where this process leaves blocks as they are.
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<Settings> {
-    fields.section("compaction", "What becomes of blocks after they were stored.", |fields| {
+    fields.section("compaction", "Compaction, retention and verification of stored blocks.", |fields| {
         let enabled: bool = fields.value(
             "enabled",
             "true",
-            "Whether this process merges small blocks, deletes old ones and takes traces out of them. One of those that share a store is enough; several share the work.",
+            "Whether this process merges small blocks, deletes expired blocks and removes traces from blocks. One such process per store is enough; several share the work.",
         );
         let memory: ByteSize = fields.value_or(
             "memory_bytes",
             server.share(8),
             "an eighth of `server.max_memory`",
-            "What the spans of one merge may take in memory; more make larger blocks.",
+            "Memory limit for the spans of one merge. More memory produces larger blocks.",
         );
         let busy: Duration = fields.value(
             "cycle",
             "5m",
-            "How often it is looked whether a tenant's blocks are worth merging, or too old; hourly if nothing changes.",
+            "How often Takt checks a tenant's blocks for merging and expiry. A tenant whose blocks do not change is checked 12 times less often (hourly by default).",
         );
         let grace: Duration = fields.value(
             "compacted_block_retention",
             "1h",
-            "How long blocks that were replaced or deleted stay for those who still read them. Longer than `storage.blocklist_poll` of all processes.",
+            "How long replaced or deleted blocks are kept for processes that still read them. Set it higher than `storage.blocklist_poll` on every process.",
         );
         let verify_within: Duration = fields.value(
             "verify_within",
             "14d",
-            "Every block is read once in this time to see whether it is damaged, at 32 MiB a second at most; 0 reads none.",
+            "Takt reads every block once in this period to detect corruption, at up to 32 MiB per second. 0 disables the check.",
         );
         if busy.is_zero() {
-            fields.refuse("cycle", "must be longer than zero");
+            fields.refuse("cycle", "must be greater than zero");
         }
         enabled.then_some(Settings {
             memory_bytes: memory.as_usize(),

@@ -34,7 +34,7 @@ impl Given for Public {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok();
         let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
         let bytes =
-            bytes.ok_or_else(|| format!("`{text}` is no key of `takt ctl licence make-key`"))?;
+            bytes.ok_or_else(|| format!("`{text}` is not a public key created by `takt ctl licence make-key`"))?;
         Ok(Self(bytes, text.to_owned()))
     }
 
@@ -49,9 +49,9 @@ fn trust(fields: &mut Fields<'_, '_, '_>) -> Trust {
     let product = fields.value(
         "product",
         "takt",
-        "What licences must be for: the name under which this is distributed.",
+        "Product name that licences must be issued for. Change it only if you distribute Takt under another name.",
     );
-    let keys: Option<Certificates<Public>> = fields.optional("licence_keys", "those of Takt", "Keys whose licences count, for whoever distributes Takt under a name of their own: `takt ctl licence make-key` makes one. Set them alike on all voters.");
+    let keys: Option<Certificates<Public>> = fields.optional("licence_keys", "Takt's built-in keys", "Public keys that verify licences, if you distribute Takt under your own name. Create one with `takt ctl licence make-key`. Use the same value on all voters.");
     let roots = keys.map(|keys| {
         let keys = keys.0.into_iter();
         keys.map(|key| Key::ed25519(key.name, key.gives.0))
@@ -137,18 +137,18 @@ impl Given for ClientId {
 impl Control {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, company: Company) -> Self {
         let is_cluster = company != Company::Alone;
-        fields.section("control", "The control plane: tenants, overrides and who changed them.", |fields| {
-            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Where the control log and the last view are.");
-            let listen: Option<SocketAddr> = fields.optional("listen_address", "none: this node is alone", "Where other nodes of the control plane reach this one, for Raft and for changes they pass on. With it, the node waits for `takt ctl cluster bootstrap` or to be taken in, unless `cluster.enabled`: then the processes find each other, and hand spans and questions on by this port, too. Whoever reaches it is believed, so set `tls` or keep it private.");
-            let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`; in a cluster, the name of the machine for `0.0.0.0`", "What the others call it, when that is another address: `host:port`.");
-            let join: Option<Vec<String>> = fields.optional("join", "none", "Nodes of the cluster to ask to be taken in, such as `control-1:9096,control-2:9096`. Asked until this node is a voter, after its disk was lost, too.");
+        fields.section("control", "The control plane, which stores tenants, overrides and the history of changes.", |fields| {
+            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log and the data plane's last view of it.");
+            let listen: Option<SocketAddr> = fields.optional("listen_address", "none: single node", "Address on which other control plane nodes reach this one, for Raft and forwarded changes. When it is set, the node waits for `takt ctl cluster bootstrap` or to be added to a cluster. With `cluster.enabled`, processes discover each other instead, and also forward spans and queries over this port. Without `tls`, any caller on this port is trusted, so set `tls` or keep the port private.");
+            let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`; in a cluster, the host name replaces `0.0.0.0`", "The `host:port` that other nodes use to reach this one, if it differs from `listen_address`.");
+            let join: Option<Vec<String>> = fields.optional("join", "none", "Existing nodes to contact in order to join their cluster, such as `control-1:9096,control-2:9096`. The node retries until it is a voter, and rejoins after losing its disk.");
             let join = join.unwrap_or_default();
             if listen.is_none() && (advertise.is_some() || !join.is_empty()) {
                 let name = if join.is_empty() { "advertise_address" } else { "join" };
-                fields.refuse(name, "needs `control.listen_address`, where the others reach this node");
+                fields.refuse(name, "requires `control.listen_address`, so that other nodes can reach this one");
             }
             let addresses = addresses(fields, company, listen);
-            let node: Option<String> = fields.optional("node", "none; in a cluster, the name of the machine", "What this node calls itself to the control plane, for as long as it keeps its disk. Without a name it is given no partitions and no leases, and is not counted among those that share rates.");
+            let node: Option<String> = fields.optional("node", "none; in a cluster, the host name", "Name under which this node registers with the control plane. Keep it the same while the node keeps its disk. A node without a name gets no partitions or leases, and is not counted when rate limits are divided among nodes.");
             let host = fields.surroundings().host.clone().filter(|_| is_cluster);
             let node = node.or_else(|| host.clone());
             let everywhere = listen.filter(|listen| listen.ip().is_unspecified());
@@ -157,7 +157,7 @@ impl Control {
                 in_cluster(fields, listen, node.as_deref(), &join);
             }
             let number = node.as_deref().filter(|_| is_cluster).map_or(1, number_of);
-            let zone: String = fields.value("zone", "default", "Where this node stands. Two zones do not fail together.");
+            let zone: String = fields.value("zone", "default", "Availability zone of this node. Takt assumes that zones fail independently.");
             if let Err(error) = node.as_deref().map_or(Ok(()), |node| NodeName::new(node).map(drop)) {
                 fields.refuse("node", error.to_string());
             }
@@ -166,16 +166,16 @@ impl Control {
             }
             let log = takt_log::Settings {
                 dir: dir.clone(),
-                node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster it follows from `node`", "This node's number among the voters; it must never change.")),
-                queue: fields.value("queue", "256", "Commands that may wait for their turn; further ones are refused with a retry hint."),
-                timeout: fields.value("timeout", "5s", "How long a command may take until it is decided and on disk."),
-                snapshot_every: fields.value("snapshot_every", "1000", "Decisions before which the state is not written down again; a large state waits until the decisions since are as large as it."),
-                history_keep: fields.value("history_keep", "100000", "Events kept for followers that were away and for looking back, whatever they are about."),
-                audit_keep: fields.value("audit_keep", "400d", "How long `takt ctl audit` shows what people decided and what is about money. What nodes report (usage, jobs, presence) goes with `history_keep`, and does not push this out."),
-                audit_bytes: fields.value("audit_bytes", "1GiB", "How much disk that may take beyond `history_keep`; the oldest goes first."),
-                election_timeout: fields.value("election_timeout", "300ms", "How long nobody leads before an election; a single voter waits this long at its start."),
-                lease_reads: fields.value("lease_reads", "false", "Whether the leader answers current reads while its lease lasts, without asking a majority. Faster; right only while the clocks of all voters run at about the same speed."),
-                digest_every: fields.value("digest_every", "10000", "Events after which the voters compare what they have come to; whoever is alone with its answer stops. 0: never."),
+                node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster, derived from `node`", "Numeric ID of this node among the voters. It must never change.")),
+                queue: fields.value("queue", "256", "Maximum number of queued commands. Further commands are rejected with a retry hint."),
+                timeout: fields.value("timeout", "5s", "Timeout for a command to be committed and written to disk."),
+                snapshot_every: fields.value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. For a large state, Takt also waits until the new entries are as large as the state."),
+                history_keep: fields.value("history_keep", "100000", "Number of recent events of any kind kept for history and for followers that reconnect."),
+                audit_keep: fields.value("audit_keep", "400d", "Retention of user actions and billing events in `takt ctl audit`. Node reports (usage, jobs, presence) follow `history_keep` instead and do not displace these events."),
+                audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events older than `history_keep`. The oldest are removed first."),
+                election_timeout: fields.value("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
+                lease_reads: fields.value("lease_reads", "false", "Whether the leader serves consistent reads during its lease without contacting a majority. This is faster, but correct only if the clocks of all voters run at about the same rate."),
+                digest_every: fields.value("digest_every", "10000", "Number of events between two comparisons of the voters' state. A voter that disagrees with all the others stops. 0 disables the check."),
                 elastic: is_cluster,
                 address: advertise.or_else(|| listen.map(|listen| listen.to_string())),
                 start: match listen {
@@ -183,7 +183,7 @@ impl Control {
                     Some(_) => Start::Wait { join },
                 },
             };
-            let audit_archive = fields.optional("audit_archive", "none: they are forgotten", "Where these decisions go before they leave the disk, such as `s3://bucket/takt-audit`, a `gs://` or `az://` URL or a directory that all voters share; credentials are taken from the environment. `takt ctl audit list-entries` shows them from there. While it does not answer they stay, up to twice `audit_bytes`. Set it alike on all voters.");
+            let audit_archive = fields.optional("audit_archive", "none: old audit events are deleted", "Where audit events are archived before they are removed from disk: an `s3://`, `gs://` or `az://` URL such as `s3://bucket/takt-audit`, or a directory shared by all voters. Credentials come from the environment. `takt ctl audit list-entries` also reads the archive. While the archive is unavailable, events stay on disk, up to twice `audit_bytes`. Use the same value on all voters.");
             let trust = trust(fields);
             if log.node.0 == 0 {
                 fields.refuse("node_id", "must be greater than zero");
@@ -202,7 +202,7 @@ impl Control {
             let reconciler = takt_reconcile::Settings { waits: waits(fields), ..takt_reconcile::Settings::default() };
             let budgets = budgets(fields);
             let auth = Auth::read(fields, &dir);
-            let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "What this installation is called in the admin API v3, where tenants and realms may name their cluster; that of your scripts, if they have one.");
+            let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "Name of this installation in the admin API v3, where tenants and realms can refer to their cluster. If your scripts already use a cluster name, set it here.");
             Self { cluster_name, log, audit_archive, reconciler, budgets, nodes, view_dir: dir.join("view"), addresses, node, zone, trust, auth }
         })
     }
@@ -216,12 +216,12 @@ fn in_cluster(
     join: &[String],
 ) {
     if listen.is_none_or(|listen| listen.port() == 0) {
-        fields.refuse("listen_address", "is where the other processes of a cluster reach this one; give it, such as `0.0.0.0:9096`");
+        fields.refuse("listen_address", "is required in a cluster, so that other processes can reach this one; set a fixed port, such as `0.0.0.0:9096`");
     }
     if node.is_none_or(|node| node.contains('/')) {
         fields.refuse(
             "node",
-            "names the journals of this process in a cluster; give one without `/`",
+            "is required in a cluster and must not contain `/`, because it names this process's journals",
         );
     }
     if !join.is_empty() {
@@ -230,7 +230,7 @@ fn in_cluster(
 }
 
 const NO_USE: &str =
-    "is of no use in a cluster, whose processes find each other in the bucket; take it out";
+    "has no effect in a cluster, where processes discover each other through the bucket; remove it";
 
 /// None for a process that has the control plane itself.
 fn addresses(
@@ -238,16 +238,16 @@ fn addresses(
     company: Company,
     listen: Option<SocketAddr>,
 ) -> Vec<String> {
-    let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Where the control plane is when it is elsewhere, such as `control-1:9096,control-2:9096`: the `control.listen_address` of its nodes, which are told by `control.tls`. One that does not answer is passed over; while none does, the last view stands. Over Kafka it is for processes without the role `control-plane`, and the others pass it over.");
+    let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using its last view. With Kafka, only processes without the `control-plane` role use this setting.");
     let addresses = addresses.unwrap_or_default();
     let problem = match (company, addresses.is_empty()) {
         (Company::Kafka { has_control: true }, _) => return Vec::new(),
         (Company::Kafka { .. }, true) => {
-            "is missing: this process has not the role `control-plane`, and has to be told where those are that have, such as `control-1:9096`"
+            "is required because this process does not have the `control-plane` role; list the nodes that do, such as `control-1:9096`"
         }
         (Company::Bucket, false) => NO_USE,
         (Company::Alone, false) if listen.is_some() => {
-            "says that the control plane is elsewhere, and `control.listen_address` that it is here; keep one"
+            "selects a remote control plane, but `control.listen_address` selects a local one; set only one of them"
         }
         _ => return addresses,
     };
@@ -257,13 +257,13 @@ fn addresses(
 
 /// Nothing if nobody is told.
 fn budgets(fields: &mut Fields<'_, '_, '_>) -> Option<budgets::Settings> {
-    fields.section("budgets", "Who is told when a month goes beyond what the overrides `budget.*` expect of it, see docs/billing.md.", |fields| {
-        let webhook: Option<String> = fields.optional("webhook", "none: nobody is told", "Gets a POST with JSON for each share that is passed, by what was used or by what is forecast.");
-        let shares: Vec<String> = fields.value("shares", "80, 100", "Parts of a budget, in percent.");
+    fields.section("budgets", "Notifications for when a month's usage exceeds the `budget.*` overrides. See docs/billing.md.", |fields| {
+        let webhook: Option<String> = fields.optional("webhook", "none: no notifications", "URL that receives a JSON POST each time actual or forecast usage crosses a threshold in `shares`.");
+        let shares: Vec<String> = fields.value("shares", "80, 100", "Notification thresholds, as percentages of the budget.");
         let percent = |text: &String| text.trim_end_matches('%').trim_end().parse().ok().filter(|share| *share > 0);
         let read: Option<Vec<u64>> = shares.iter().map(percent).collect();
         if read.is_none() {
-            fields.refuse("shares", "are whole numbers of percent, such as `50, 80, 100`");
+            fields.refuse("shares", "expected whole percentages above zero, such as `50, 80, 100`");
         }
         if let Some(url) = &webhook && !(url.starts_with("http://") || url.starts_with("https://")) {
             fields.refuse("webhook", format!("`{url}` is not a URL: write `https://{url}`"));
@@ -273,39 +273,39 @@ fn budgets(fields: &mut Fields<'_, '_, '_>) -> Option<budgets::Settings> {
 }
 
 fn waits(fields: &mut Fields<'_, '_, '_>) -> Waits {
-    fields.section("waits", "How long the control plane waits for nodes and remembers work. The leader's count; set them alike on all voters.", |fields| {
-        let lost_after: Duration = fields.value("lost_after", "30s", "Silence after which a node is lost: its partitions go to others, its leases and jobs end. It stops by itself after two thirds of it. Both are measured, so it does not matter what the clocks show.");
+    fields.section("waits", "Timeouts for nodes and retention of job records. The leader's values apply, so use the same values on all voters.", |fields| {
+        let lost_after: Duration = fields.value("lost_after", "30s", "Time without a heartbeat after which a node counts as lost. Its partitions are reassigned, and its leases and jobs end. The node stops that work by itself after two thirds of this time. Both sides measure elapsed time, so clock skew does not matter.");
         if lost_after < LOST_AFTER_MIN {
-            fields.refuse("lost_after", format!("must be {} s or more: nodes say every 2 s that they live, and one lost message is not to cost them their work", LOST_AFTER_MIN.as_secs()));
+            fields.refuse("lost_after", format!("must be {} s or more: nodes send a heartbeat every 2 s, and one missed heartbeat must not make them lose their work", LOST_AFTER_MIN.as_secs()));
         }
         Waits {
             lost_after,
-            forget_left_after: fields.value("forget_left_after", "10m", "After which a node that left is forgotten, if it owns nothing."),
-            forget_lost_after: fields.value("forget_lost_after", "1h", "After which a lost node is forgotten; until then it may come back under its name."),
-            jobs_kept: fields.value("jobs_kept", "1h", "How long finished jobs are remembered."),
-            poisoned_kept: fields.value("poisoned_kept", "168h", "How long jobs are remembered that failed too often: somebody should look at them."),
-            proofs_kept: fields.value("proofs_kept", "2160h", "How long jobs are remembered that took traces out or deleted a tenant: somebody may ask for a proof."),
+            forget_left_after: fields.value("forget_left_after", "10m", "How long a node that left stays in the node list, once it owns nothing."),
+            forget_lost_after: fields.value("forget_lost_after", "1h", "How long a lost node stays in the node list. Until then it can rejoin under the same name."),
+            jobs_kept: fields.value("jobs_kept", "1h", "How long records of finished jobs are kept."),
+            poisoned_kept: fields.value("poisoned_kept", "168h", "How long records of repeatedly failed jobs are kept for investigation."),
+            proofs_kept: fields.value("proofs_kept", "2160h", "How long records of jobs that removed traces or deleted a tenant are kept as proof of deletion."),
         }
     })
 }
 
 impl Tls {
     fn read(fields: &mut Fields<'_, '_, '_>) -> Option<Self> {
-        fields.section("tls", "Certificates between the nodes of the control plane. Each shows its own and accepts those of the authority; all three files or none.", |fields| {
+        fields.section("tls", "Mutual TLS between control plane nodes. Set all three files or none.", |fields| {
             let file = |fields: &mut Fields<'_, '_, '_>, name, doc| fields.optional::<PathBuf>(name, "none", doc);
-            let certificate = file(fields, "cert_file", "The certificate of this node, PEM, for the name or address by which the others reach it.");
-            let key = file(fields, "key_file", "Its key, PEM.");
-            let authority = file(fields, "ca_file", "Who signs the certificates of the nodes, PEM.");
-            let voters: Option<Vec<String>> = fields.optional("voters", "none: every certificate of the authority", "Whose certificates are those of voters, by a URI, a DNS name or `CN=` and the common name, such as `control-1,control-2,control-3`. Whoever shows another one may follow the log and report its own work (usage, jobs, leases), in the name of its certificate. Set it where data planes have certificates of the same authority: a voter is believed who it says is calling.");
+            let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
+            let key = file(fields, "key_file", "PEM file with this node's private key.");
+            let authority = file(fields, "ca_file", "PEM file with the CA that verifies node certificates.");
+            let voters: Option<Vec<String>> = fields.optional("voters", "none: every certificate signed by the CA", "Certificates that identify voters, by URI, DNS name or `CN=` and the common name, such as `control-1,control-2,control-3`. A node with any other certificate can only follow the control log and report its own work (usage, jobs, leases) under its certificate's name. Set this if data plane nodes have certificates from the same CA, because a voter can act on behalf of any caller.");
             let voters = voters.unwrap_or_default();
             if !voters.is_empty() && authority.is_none() {
-                fields.refuse("voters", "names certificates, and there are none: `cert_file`, `key_file` and `ca_file` are missing");
+                fields.refuse("voters", "requires TLS, but `cert_file`, `key_file` and `ca_file` are missing");
             }
             match (certificate, key, authority) {
                 (Some(certificate), Some(key), Some(authority)) => Some(Self { certificate, key, authority, voters }),
                 (None, None, None) => None,
                 (Some(_), _, _) | (_, Some(_), _) | (_, _, Some(_)) => {
-                    fields.refuse("cert_file", "`cert_file`, `key_file` and `ca_file` go together");
+                    fields.refuse("cert_file", "`cert_file`, `key_file` and `ca_file` must be set together");
                     None
                 }
             }
@@ -343,7 +343,7 @@ impl Given for Role {
         let known = Self::ALL.into_iter().find(|known| known.name() == text);
         known.ok_or_else(|| {
             let roles: Vec<&str> = Self::ALL.into_iter().map(Self::name).collect();
-            format!("`{text}` is not a role; there are {}", roles.join(", "))
+            format!("`{text}` is not a valid role; expected one of: {}", roles.join(", "))
         })
     }
 
@@ -354,12 +354,12 @@ impl Given for Role {
 
 impl Auth {
     fn read(fields: &mut Fields<'_, '_, '_>, dir: &Path) -> Self {
-        fields.section("auth", "Who may call the control plane. Access policies, tokens and OIDC issuers are no configuration: they are kept in the control log.", |fields| {
-            let anonymous: Anonymous = fields.value("anonymous", "none", "What callers may do that show neither token nor certificate; in a browser, only from pages of this server.");
-            let certificates: Certificates<Role> = fields.value("certificates", "", "What the client certificates that TLS has verified may do, by URI, DNS name or `CN=…`; a `*` at the end stands for anything, the first that fits counts.");
-            let sign_in: Certificates<ClientId> = fields.value("sign_in", "", "With whom people can sign in to the console: OIDC issuers by their names here (`takt ctl oidc-issuer list`), and the public client that each has for it. Its redirect address is `/console/signed-in` of this server.");
+        fields.section("auth", "Authentication for the control plane. Access policies, tokens and OIDC issuers are stored in the control log, not in this file.", |fields| {
+            let anonymous: Anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. In a browser, it applies only to pages served by this server.");
+            let certificates: Certificates<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
+            let sign_in: Certificates<ClientId> = fields.value("sign_in", "", "Single sign-on for the console. Maps the name of each OIDC issuer (see `takt ctl oidc-issuer list`) to the console's public client ID at that issuer. The redirect URI is `/console/signed-in` on this server.");
             Self {
-                admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "The first way in: who can read this file is admin. It is made at the first start if it is not there; `takt ctl` finds it by itself in `./takt-data`."),
+                admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at first startup if it is missing, and `takt ctl` finds it automatically in `./takt-data`."),
                 anonymous: anonymous.role(),
                 certificates: certificates.0,
                 sign_in: sign_in.0.into_iter().map(|rule| (rule.name, rule.gives.0)).collect(),

@@ -18,21 +18,21 @@ impl Cors {
     /// `None` when no origin is allowed, as by default.
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<Self> {
         fields.section("cors", doc, |fields| {
-            let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Where such pages come from, such as `https://shop.example.com` or `https://*.example.com`. `*` is everywhere; to `server` browsers then send neither cookies nor client certificates.");
-            let allowed_headers = headers(fields, "allowed_headers", "Headers that pages may set besides `Accept`, `Accept-Language`, `Content-Language` and `Content-Type`, such as `Authorization` and `X-Scope-OrgID`. `*` is all.");
-            let exposed_headers = headers(fields, "exposed_headers", "Headers of answers that pages may read.");
-            let max_age_seconds = fields.optional("max_age", "what browsers do: 5", "Seconds for which a browser need not ask again whether it may.");
+            let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Allowed origins, such as `https://shop.example.com` or `https://*.example.com`. `*` allows every origin; in `server.cors`, browsers then send no cookies or client certificates.");
+            let allowed_headers = headers(fields, "allowed_headers", "Request headers that pages may set, such as `Authorization` and `X-Scope-OrgID`. `Accept`, `Accept-Language`, `Content-Language` and `Content-Type` are always allowed. `*` allows all headers.");
+            let exposed_headers = headers(fields, "exposed_headers", "Response headers that pages may read.");
+            let max_age_seconds = fields.optional("max_age", "the browser default of 5", "Number of seconds for which a browser may cache a preflight response.");
             if exposed_headers.iter().any(|name| name == "*") {
-                fields.refuse("exposed_headers", "takes no `*`, which means nothing to browsers where credentials are allowed: name the headers");
+                fields.refuse("exposed_headers", "`*` is not supported, because browsers ignore it for requests with credentials; list the headers by name");
             }
             let wrong = allowed_origins.iter().filter(|origin| !is_origin(origin));
             let wrong: Vec<String> = wrong.map(|origin| format!("`{origin}`")).collect();
             if !wrong.is_empty() {
-                fields.refuse("allowed_origins", format!("{} is no origin: write it as browsers do, scheme, host and port without a path, such as `https://shop.example.com`, with at most one `*`", wrong.join(", ")));
+                fields.refuse("allowed_origins", format!("invalid origin {}: write the scheme, host and optional port with no path and at most one `*`, such as `https://shop.example.com`", wrong.join(", ")));
             }
             if allowed_origins.is_empty() {
                 if !allowed_headers.is_empty() || !exposed_headers.is_empty() {
-                    fields.refuse("allowed_origins", "names nobody, so the headers are for nobody");
+                    fields.refuse("allowed_origins", "must list at least one origin when `allowed_headers` or `exposed_headers` is set");
                 }
                 return None;
             }
@@ -51,7 +51,7 @@ fn headers(
     for text in &texts {
         match HeaderName::try_from(text) {
             Ok(header) => headers.push(header),
-            Err(_) => fields.refuse(name, format!("`{text}` is not the name of a header")),
+            Err(_) => fields.refuse(name, format!("`{text}` is not a valid HTTP header name")),
         }
     }
     headers

@@ -46,26 +46,26 @@ pub(super) fn read(
     server: &Server,
     of_builders: Option<&str>,
 ) -> Generator {
-    let doc = "Span metrics and service graphs, for tenants with the override `metrics_generator.processors`; see docs/generator.md.";
+    let doc = "Span metrics and service graphs, for tenants with the `metrics_generator.processors` override. See docs/generator.md.";
     fields.section("metrics_generator", doc, |fields| {
-        let max_memory: ByteSize = fields.value_or("max_memory", server.share(16), "a 16th of `server.max_memory`", "For all series, and halves of calls that wait. One tenant gets about half of what the others leave; more is counted under `metric_overflow`.");
+        let max_memory: ByteSize = fields.value_or("max_memory", server.share(16), "a 16th of `server.max_memory`", "Memory for all series and for service graph spans that wait for their client or server counterpart. One tenant can use about half of what the others leave free; series beyond that are counted under `metric_overflow`.");
         let host = fields.surroundings().host.clone().unwrap_or_else(|| "takt".to_owned());
-        let instance = fields.value_or("instance_id", host, "the name of the machine", "The label `__metrics_gen_instance` of a process that is alone. In a cluster that is the journal or the partition.");
-        let consumer_group: String = fields.value("consumer_group", "takt-metrics-generator", "Under which it is committed in Kafka what is counted.");
+        let instance = fields.value_or("instance_id", host, "the host name", "Value of the `__metrics_gen_instance` label on a single process. In a cluster, the label names the journal or partition instead.");
+        let consumer_group: String = fields.value("consumer_group", "takt-metrics-generator", "Kafka consumer group in which the generator commits its offsets.");
         if of_builders == Some(&consumer_group) {
-            fields.refuse("consumer_group", "is `ingest.kafka.consumer_group`, which says what is in blocks; give another");
+            fields.refuse("consumer_group", "must differ from `ingest.kafka.consumer_group`, which the block builders use");
         }
-        let mut settings = fields.section("registry", "What all series have.", registry);
+        let mut settings = fields.section("registry", "Settings that apply to all generated series.", registry);
         settings.max_bytes = max_memory.as_usize();
         settings.edge_wait = fields.section("processor", "", |fields| {
-            fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long the span of a client or a server waits for the other."))
+            fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long a client or server span waits for its counterpart."))
         });
-        let (queue_bytes, endpoints) = fields.section("storage", "Where samples are sent. Without any place they can be scraped all the same.", |fields| {
-            let bytes: ByteSize = fields.value("max_bytes", "4GiB", "What may wait under `journal.dir` for receivers that are away; then the oldest samples go.");
+        let (queue_bytes, endpoints) = fields.section("storage", "Remote write destinations for samples. The series can be scraped even if there is no destination.", |fields| {
+            let bytes: ByteSize = fields.value("max_bytes", "4GiB", "Disk space under `journal.dir` for samples queued while a destination is unavailable. When it is full, the oldest samples are dropped.");
             if bytes < LEAST_QUEUE {
                 fields.refuse("max_bytes", format!("expected at least `{LEAST_QUEUE}`"));
             }
-            let doc = "Who takes samples by Prometheus' remote write, under a name of your choice. The tenant is in `X-Scope-OrgID`.";
+            let doc = "A Prometheus remote write destination, under a name of your choice. The tenant is sent in `X-Scope-OrgID`.";
             (bytes, fields.named_sections("remote_write", doc, endpoint))
         });
         let endpoints = endpoints.into_values().flatten().collect();
@@ -75,10 +75,10 @@ pub(super) fn read(
 
 fn registry(fields: &mut Fields<'_, '_, '_>) -> Settings {
     let settings = Settings {
-        collection_interval: fields.value("collection_interval", "15s", "Between two samples, and between two checkpoints."),
-        stale_duration: fields.value("stale_duration", "15m", "A series that no span has counted in for so long ends."),
+        collection_interval: fields.value("collection_interval", "15s", "Interval between samples, and between checkpoints."),
+        stale_duration: fields.value("stale_duration", "15m", "How long a series can go without a matching span before it is removed."),
         external_labels: external_labels(fields),
-        tenant_label: fields.optional("inject_tenant_id_as", "none", "A label with the tenant, for a receiver that keeps all in one place, as Prometheus does."),
+        tenant_label: fields.optional("inject_tenant_id_as", "none", "Name of a label to add with the tenant ID. Use it for destinations without multi-tenancy, such as Prometheus."),
         ..Settings::default()
     };
     if settings.collection_interval < LEAST_INTERVAL {
@@ -106,7 +106,7 @@ fn registry(fields: &mut Fields<'_, '_, '_>) -> Settings {
             fields.refuse(
                 field,
                 format!(
-                    "`{label}` is taken, or is no label: letters, digits and `_`, not a digit first"
+                    "label name `{label}` is reserved, already used or invalid; use letters, digits and `_`, and do not start with a digit"
                 ),
             );
         }
@@ -119,12 +119,12 @@ fn external_labels(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, String> 
         "external_labels",
         "{}",
         "JSON",
-        "Labels of every series, such as `{ cluster: eu-1 }`.",
+        "Labels added to every series, such as `{ cluster: eu-1 }`.",
     );
     serde_json::from_str(&text).unwrap_or_else(|_| {
         fields.refuse(
             "external_labels",
-            "expected names and texts, such as `{ cluster: eu-1, shard: \"7\" }`",
+            "expected a map of label names to strings, such as `{ cluster: eu-1, shard: \"7\" }`",
         );
         BTreeMap::new()
     })
@@ -133,13 +133,13 @@ fn external_labels(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, String> 
 fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Option<PathBuf>)> {
     let url = fields.optional(
         "url",
-        "must be given",
-        "Such as `http://prometheus:9090/api/v1/write`.",
+        "none; required",
+        "Remote write URL, such as `http://prometheus:9090/api/v1/write`.",
     );
     let message: String = fields.value(
         "protobuf_message",
         "prometheus.WriteRequest",
-        "Or `io.prometheus.write.v2.Request`, for remote write 2.0.",
+        "Protocol version: `prometheus.WriteRequest` for remote write 1.0, or `io.prometheus.write.v2.Request` for 2.0.",
     );
     let version = match message.as_str() {
         "prometheus.WriteRequest" => Version::One,
@@ -155,24 +155,24 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
     let authorization = ruler::authorization(fields, "authorization");
     let ca_file = fields.optional(
         "ca_file",
-        "those of the system",
-        "PEM of the authority that signed the receiver's certificate.",
+        "the system's CA certificates",
+        "PEM file with the CA that verifies the destination's certificate.",
     );
     let timeout: Duration = fields.value(
         "remote_timeout",
         "30s",
-        "How long one request may take; then it is tried again.",
+        "Timeout for one request. A request that times out is retried.",
     );
     if timeout.is_zero() {
-        fields.refuse("remote_timeout", "expected more than `0`");
+        fields.refuse("remote_timeout", "must be greater than zero");
     }
     if url.is_none() {
-        fields.refuse("url", "says where samples are sent; give it");
+        fields.refuse("url", "is required; set the remote write URL to send samples to");
     }
     // Last, or the reference would list the endpoint's own fields under a tenant.
     let of_tenants = fields.named_sections(
         "tenants",
-        "A tenant with a key of its own at this receiver.",
+        "A tenant that has its own credentials for this destination.",
         |_, fields| ruler::authorization(fields, "authorization"),
     );
     let of_tenants = of_tenants

@@ -22,44 +22,44 @@ pub(crate) struct Ingest {
 
 impl Ingest {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, is_cluster: bool) -> Self {
-        fields.section("ingest", "When recent spans become a block.", |fields| {
+        fields.section("ingest", "Controls when recent spans are flushed to a block.", |fields| {
             let ingest = Self {
                 max_block_age: fields.value_or(
                     "max_block_age",
                     Duration::from_secs(if is_cluster { 300 } else { 30 }),
                     "`30s`; `5m` in a cluster, where every process writes blocks",
-                    "A block is cut when its oldest span has waited this long; larger blocks compress and prune better.",
+                    "A block is flushed when its oldest span has waited this long. Larger blocks compress better and let queries skip more data.",
                 ),
                 trace_idle: fields.value(
                     "trace_idle",
                     "5s",
-                    "A trace that grew within this time waits for the next block, so that it stays in one piece.",
+                    "A trace that received spans within this time waits for the next block, so that it is not split across blocks.",
                 ),
                 max_block_spans: fields.value(
                     "max_block_spans",
                     "100000",
-                    "A block is cut at this many spans; bounds the memory of the live store and of writing a block.",
+                    "A block is flushed when it reaches this many spans. This limits the memory used by the live store and for writing a block.",
                 ),
                 max_block_bytes: fields.value(
                     "max_block_bytes",
                     "256MiB",
-                    "A block is cut when its spans take this much memory; the bound for large spans.",
+                    "A block is flushed when its spans use this much memory. This limit matters when spans are large.",
                 ),
                 max_live_bytes: fields.value_or(
                     "max_live_bytes",
                     server.share(2),
                     "half of `server.max_memory`",
-                    "What spans that are not in a block yet may hold in memory; when blocks cannot be written for so long, newer spans wait in the journal and are found later.",
+                    "Memory limit for spans that are not yet in a block. If it is reached because blocks cannot be written, newer spans wait in the journal and become searchable later.",
                 ),
                 decision_wait: fields.value(
                     "decision_wait",
                     "10s",
-                    "How long spans of tenants with sampling policies wait for the rest of their trace before it is kept or dropped; they are found after that.",
+                    "How long tail sampling waits for the rest of a trace before it keeps or drops the trace. For tenants with sampling policies, spans become searchable after this decision.",
                 ),
                 max_decision_wait: fields.value(
                     "max_decision_wait",
                     "2m",
-                    "How long a trace waits at most whose root has not come, where the roots of such traces have come late before. Only traces that wait like it are found later because of it. With less than twice `decision_wait` and two seconds, none waits longer.",
+                    "Maximum time that tail sampling waits for a missing root span, if the roots of similar traces have arrived late before. Only such traces are delayed. A value below twice `decision_wait` plus two seconds disables the extra wait.",
                 ),
                 kafka: super::kafka::read(fields, server),
             };
@@ -69,7 +69,7 @@ impl Ingest {
             if ingest.trace_idle > ingest.max_block_age {
                 fields.refuse(
                     "trace_idle",
-                    "is longer than `max_block_age`, so no trace would ever be idle when a block is cut",
+                    "must not be longer than `max_block_age`; otherwise no trace is ever idle when a block is flushed",
                 );
             }
             ingest

@@ -18,7 +18,7 @@ use super::{Tls, kafka, ruler};
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
-const CLIENTS: &str = "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for.";
+const CLIENTS: &str = "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.";
 
 words!(Encoding, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` or `zipkin_thrift`":
     Encoding::OtlpProto = "otlp_proto", Encoding::OtlpJson = "otlp_json", Encoding::JaegerProto = "jaeger_proto", Encoding::JaegerJson = "jaeger_json",
@@ -69,16 +69,16 @@ pub(super) struct Asked {
 impl Inlets {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
         let mut inlets = Self::default();
-        fields.section("jaeger", "Jaeger's clients and agents; see docs/receivers.md. The bounds of `receivers.otlp` hold here too.", |fields| inlets.jaeger(fields, asked));
-        fields.section("zipkin", "Zipkin's clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
-            let endpoint = endpoint(fields, "Where to listen; the usual port is 9411.");
+        fields.section("jaeger", "Receivers for Jaeger clients and agents; see docs/receivers.md. The limits in `receivers.otlp` apply here too.", |fields| inlets.jaeger(fields, asked));
+        fields.section("zipkin", "Receiver for Zipkin clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
+            let endpoint = endpoint(fields, "Listen address. The usual port is 9411.");
             inlets.ports.extend(endpoint.map(|at| (Transport::Zipkin, "receivers.zipkin.endpoint".to_owned(), at)));
-            inlets.parse_string_tags = fields.value("parse_string_tags", "false", "Whether tags that look like numbers or truths become such; all of Zipkin's are texts.");
-            inlets.zipkin_tls = Tls::read(fields, "Encryption on this port.", CLIENTS);
+            inlets.parse_string_tags = fields.value("parse_string_tags", "false", "Whether to convert tags that look like numbers or booleans to those types. Zipkin sends all tags as strings.");
+            inlets.zipkin_tls = Tls::read(fields, "TLS for the Zipkin port.", CLIENTS);
         });
         inlets.topic = fields.section(
             "kafka",
-            "A topic that others write spans into. It has nothing to do with `ingest.kafka`.",
+            "Receives spans from a Kafka topic that other systems write to. It is independent of `ingest.kafka`.",
             |fields| topic(fields, asked),
         );
         inlets
@@ -100,15 +100,15 @@ impl Inlets {
             (
                 "thrift_compact",
                 Transport::JaegerCompact,
-                "Compact Thrift over UDP, as to an agent; the usual port is 6831.",
+                "Compact Thrift over UDP (the Jaeger agent protocol); the usual port is 6831.",
             ),
             (
                 "thrift_binary",
                 Transport::JaegerBinary,
-                "Binary Thrift over UDP, as to an agent; the usual port is 6832.",
+                "Binary Thrift over UDP (the Jaeger agent protocol); the usual port is 6832.",
             ),
         ] {
-            let endpoint = fields.section(name, doc, |fields| endpoint(fields, "Where to listen."));
+            let endpoint = fields.section(name, doc, |fields| endpoint(fields, "Listen address."));
             self.ports.extend(
                 endpoint.map(|at| (transport, format!("receivers.jaeger.{name}.endpoint"), at)),
             );
@@ -118,7 +118,7 @@ impl Inlets {
         }
         self.jaeger_tls = Tls::read(
             fields,
-            "Encryption of gRPC and HTTP. UDP has none.",
+            "TLS for the Jaeger gRPC and HTTP ports. UDP is not encrypted.",
             CLIENTS,
         );
     }
@@ -129,7 +129,7 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<Socket
     if fields.is_bare() {
         fields.refuse(
             "endpoint",
-            "has no default: give an address to listen on, or leave the section out",
+            "has no default; set a listen address, or remove the section",
         );
     }
     fields.optional("endpoint", "off", doc)
@@ -139,13 +139,13 @@ fn topic(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Option<Topic> {
     let brokers: Option<Vec<String>> = fields.optional(
         "brokers",
         "off",
-        "Some of them, such as `kafka-1:9092,kafka-2:9092`.",
+        "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.",
     );
-    let name = fields.value("topic", "otlp_spans", "Which one is read.");
+    let name = fields.value("topic", "otlp_spans", "Topic to read spans from.");
     let form = match fields.value(
         "encoding",
         "otlp_proto",
-        "What each message is, by the Collector's names.",
+        "Message encoding. The names are those of the OpenTelemetry Collector.",
     ) {
         Encoding::OtlpProto => Form::Protobuf,
         Encoding::OtlpJson => Form::Json,
@@ -158,12 +158,12 @@ fn topic(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Option<Topic> {
     let group = fields.value(
         "group_id",
         "takt-receiver",
-        "The consumer group, in which distributors share the partitions.",
+        "Consumer group in which distributors share the topic's partitions.",
     );
     let first: String = fields.value(
         "initial_offset",
         "latest",
-        "Or `earliest`: where a group begins that has read nothing.",
+        "Where a new consumer group starts reading: `latest` or `earliest`.",
     );
     if !["latest", "earliest"].contains(&first.as_str()) {
         fields.refuse("initial_offset", "expected `latest` or `earliest`");
@@ -186,7 +186,7 @@ fn sender(fields: &mut Fields<'_, '_, '_>) -> HeaderMap {
     let tenant: Option<TenantId> = fields.optional(
         "tenant",
         "none",
-        "Whose the spans are that come by UDP or from Kafka, where there are several tenants.",
+        "Tenant for spans that arrive over UDP or from Kafka, when multi-tenancy is enabled.",
     );
     let tenant = tenant
         .and_then(|it| it.as_str().parse().ok())
@@ -197,11 +197,11 @@ fn sender(fields: &mut Fields<'_, '_, '_>) -> HeaderMap {
 
 fn check_sender(fields: &mut Fields<'_, '_, '_>, headers: &HeaderMap, asked: Asked) {
     if asked.credentials && !headers.contains_key(AUTHORIZATION) {
-        fields.refuse("authorization", "is what these spans are let in by, since `auth` is `required`: give `Bearer ` and a token with `traces:write`");
+        fields.refuse("authorization", "is required when `auth` is `required`, because this receiver's spans carry no credentials; set it to `Bearer TOKEN`, using a token with the `traces:write` scope");
     } else if asked.tenant && !asked.credentials && !headers.contains_key("x-scope-orgid") {
         fields.refuse(
             "tenant",
-            "says whose these spans are, since `multitenancy` is on: give it",
+            "is required when multi-tenancy is enabled, because this receiver's spans carry no tenant",
         );
     }
 }
@@ -210,22 +210,22 @@ fn check_sender(fields: &mut Fields<'_, '_, '_>, headers: &HeaderMap, asked: Ask
 pub(crate) type Forwarders = BTreeMap<String, (Destination, Option<PathBuf>)>;
 
 pub(super) fn forwarders(fields: &mut Fields<'_, '_, '_>) -> Forwarders {
-    let doc = "Another endpoint of OTLP, under a name of your choice. It gets copies of the spans of tenants whose override `forwarders` has that name; see docs/receivers.md.";
+    let doc = "An external OTLP endpoint, under a name of your choice. It receives copies of the spans of tenants whose `forwarders` override lists that name. See docs/receivers.md.";
     let all = fields.named_sections("forwarders", doc, |_, fields| {
-        let endpoint: Option<Url> = fields.optional("endpoint", "must be given", "Such as `http://collector:4317`, or `https://…`.");
-        let protocol: String = fields.value("protocol", "grpc", "Or `http`.");
+        let endpoint: Option<Url> = fields.optional("endpoint", "none; required", "URL of the endpoint, such as `http://collector:4317` or `https://…`.");
+        let protocol: String = fields.value("protocol", "grpc", "OTLP transport: `grpc` or `http`.");
         if !["grpc", "http"].contains(&protocol.as_str()) {
             fields.refuse("protocol", "expected `grpc` or `http`");
         }
         let authorization = ruler::authorization(fields, "authorization");
-        let ca_file = fields.optional("ca_file", "those of the system", "PEM of the authority that signed its certificate.");
-        let only = selector(fields, ("only", "One filter of TraceQL, such as `{ status = error }`: other spans are not sent."), Selector::traceql);
-        let except = selector(fields, ("except", "A condition of OTTL, as in Tempo's `filter.traces.span`: spans for which it holds are not sent."), Selector::ottl);
+        let ca_file = fields.optional("ca_file", "the system's CA certificates", "PEM file with the CA that verifies the endpoint's certificate.");
+        let only = selector(fields, ("only", "A single TraceQL filter, such as `{ status = error }`. Only matching spans are forwarded."), Selector::traceql);
+        let except = selector(fields, ("except", "An OTTL condition, as in Tempo's `filter.traces.span`. Matching spans are not forwarded."), Selector::ottl);
         if endpoint.is_none() {
-            fields.refuse("endpoint", "says where copies are sent; give it");
+            fields.refuse("endpoint", "is required; set the URL to forward spans to");
         }
         if endpoint.as_ref().is_some_and(|url| url.path().ends_with("/v1/traces")) {
-            fields.refuse("endpoint", "ends with `/v1/traces`: leave that out, `protocol: http` adds it");
+            fields.refuse("endpoint", "must not end with `/v1/traces`; `protocol: http` appends that path automatically");
         }
         let selectors = only.map(|it| (it, true)).into_iter().chain(except.map(|it| (it, false))).collect();
         let (is_grpc, authorities) = (protocol == "grpc", Vec::new());
@@ -260,7 +260,7 @@ pub(super) fn check(
     {
         fields.refuse(
             "overrides",
-            format!("name the forwarder `{name}`, which is not in `forwarders`"),
+            format!("refers to the forwarder `{name}`, which is not in `forwarders`"),
         );
     }
 }

@@ -21,39 +21,39 @@ words!(When, "`always`, `interval` or `never`": When::Always = "always", When::I
 
 /// `largest` is the largest request that can come in; the journal takes every one of them.
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, largest: ByteSize) -> Settings {
-    fields.section("journal", "What is acknowledged is here first.", |fields| {
-        let dir = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Where the segments are.");
+    fields.section("journal", "The write-ahead journal. Takt writes spans here before it acknowledges them.", |fields| {
+        let dir = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Directory for the journal's segment files.");
         let segment_bytes: ByteSize = fields.value(
             "segment_bytes",
             "64MiB",
-            "When a new segment is begun; whole segments are deleted once their spans are in blocks.",
+            "Size at which the journal starts a new segment. A segment is deleted once all its spans are in blocks.",
         );
         let when = fields.value(
             "fsync",
             "always",
-            "`always`: nothing acknowledged is ever lost. `interval`: a power failure loses at most `fsync_interval`. `never`: a power failure loses what the system had not written. A killed process loses nothing in any of the three.",
+            "When the journal is synced to disk. `always`: no acknowledged span is ever lost. `interval`: a power failure loses at most `fsync_interval` of spans. `never`: a power failure loses what the operating system had not yet written. Killing the process loses nothing in any mode.",
         );
         let interval: Duration = fields.value("fsync_interval", "1s", "How often to sync with `fsync: interval`; unused otherwise.");
         let queue_bytes: ByteSize = fields.value(
             "queue_bytes",
             "64MiB",
-            "How much may wait for the disk before writes are refused with a retry hint.",
+            "Maximum size of the data waiting to be written to disk. Above it, writes are rejected with a retry hint.",
         );
         let reserve_bytes: ByteSize = fields.value(
             "reserve_bytes",
             "64MiB",
-            "Writes are refused with a retry hint when less than this would be left on the disk: blocks and commits need some to free the rest.",
+            "Disk space to keep free for writing blocks and checkpoints. Writes that would use it are rejected with a retry hint.",
         );
         let max_bytes: Option<ByteSize> = fields.optional(
             "max_bytes",
-            "all of the disk but `reserve_bytes`",
-            "How large the journal may grow while blocks cannot be written; then writes are refused with a retry hint.",
+            "the whole disk minus `reserve_bytes`",
+            "Maximum size that the journal can reach while blocks cannot be written. Above it, writes are rejected with a retry hint.",
         );
         if segment_bytes < ByteSize::mib(1) {
-            fields.refuse("segment_bytes", format!("`{segment_bytes}` makes too many files: give at least 1MiB"));
+            fields.refuse("segment_bytes", format!("`{segment_bytes}` would create too many files; use at least 1MiB"));
         }
         if when == When::Interval && interval.is_zero() {
-            fields.refuse("fsync_interval", "must be longer than zero; `fsync: always` syncs every time");
+            fields.refuse("fsync_interval", "must be greater than zero; to sync after every write, set `fsync: always`");
         }
         Settings {
             dir,

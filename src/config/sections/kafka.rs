@@ -25,20 +25,20 @@ words!(Mechanism, "`PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`": Mechanism::Plai
 
 /// Nothing where the journal is elsewhere. The rack is the process's zone, which is not known here.
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<Settings> {
-    fields.section("kafka", "Kafka as the journal of a cluster, which lets each process have other roles; see docs/kafka.md.", |fields| {
-        let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on the disk, or in the bucket", "Some of the brokers, such as `kafka-1:9092,kafka-2:9092`.");
-        let topic: String = fields.value("topic", "takt-ingest", "One for all tenants; it may be Tempo's. Spans that wait for a sampler are in a second one, with `-arrivals` behind this name.");
+    fields.section("kafka", "Uses Kafka as the cluster's journal, which lets roles run in separate processes. See docs/kafka.md.", |fields| {
+        let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
+        let topic: String = fields.value("topic", "takt-ingest", "Topic for the spans of all tenants. It can be Tempo's topic. Spans waiting for a sampling decision use a second topic, with the suffix `-arrivals`.");
         let client_id = client_id(fields);
-        let consumer_group = fields.value("consumer_group", "takt", "Under which it is committed what is in blocks, and where a partition begins that Takt has no notes of. `block-builder` goes on where Tempo's block builders have stopped; never while they run.");
-        let write_timeout: Duration = fields.value("write_timeout", "8s", "How long spans wait for brokers until their sender is told to come again. Exporters give up after ten seconds.");
-        let longest: ByteSize = fields.value("producer_max_record_size_bytes", "15983616", "Longer pieces of a request are cut between traces; the topic's `max.message.bytes` must allow for it.");
-        let buffered: ByteSize = fields.value_or("producer_max_buffered_bytes", server.share(8), "an eighth of `server.max_memory`", "How much may wait for brokers before writes are refused with a retry hint.");
-        let tempo_records = fields.value("tempo_records", "false", "Writes an entry for each trace, which is all that Tempo can read. It costs more, so set it as long as anything of Tempo reads the topic. Takt reads both forms.");
-        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether topics are made, and get more partitions when the ring has more. Replicas and retention are the brokers' defaults.");
-        let partitions: u32 = fields.value("auto_create_topic_default_partitions", "1", "How many a topic is made with at least.");
+        let consumer_group = fields.value("consumer_group", "takt", "Consumer group in which Takt commits the offsets of spans stored in blocks. A partition without a Takt checkpoint starts at this group's offset. Use `block-builder` to continue from Tempo's block builders, but only after they have stopped.");
+        let write_timeout: Duration = fields.value("write_timeout", "8s", "Timeout for a write to the brokers, after which the client is told to retry. Exporters typically time out after ten seconds.");
+        let longest: ByteSize = fields.value("producer_max_record_size_bytes", "15983616", "Maximum size of a record. Larger batches are split at trace boundaries. The topic's `max.message.bytes` must allow this size.");
+        let buffered: ByteSize = fields.value_or("producer_max_buffered_bytes", server.share(8), "an eighth of `server.max_memory`", "Maximum size of the data waiting to be sent to the brokers. Above it, writes are rejected with a retry hint.");
+        let tempo_records = fields.value("tempo_records", "false", "Whether to write one entry per trace, the only format that Tempo can read. It is less efficient, so enable it only while a Tempo component reads the topic. Takt reads both formats.");
+        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds partitions when the ring grows. Replication and retention use the brokers' defaults.");
+        let partitions: u32 = fields.value("auto_create_topic_default_partitions", "1", "Minimum number of partitions for a new topic.");
         let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if !topic.chars().all(is_name) || topic.len() > TOPIC_BYTES {
-            fields.refuse("topic", format!("is up to {TOPIC_BYTES} letters, digits, `.`, `_` and `-`"));
+            fields.refuse("topic", format!("must be at most {TOPIC_BYTES} characters long and contain only letters, digits, `.`, `_` and `-`"));
         }
         if !(Duration::from_millis(100)..=Duration::from_secs(300)).contains(&write_timeout) {
             fields.refuse("write_timeout", "must be from 100ms to 5m");
@@ -47,7 +47,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             fields.refuse("producer_max_record_size_bytes", "must be from 64KiB to 64MiB");
         }
         if buffered < ByteSize::mib(1) {
-            fields.refuse("producer_max_buffered_bytes", "must be 1MiB or more: what waits is always bounded");
+            fields.refuse("producer_max_buffered_bytes", "must be at least 1MiB; the buffer cannot be unlimited");
         }
         Some(Settings {
             connection: connection(fields, ("address", brokers), client_id)?,
@@ -66,7 +66,7 @@ pub(super) fn client_id(fields: &mut Fields<'_, '_, '_>) -> String {
     fields.value(
         "client_id",
         "takt",
-        "What brokers call this process in their logs and quotas.",
+        "Client ID that brokers use for this process in their logs and quotas.",
     )
 }
 
@@ -77,7 +77,7 @@ pub(super) fn connection(
     client_id: String,
 ) -> Option<Connection> {
     if brokers.as_ref().is_some_and(Vec::is_empty) {
-        fields.refuse(field, "names no broker: give `host:port`");
+        fields.refuse(field, "must list at least one broker as `host:port`");
     }
     let (sasl, tls, rack) = (sasl(fields), tls(fields), String::new());
     Some(Connection {
@@ -93,22 +93,22 @@ fn sasl(fields: &mut Fields<'_, '_, '_>) -> Option<Sasl> {
     let mechanism: Mechanism = fields.value(
         "sasl_mechanism",
         "PLAIN",
-        "How name and password are shown; `PLAIN` sends the password itself, so it is for TLS.",
+        "SASL mechanism. `PLAIN` sends the password unencrypted, so use it only with TLS.",
     );
     let username: Option<String> = fields.optional(
         "sasl_username",
         "none: no SASL",
-        "Who this process is to the brokers.",
+        "SASL user name.",
     );
     let password: Option<Secret> = fields.optional(
         "sasl_password",
         "none",
-        "Its password; best as `${VARIABLE}`.",
+        "SASL password. Prefer an environment variable, written as `${VARIABLE}`.",
     );
     if username.is_some() != password.is_some() {
         fields.refuse(
             "sasl_username",
-            "`sasl_username` and `sasl_password` go together",
+            "`sasl_username` and `sasl_password` must be set together",
         );
     }
     Some(Sasl {
@@ -122,29 +122,29 @@ fn tls(fields: &mut Fields<'_, '_, '_>) -> Option<Tls> {
     let enabled: bool = fields.value(
         "tls_enabled",
         "false",
-        "Whether brokers are reached by TLS; their certificates must have their names.",
+        "Whether to connect to brokers over TLS. Each broker's certificate must match its host name.",
     );
     let authority: Option<PathBuf> = fields.optional(
         "tls_ca_path",
-        "those of the system",
-        "PEM of the authority that signs the brokers' certificates.",
+        "the system's CA certificates",
+        "PEM file with the CA that verifies the brokers' certificates.",
     );
     let certificate: Option<PathBuf> = fields.optional(
         "tls_cert_path",
         "none",
-        "PEM of the certificate of this process, for brokers that ask for one.",
+        "PEM file with the client certificate, for brokers that require one.",
     );
-    let key: Option<PathBuf> = fields.optional("tls_key_path", "none", "PEM of its key.");
+    let key: Option<PathBuf> = fields.optional("tls_key_path", "none", "PEM file with the private key of the client certificate.");
     if certificate.is_some() != key.is_some() {
         fields.refuse(
             "tls_cert_path",
-            "`tls_cert_path` and `tls_key_path` go together",
+            "`tls_cert_path` and `tls_key_path` must be set together",
         );
     }
     if !enabled && (authority.is_some() || certificate.is_some()) {
         fields.refuse(
             "tls_enabled",
-            "is off, though certificates are named: set it, or take them out",
+            "is `false`, but certificate files are configured; set it to `true`, or remove the certificate settings",
         );
     }
     enabled.then_some(Tls {

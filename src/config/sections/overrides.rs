@@ -5,9 +5,9 @@ use takt_model::{Field, LimitError, Limits, OverridesPatch};
 use crate::config::fields::Fields;
 
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Limits {
-    let doc = "Limits of every tenant. A tenant's own overrides are decided while running (`takt ctl overrides`) and inherit from here what they do not name.";
+    let doc = "Default limits for all tenants. Set per-tenant overrides at runtime with `takt ctl overrides`; any field that they omit is inherited from here.";
     fields.section("overrides", doc, |fields| {
-        fields.section("defaults", "Where every tenant starts.", |fields| {
+        fields.section("defaults", "Values that apply to a tenant unless it has an override.", |fields| {
             let mut patch = OverridesPatch::default();
             // Headers may be secrets, and the configuration is shown.
             let known = takt_model::overrides()

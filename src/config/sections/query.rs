@@ -12,80 +12,80 @@ pub(super) fn read(
     server: &Server,
     multitenancy: &Multitenancy,
 ) -> Settings {
-    fields.section("query", "What one question may ask for and cost.", |fields| {
-        let expression: ByteSize = fields.value("max_query_expression_size_bytes", "128KiB", "Longest TraceQL text; a longer one is refused before it is parsed. A URL has room for 65,534 bytes: post longer queries as a form (`application/x-www-form-urlencoded`) with the same parameters.");
+    fields.section("query", "Limits and resources for queries.", |fields| {
+        let expression: ByteSize = fields.value("max_query_expression_size_bytes", "128KiB", "Maximum length of a TraceQL query. A longer query is rejected before parsing. URLs are limited to 65,534 bytes, so POST longer queries as a form (`application/x-www-form-urlencoded`) with the same parameters.");
         let memory = fields.value_or(
             "max_memory",
             server.share(4),
             "a quarter of `server.max_memory`",
-            "What all queries together may hold; one that needs more fails and says so. Of several tenants each has a share of it, and takes more only while a quarter stays free.",
+            "Memory limit for all queries together. A query that would exceed it fails with an error. Each tenant gets a share, and can exceed its share only while a quarter of this memory stays free.",
         );
         let one = fields.value_or(
             "max_memory_per_query",
             ByteSize(memory.0 / 2),
             "half of `max_memory`",
-            "What one query may hold; one that needs more fails and says so.",
+            "Memory limit for one query. A query that would exceed it fails with an error.",
         );
         let kept = fields.value_or(
             "job_cache_bytes",
             server.share(64),
             "a 64th of `server.max_memory`",
-            "What is kept of the answers of pieces of queries, so that the same question is not asked again. 0 keeps nothing in this process.",
+            "Memory for caching the results of query jobs, so that repeated queries skip that work. 0 disables this in-process cache.",
         );
         let index = fields.value_or(
             "trace_index_bytes",
             server.share(32),
             "a 32nd of `server.max_memory`",
-            "For knowing which blocks hold which trace, about 25 bytes a stored trace. When it is full, the parts of a trace that lie furthest from the time asked for do not find the others, and answers say so.",
+            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When it is full, trace fragments furthest from the queried time range are not joined with the rest of their trace, and the response says so.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",
             server.share(16),
             "a 16th of `server.max_memory`",
-            "What is kept of blocks for callers who see a part of the spans, so that their next question need not find that out again. 0 keeps nothing.",
+            "Memory for caching which spans of a block are visible to callers with restricted access. It speeds up their later queries. 0 disables the cache.",
         );
-        let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Row groups of a block that are asked as one piece, in stored bytes.");
-        let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Largest message of a streamed answer, unless one item alone is larger.");
+        let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Target size of one query job, in stored bytes. A job is a set of row groups from one block.");
+        let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Maximum size of a message in a streamed response. A single larger item is still sent.");
         let querier_token = querier_token(fields);
         Settings {
             multitenancy_enabled: multitenancy.enabled,
-            multi_tenant_queries_enabled: fields.value("multi_tenant_queries_enabled", "true", "Whether `X-Scope-OrgID: a|b` reads several tenants at once."),
+            multi_tenant_queries_enabled: fields.value("multi_tenant_queries_enabled", "true", "Whether one query can read several tenants, using `X-Scope-OrgID: a|b`."),
             http_api_prefix: fields
-                .optional("http_api_prefix", "none", "Stands before every `/api` path, such as `/tempo`.")
+                .optional("http_api_prefix", "none", "Prefix for every `/api` path, such as `/tempo`.")
                 .unwrap_or_default(),
-            api_timeout: fields.value("api_timeout", "30s", "How long a query may take; then it fails and says so. 0 is no bound."),
+            api_timeout: fields.value("api_timeout", "30s", "Query timeout. 0 means no limit."),
             max_query_expression_size_bytes: expression.as_usize(),
-            max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Queries of one tenant that may be under way; further ones are refused with 429."),
-            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Alternatives the `q` of a tags query may expand to; a larger one matches everything."),
-            concurrent_blocks: fields.value("concurrent_blocks", "8", "Blocks one query reads at once, a row group of each and up to three further ones; more hide the latency of an object store, fewer save memory."),
+            max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Maximum number of queries in progress per tenant. Further queries are rejected with HTTP 429."),
+            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Maximum number of OR alternatives that the `q` filter of a tags query can expand to. A larger filter matches everything."),
+            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently: one row group from each, plus up to three more. Higher values hide object store latency; lower values save memory."),
             workers: fields.value_or(
                 "workers",
                 fields.surroundings().processors,
                 "number of processors",
-                "Pieces of queries that may use a processor at once, so that taking spans in is not starved.",
+                "Maximum number of query jobs that use a CPU at the same time. It keeps queries from starving ingestion.",
             ),
-            journal_wait: fields.value("journal_wait", "250ms", "How long a query waits at most until everything acknowledged before it can be found."),
+            journal_wait: fields.value("journal_wait", "250ms", "Maximum time that a query waits for previously acknowledged spans to become searchable."),
             memory_bytes: memory.as_usize(),
             query_memory_bytes: one.as_usize(),
             job_cache_bytes: kept.as_usize(),
             trace_index_bytes: index.as_usize(),
             seen_bytes: seen.as_usize(),
             target_bytes_per_job: job.0.max(1),
-            max_retries: fields.value("max_retries", "2", "How often a piece of a query is tried when it failed for a reason that may pass."),
-            hedge_jobs_at: fields.value("hedge_jobs_at", "5s", "A piece of a query that another process takes longer for is given to a second one as well, of ten pieces one at most. 0 is never."),
+            max_retries: fields.value("max_retries", "2", "Maximum number of attempts, including the first, for a query job that fails with a temporary error."),
+            hedge_jobs_at: fields.value("hedge_jobs_at", "5s", "A job that takes longer than this on another process is also sent to a second process (hedging). At most one job in ten is hedged. 0 disables hedging."),
             max_grpc_streaming_packet_size: packet.as_usize(),
-            stream_every: fields.value("stream_every", "500ms", "Time between two messages of a streamed answer."),
+            stream_every: fields.value("stream_every", "500ms", "Interval between the messages of a streamed response."),
             queriers: queriers(fields),
             querier_token,
-            querier_timeout: fields.value("querier_timeout", "30s", "How long another process may take for one piece."),
-            serve_jobs: fields.value("serve_jobs", "false", "Whether this process runs pieces of queries for others, on its HTTP and gRPC ports. Unless `auth` is `required`, whoever reaches those can then read every tenant."),
+            querier_timeout: fields.value("querier_timeout", "30s", "Timeout for one query job on another process."),
+            serve_jobs: fields.value("serve_jobs", "false", "Whether this process runs query jobs for other processes, on its HTTP and gRPC ports. Unless `auth` is `required`, anyone who can reach those ports can then read every tenant's traces."),
             metrics: metrics(fields),
             search: search(fields),
             trace_by_id: trace_by_id(fields),
             mcp_server_enabled: fields.section(
                 "mcp_server",
-                "The server of the Model Context Protocol at `/api/mcp`.",
-                |fields| fields.value("enabled", "false", "Whether language models may use searches, traces and tags as tools."),
+                "The Model Context Protocol (MCP) server at `/api/mcp`.",
+                |fields| fields.value("enabled", "false", "Whether to enable the MCP server, which gives language models tools to search traces, fetch traces and list tags."),
             ),
         }
     })
@@ -96,19 +96,19 @@ fn querier_token(fields: &mut Fields<'_, '_, '_>) -> Option<Secret> {
     let token: Option<config::Secret> = fields.optional(
         "querier_token",
         "none",
-        "Shown to them, where they ask who calls: of a policy with the scope `control:node`.",
+        "Token sent to `queriers` that require authentication. Its access policy needs the `control:node` scope.",
     );
     let querier_token = token
         .as_ref()
         .and_then(|token| Secret::read(token.reveal()));
     if token.is_some() && querier_token.is_none() {
-        fields.refuse("querier_token", "is no token: `takt ctl token create` shows one, of about 55 letters, that begins with `takt_`");
+        fields.refuse("querier_token", "is not a valid token; a token starts with `takt_` and has about 55 characters. Create one with `takt ctl token create`");
     }
     querier_token
 }
 
 fn queriers(fields: &mut Fields<'_, '_, '_>) -> Vec<String> {
-    let given: Option<Vec<String>> = fields.optional("queriers", "none", "Other processes that run pieces of queries on stored spans, such as `http://querier-1:9095,http://querier-2:9095`; without any, this one does.");
+    let given: Option<Vec<String>> = fields.optional("queriers", "none", "Other processes that run query jobs on stored blocks, such as `http://querier-1:9095,http://querier-2:9095`. If the list is empty, this process runs the jobs.");
     let given = given.unwrap_or_default();
     let is_url = |address: &&String| {
         ["http://", "https://"]
@@ -118,61 +118,61 @@ fn queriers(fields: &mut Fields<'_, '_, '_>) -> Vec<String> {
     if let Some(bare) = given.iter().find(|address| !is_url(address)) {
         fields.refuse(
             "queriers",
-            format!("`{bare}` lacks its scheme: write `http://{bare}`"),
+            format!("`{bare}` has no scheme; write `http://{bare}`"),
         );
     }
     given
 }
 
 fn metrics(fields: &mut Fields<'_, '_, '_>) -> MetricsSettings {
-    fields.section("metrics", "Sizes of the answer of a metrics query.", |fields| {
+    fields.section("metrics", "Limits on the results of metrics queries.", |fields| {
         MetricsSettings {
             max_exemplars: fields.value(
                 "max_exemplars",
                 "100",
-                "Exemplars in an answer; a request may ask for fewer. 0 is none.",
+                "Maximum number of exemplars in a response. A request can set a lower number. 0 disables exemplars.",
             ),
             max_response_series: fields.value(
                 "max_response_series",
                 "0",
-                "Series in an answer; more are cut, and the answer says so. 0 is no bound.",
+                "Maximum number of series in a response. A larger result is truncated, and the response says so. 0 means no limit.",
             ),
             max_intervals: fields.value(
                 "max_intervals",
                 "10000",
-                "Intervals between start and end; a smaller step is refused. 0 is no bound.",
+                "Maximum number of steps between start and end. A query whose step is too small is rejected. 0 means no limit.",
             ),
             max_groups: fields.value(
                 "max_groups",
                 "100000",
-                "Groups that one metrics function counts; further ones are left out, and the answer says so.",
+                "Maximum number of groups in one metrics function. Further groups are omitted, and the response says so.",
             ),
         }
     })
 }
 
 fn search(fields: &mut Fields<'_, '_, '_>) -> SearchSettings {
-    fields.section("search", "Sizes of a search's answer.", |fields| {
+    fields.section("search", "Limits on search results.", |fields| {
         let search = SearchSettings {
             default_result_limit: fields.value(
                 "default_result_limit",
                 "20",
-                "Traces in an answer when the request does not say `limit`.",
+                "Number of traces returned when the request does not set `limit`.",
             ),
             max_result_limit: fields.value(
                 "max_result_limit",
                 "262144",
-                "Largest `limit`; a larger one is refused. 0 is no bound.",
+                "Maximum value of `limit`. A request with a larger value is rejected. 0 means no limit.",
             ),
             default_spans_per_span_set: fields.value(
                 "default_spans_per_span_set",
                 "3",
-                "Matching spans shown of each trace when the request does not say `spss`.",
+                "Number of matching spans returned per trace when the request does not set `spss`.",
             ),
             max_spans_per_span_set: fields.value(
                 "max_spans_per_span_set",
                 "0",
-                "Largest `spss`; a larger one is refused. 0 is no bound but the memory of a query (Tempo's default is 100).",
+                "Maximum value of `spss`. A request with a larger value is rejected. With 0, only the query's memory limit applies. Tempo's default is 100.",
             ),
         };
         for (name, value, most) in [
@@ -190,7 +190,7 @@ fn search(fields: &mut Fields<'_, '_, '_>) -> SearchSettings {
             if most != 0 && value > most {
                 fields.refuse(
                     name,
-                    format!("`{value}` is more than the largest that may be asked for, {most}"),
+                    format!("`{value}` exceeds the configured maximum of {most}"),
                 );
             }
         }
@@ -201,22 +201,22 @@ fn search(fields: &mut Fields<'_, '_, '_>) -> SearchSettings {
 fn trace_by_id(fields: &mut Fields<'_, '_, '_>) -> TraceByIdSettings {
     fields.section(
         "trace_by_id",
-        "What a trace looks like when asked for by its id.",
+        "Settings for fetching a trace by ID.",
         |fields| TraceByIdSettings {
             span_pruning_enabled: fields.value(
                 "span_pruning_enabled",
                 "false",
-                "Whether requests may have like spans put together into summaries (`span_pruning=true`).",
+                "Whether requests can set `span_pruning=true`, which replaces groups of similar spans with summary spans.",
             ),
             span_pruning_enabled_by_default: fields.value(
                 "span_pruning_enabled_by_default",
                 "false",
-                "Whether that is done where a request does not say `span_pruning`.",
+                "Whether spans are pruned when a request does not set `span_pruning`.",
             ),
             not_found_after: fields.value(
                 "not_found_after",
                 "250ms",
-                "When somebody who sees a part of the spans is told that there is no such trace, or after a multiple of it: how long the answer takes then does not tell whether there is one, if the store answers within less. 0 is at once.",
+                "For callers with restricted access, a not-found response is delayed to this duration or a multiple of it. Response time then does not reveal whether a hidden trace exists, provided the store responds faster than this. 0 disables the delay.",
             ),
         },
     )
@@ -230,7 +230,7 @@ pub(super) fn check(fields: &mut Fields<'_, '_, '_>, query: &Settings, auth: tak
     {
         fields.refuse(
             "query.queriers",
-            "ask who calls them where `auth` is `required`: set `query.querier_token`",
+            "queriers need a token when `auth` is `required`; set `query.querier_token`",
         );
     }
 }

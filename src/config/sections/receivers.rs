@@ -39,37 +39,37 @@ impl Receivers {
     }
 
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
-        fields.section("receivers", "Where spans come in.", |fields| {
+        fields.section("receivers", "The endpoints that receive spans.", |fields| {
             let otlp = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
                 let max_request_bytes = fields.value(
                     "max_request_bytes",
                     "16MiB",
-                    "Largest request as sent; a larger one is refused before it is read to its end.",
+                    "Maximum size of a request before decompression. A larger request is rejected without being read to the end.",
                 );
                 let max_decompressed_bytes = fields.value(
                     "max_decompressed_bytes",
                     "64MiB",
-                    "Largest request once unpacked; what a compression bomb can cost.",
+                    "Maximum size of a request after decompression. It protects against compression bombs.",
                 );
                 if max_decompressed_bytes < max_request_bytes {
                     fields.refuse(
                         "max_decompressed_bytes",
-                        format!("`{max_decompressed_bytes}` is less than `max_request_bytes` ({max_request_bytes}), which a request that is not compressed may fill"),
+                        format!("`{max_decompressed_bytes}` must be at least `max_request_bytes` ({max_request_bytes}), which is the size that an uncompressed request can reach"),
                     );
                 }
                 let read_timeout = fields.value(
                     "read_timeout",
                     "30s",
-                    "How long a client may take to send one request; what a slow or silent client can hold.",
+                    "Maximum time for a client to send one request. It limits how long a slow or stalled client ties up resources.",
                 );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| endpoint(fields, "127.0.0.1:4317"));
                 let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
-                    (endpoint(fields, "127.0.0.1:4318"), traces_path(fields), Cors::read(fields, "Which pages may send the spans of browsers. By default none, as their origin is another."))
+                    (endpoint(fields, "127.0.0.1:4318"), traces_path(fields), Cors::read(fields, "Which web origins may send spans from a browser (CORS). By default, none may."))
                 });
                 let tls = Tls::read(
                     fields,
-                    "Encryption of what is sent to both ports.",
-                    "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for.",
+                    "TLS for both OTLP ports.",
+                    "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.",
                 );
                 Self { grpc, http, traces_path, sender_keys: SenderKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls, inlets: Inlets::default() }
             });
@@ -82,12 +82,12 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, default: &'static str) -> SocketAdd
     fields.value(
         "endpoint",
         default,
-        "Where to listen; the standard port, on loopback until you open it.",
+        "Listen address. The default is the standard OTLP port on localhost.",
     )
 }
 
 fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
-    let doc = "Where spans are posted; exporters add the default to their endpoint by themselves.";
+    let doc = "URL path that accepts spans. Exporters append the default path to their endpoint automatically.";
     let path: String = fields.value("traces_url_path", "/v1/traces", doc);
     // As the Collector takes it.
     let path = format!("/{}", path.trim_start_matches('/'));
@@ -98,13 +98,13 @@ fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
 }
 
 fn sender_keys(fields: &mut Fields<'_, '_, '_>) -> SenderKeys {
-    let doc = "Attributes that each resource gets, to tell who has sent it. They replace those of the same name, and are billed.";
+    let doc = "Resource attributes that Takt adds to identify the sender. They replace existing attributes with the same name and count towards billed usage.";
     let keys = fields.section("stamp", doc, |fields| SenderKeys {
-        user_agent: fields.optional("user_agent", "none", "The name of the one with the header `User-Agent`, such as `sender.user_agent`."),
-        client_address: fields.optional("client_address", "none", "The name of the one with the IP address that the connection comes from, which may be a proxy's."),
+        user_agent: fields.optional("user_agent", "none", "Name of the attribute that receives the `User-Agent` header, such as `sender.user_agent`."),
+        client_address: fields.optional("client_address", "none", "Name of the attribute that receives the client's IP address. Behind a proxy, this is the proxy's address."),
     });
     if keys.user_agent.is_some() && keys.user_agent == keys.client_address {
-        fields.refuse("stamp", "gives both the same name");
+        fields.refuse("stamp", "`user_agent` and `client_address` must use different attribute names");
     }
     keys
 }

@@ -52,7 +52,7 @@ impl Server {
     }
 
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
-        fields.section("server", "The process as a whole.", |fields| {
+        fields.section("server", "Listen addresses, memory limit and shutdown of the process.", |fields| {
             let half = fields.surroundings().memory_bytes.map_or(GIB, |all| all / 2);
             let mut server = Self {
                 tls: None,
@@ -60,43 +60,43 @@ impl Server {
                 http_listen_address: fields.value(
                     "http_listen_address",
                     "127.0.0.1:3200",
-                    "Serves the HTTP API, gRPC by h2c, `/metrics` and `/ready`. Loopback, because nothing is authenticated by default.",
+                    "Address for the HTTP API, gRPC over h2c, `/metrics` and `/ready`. It defaults to localhost because authentication is off by default.",
                 ),
                 grpc_listen_address: fields.value(
                     "grpc_listen_address",
                     "127.0.0.1:9095",
-                    "Serves gRPC alone, where a proxy cannot share a port with HTTP.",
+                    "Address for gRPC only, for proxies that cannot use one port for both gRPC and HTTP.",
                 ),
                 drain_budget: fields.value(
                     "drain_budget",
                     "30s",
-                    "How long a stop may take to finish what was accepted before it gives up and names who is still busy.",
+                    "How long a graceful shutdown can take to finish accepted work. After that, Takt logs the tasks that are still running and exits.",
                 ),
                 max_memory: fields.value_or(
                     "max_memory",
                     ByteSize(half.max(LEAST_MEMORY.0)),
                     "half of the machine's memory",
-                    "Shared by recent spans, caches and queries; when it is used up, writes and queries are refused with a retry hint.",
+                    "Memory limit for recent spans, caches and queries together. When it is reached, writes and queries are rejected with a retry hint.",
                 ),
             };
             if server.max_memory < LEAST_MEMORY {
                 fields.refuse(
                     "max_memory",
-                    format!("`{}` is too little to run in: give at least {LEAST_MEMORY}", server.max_memory),
+                    format!("`{}` is not enough memory to run Takt; use at least {LEAST_MEMORY}", server.max_memory),
                 );
             }
             if server.grpc_listen_address == server.http_listen_address && server.grpc_listen_address.port() != 0 {
                 fields.refuse(
                     "grpc_listen_address",
-                    "is the same as `http_listen_address`; give it a port of its own (the HTTP port serves gRPC too)",
+                    "is the same as `http_listen_address`; use a different port (the HTTP port also serves gRPC)",
                 );
             }
             server.tls = Tls::read(
                 fields,
-                "Encryption on the HTTP and gRPC ports. Without it, tokens and spans can be read on the way.",
-                "Who signs the certificates of clients, PEM. `certificates` says which access policy each stands for, `control.auth.certificates` what it may do on the control plane.",
+                "TLS for the HTTP and gRPC ports. Without it, tokens and spans travel unencrypted.",
+                "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies, and `control.auth.certificates` to control plane roles.",
             );
-            server.cors = Cors::read(fields, "Which pages may call the HTTP API from a browser. By default only those served under its own address.");
+            server.cors = Cors::read(fields, "Which web origins may call the HTTP API from a browser (CORS). By default, only the server's own origin may.");
             server
         })
     }
@@ -110,19 +110,19 @@ impl Tls {
         clients: &'static str,
     ) -> Option<Self> {
         fields.section("tls", about, |fields| {
-            let certificate: Option<PathBuf> = fields.optional("cert_file", "none", "The certificate of this server and those that lead to its authority, PEM. Read at start.");
-            let key: Option<PathBuf> = fields.optional("key_file", "none", "Its key, PEM.");
-            let client_authority: Option<PathBuf> = fields.optional("client_ca_file", "none: clients are not asked", clients);
-            let client_auth = fields.value("client_auth", "optional", "Whether a client that shows no certificate is let in, to show a token instead.");
+            let certificate: Option<PathBuf> = fields.optional("cert_file", "none", "PEM file with the server certificate and its chain. Read at startup.");
+            let key: Option<PathBuf> = fields.optional("key_file", "none", "PEM file with the server's private key.");
+            let client_authority: Option<PathBuf> = fields.optional("client_ca_file", "none: client certificates are not requested", clients);
+            let client_auth = fields.value("client_auth", "optional", "Whether clients must present a certificate. With `optional`, a client can use a token instead.");
             match (certificate, key) {
                 (Some(certificate), Some(key)) => Some(Self { certificate, key, client_authority, client_auth }),
                 (None, None) if client_authority.is_none() => None,
                 (None, None) => {
-                    fields.refuse("client_ca_file", "needs `cert_file` and `key_file`: clients are asked within TLS");
+                    fields.refuse("client_ca_file", "requires `cert_file` and `key_file`, because client certificates work only over TLS");
                     None
                 }
                 (Some(_), None) | (None, Some(_)) => {
-                    fields.refuse("cert_file", "`cert_file` and `key_file` go together");
+                    fields.refuse("cert_file", "`cert_file` and `key_file` must be set together");
                     None
                 }
             }
@@ -140,16 +140,16 @@ pub(crate) struct Multitenancy {
 
 impl Multitenancy {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
-        fields.section("multitenancy", "Who a request is for.", |fields| Self {
+        fields.section("multitenancy", "How Takt determines the tenant of a request.", |fields| Self {
             enabled: fields.value(
                 "enabled",
                 "false",
-                "Whether `X-Scope-OrgID` names the tenant and is required; otherwise everything belongs to `single-tenant`.",
+                "Whether each request must name its tenant in `X-Scope-OrgID`. Otherwise all data belongs to the tenant `single-tenant`.",
             ),
             unknown_tenants: fields.value(
                 "unknown_tenants",
                 "accept",
-                "Whether a tenant nobody created is served with the default limits or refused.",
+                "How to handle a tenant that has not been created: `accept` serves it with the default limits, and `refuse` rejects its requests.",
             ),
         })
     }

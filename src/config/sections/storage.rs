@@ -70,32 +70,32 @@ words!(Kind, "`local`, `s3`, `gcs` or `azure`": Kind::Local = "local", Kind::S3 
 
 impl Storage {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, data: &Path) -> Self {
-        fields.section("storage", "Where blocks are kept.", |fields| {
+        fields.section("storage", "Where blocks are stored.", |fields| {
             let kind: Kind =
-                fields.value("backend", "local", "Which of the sections below is used.");
+                fields.value("backend", "local", "Storage backend. Only the section with this name is used.");
             let blocklist_poll = fields.value(
                 "blocklist_poll",
                 "5m",
-                "How often blocks written by others are looked for; own blocks are known at once. So often, too, traces that sampling has kept in part are made whole.",
+                "How often to poll for blocks written by other processes; a process sees its own blocks immediately. Takt also repairs traces that sampling kept only in part at this interval.",
             );
             let cache_bytes = fields.value_or(
                 "cache_bytes",
                 server.share(8),
                 "an eighth of `server.max_memory`",
-                "What indexes and columns of blocks may hold once they were read.",
+                "Memory for caching the indexes and columns of blocks.",
             );
             let merged_class = fields.optional(
                 "merged_class",
-                "the bucket's own",
-                "Storage class of merged blocks: `INTELLIGENT_TIERING` lets S3 move to cheaper storage what nobody asks for, `Cool` is Azure's. Classes that have to be restored before they are read do not work.",
+                "the bucket's default",
+                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure, which make rarely read data cheaper. Archive classes that need a restore before reading are not supported.",
             );
             if merged_class.is_some() && kind == Kind::Local {
-                fields.refuse("merged_class", "is for object stores, not for a directory");
+                fields.refuse("merged_class", "applies only to object stores; remove it when `storage.backend` is `local`");
             }
             let adopt_tempo_blocks = fields.value(
                 "adopt_tempo_blocks",
                 "false",
-                "Whether blocks that Tempo wrote are subject to retention, redaction, conversion and the deletion of their tenant. Otherwise they are only read. Set it once no Tempo works on the bucket any more; it needs `overrides.defaults.compaction.block_retention` to be given.",
+                "Whether retention, redaction, conversion and tenant deletion apply to blocks written by Tempo. Otherwise those blocks are read-only. Enable it only after Tempo has stopped using the bucket. Requires an explicit `overrides.defaults.compaction.block_retention`.",
             );
             let path = local(fields, data);
             let s3 = s3(fields, kind == Kind::S3);
@@ -122,7 +122,7 @@ impl Storage {
         const RETENTION: &str = "overrides.defaults.compaction.block_retention";
         if self.adopt_tempo_blocks && !fields.has(RETENTION) {
             let message = format!(
-                "deletes those of Tempo's blocks that are older than their retention: say in `{RETENTION}` how long that is (`0s` is for ever)"
+                "deletes Tempo blocks that are past their retention, so you must set `{RETENTION}` explicitly (`0s` keeps blocks forever)"
             );
             fields.refuse("storage.adopt_tempo_blocks", message);
         }
@@ -130,55 +130,55 @@ impl Storage {
 }
 
 fn local(fields: &mut Fields<'_, '_, '_>, data: &Path) -> PathBuf {
-    fields.section("local", "A directory of this machine.", |fields| {
+    fields.section("local", "A directory on the local file system.", |fields| {
         fields.value_or(
             "path",
             data.join("blocks"),
             "`blocks` in `data_dir`",
-            "Where the blocks are.",
+            "Directory for blocks.",
         )
     })
 }
 
 fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
-    fields.section("s3", "Amazon S3 and what speaks like it.", |fields| S3 {
-        bucket: required(fields, "bucket", used, "The bucket; it must exist."),
+    fields.section("s3", "Amazon S3 or an S3-compatible store.", |fields| S3 {
+        bucket: required(fields, "bucket", used, "Name of an existing bucket."),
         prefix: prefix(fields),
         endpoint: fields.optional(
             "endpoint",
-            "Amazon's for the region",
-            "Host and port, for everything that is not Amazon.",
+            "the AWS endpoint of the region",
+            "Host and port of an S3-compatible store. Not needed for AWS.",
         ),
         region: fields.optional("region", "`us-east-1`", "The region of the bucket."),
         access_key: fields.optional(
             "access_key",
-            "from the instance",
-            "Id of a static key; goes with `secret_key`.",
+            "the instance's credentials",
+            "Access key ID for static credentials. Requires `secret_key`.",
         ),
-        secret_key: fields.optional("secret_key", "from the instance", "The static key."),
-        session_token: fields.optional("session_token", "none", "Token of temporary credentials."),
+        secret_key: fields.optional("secret_key", "the instance's credentials", "Secret access key for static credentials."),
+        session_token: fields.optional("session_token", "none", "Session token for temporary credentials."),
         insecure: fields.value(
             "insecure",
             "false",
-            "Plain HTTP to `endpoint`, for a store on the same machine.",
+            "Whether to connect to `endpoint` over plain HTTP. Intended for a store on the same machine.",
         ),
         forcepathstyle: fields.value(
             "forcepathstyle",
             "false",
-            "The bucket in the path instead of the host name, as most other stores need.",
+            "Whether to put the bucket name in the URL path instead of the host name. Most S3-compatible stores need this.",
         ),
     })
 }
 
 fn gcs(fields: &mut Fields<'_, '_, '_>, used: bool) -> Gcs {
     fields.section("gcs", "Google Cloud Storage.", |fields| Gcs {
-        bucket_name: required(fields, "bucket_name", used, "The bucket; it must exist."),
+        bucket_name: required(fields, "bucket_name", used, "Name of an existing bucket."),
         prefix: prefix(fields),
-        endpoint: fields.optional("endpoint", "Google's", "Base address of another server."),
+        endpoint: fields.optional("endpoint", "Google's endpoint", "Base URL of an alternative server, such as an emulator."),
         service_account_file: fields.optional(
             "service_account_file",
             "application default credentials",
-            "JSON key of a service account.",
+            "JSON key file of a service account.",
         ),
     })
 }
@@ -189,24 +189,24 @@ fn azure(fields: &mut Fields<'_, '_, '_>, used: bool) -> Azure {
             fields,
             "container_name",
             used,
-            "The container; it must exist.",
+            "Name of an existing container.",
         ),
         storage_account_name: required(
             fields,
             "storage_account_name",
             used,
-            "The account the container is in.",
+            "Name of the storage account that owns the container.",
         ),
         storage_account_key: fields.optional(
             "storage_account_key",
             "the managed identity of the machine",
-            "The account's key.",
+            "Access key of the storage account.",
         ),
         prefix: prefix(fields),
         endpoint: fields.optional(
             "endpoint",
-            "Azure's for the account",
-            "Base address of another server, account included.",
+            "the Azure endpoint of the account",
+            "Base URL of an alternative server, including the account name.",
         ),
     })
 }
@@ -215,7 +215,7 @@ fn prefix(fields: &mut Fields<'_, '_, '_>) -> Option<String> {
     fields.optional(
         "prefix",
         "none",
-        "Path in the bucket under which everything is kept.",
+        "Path in the bucket under which blocks are stored.",
     )
 }
 
@@ -228,7 +228,7 @@ fn required(
 ) -> String {
     let value: Option<String> = fields.optional(name, "none; required", doc);
     if used && value.is_none() {
-        fields.refuse(name, "is required by this backend and missing");
+        fields.refuse(name, "is required for the selected `storage.backend`");
     }
     value.unwrap_or_default()
 }

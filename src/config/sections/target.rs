@@ -49,7 +49,7 @@ pub(crate) struct Target(BTreeSet<Role>);
 impl Target {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
         let given = fields.surroundings().target.clone();
-        fields.overruled("target", "all", "Which roles this process plays, such as `live-store, block-builder`; `--target` comes first. Roles apart meet in `ingest.kafka`, see docs/kafka.md.", given)
+        fields.overruled("target", "all", "Roles that this process runs, such as `live-store, block-builder`. The `--target` flag overrides it. Running roles in separate processes requires `ingest.kafka`; see docs/kafka.md.", given)
     }
 
     pub(crate) fn has(&self, role: Role) -> bool {
@@ -87,7 +87,7 @@ impl FromStr for Target {
             if named.is_empty() {
                 let known = ROLES.map(|(name, _)| name).join(", ");
                 return Err(format!(
-                    "`{name}` is no role; there are all, gateway, {known}"
+                    "`{name}` is not a valid role; expected one of: all, gateway, {known}"
                 ));
             }
             roles.extend(named);

@@ -31,7 +31,7 @@ impl Value for LogLevel {
         match text.parse() {
             Ok(targets) if !text.is_empty() => Ok(Self(targets)),
             _ => Err(format!(
-                "`{text}` is not a level: write `error`, `warn`, `info`, `debug` or `trace`, or pairs such as `info,takt_query=debug`"
+                "`{text}` is not a log level: write `error`, `warn`, `info`, `debug` or `trace`, or a filter such as `info,takt_query=debug`"
             )),
         }
     }
@@ -59,23 +59,23 @@ pub(crate) struct SelfTracing {
 
 impl Telemetry {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
-        fields.section("telemetry", "What Takt says about itself.", |fields| {
-            let (log_level, log_format) = fields.section("log", "Lines on standard error.", |fields| {
+        fields.section("telemetry", "Takt's own logs and traces.", |fields| {
+            let (log_level, log_format) = fields.section("log", "Logging to standard error.", |fields| {
                 (
-                    fields.value("level", "warn,takt=info,openraft=error", "What is worth a line."),
-                    fields.value("format", "text", "`json` for machines."),
+                    fields.value("level", "warn,takt=info,openraft=error", "Minimum level of the messages to log, overall or per crate."),
+                    fields.value("format", "text", "Log format. Use `json` for machine-readable output."),
                 )
             });
-            let self_tracing = fields.section("self_tracing", "Traces of Takt's own work, by OTLP over gRPC.", |fields| {
-                let endpoint: Option<String> = fields.optional("endpoint", "none: off", "Where they go, such as `http://127.0.0.1:4317`, this process included.");
+            let self_tracing = fields.section("self_tracing", "Traces of Takt's own work, exported with OTLP over gRPC.", |fields| {
+                let endpoint: Option<String> = fields.optional("endpoint", "none: off", "OTLP endpoint for these traces, such as `http://127.0.0.1:4317`. It can be this process.");
                 if let Some(endpoint) = &endpoint
                     && !(endpoint.starts_with("http://") || endpoint.starts_with("https://"))
                 {
                     fields.refuse("endpoint", format!("`{endpoint}` is not a URL: write `http://host:4317` or `https://host:4317`"));
                 }
-                let tenant = fields.value("tenant", "takt", "The tenant they belong to, sent as `X-Scope-OrgID`.");
-                let sample_ratio = fields.value("sample_ratio", "0.01", "Which part of the traces is sent.");
-                let token = fields.optional("token", "none", "Sent as `Authorization: Bearer …`, for a receiver that asks who sends.");
+                let tenant = fields.value("tenant", "takt", "Tenant for these traces, sent as `X-Scope-OrgID`.");
+                let sample_ratio = fields.value("sample_ratio", "0.01", "Fraction of traces to export.");
+                let token = fields.optional("token", "none", "Token sent as `Authorization: Bearer …`, if the endpoint requires authentication.");
                 endpoint.map(|endpoint| SelfTracing { endpoint, tenant, sample_ratio, token })
             });
             Self { log_level, log_format, self_tracing }

@@ -143,11 +143,11 @@ impl fmt::Display for Report {
         match ["same", "DIFFERS", "FAILED", "empty"].map(|it| self.count(it)) {
             [0, 0, 0, _] => write!(
                 f,
-                "nothing was compared: neither has spans of this tenant and time"
+                "nothing was compared: neither server has spans for this tenant and time range"
             ),
             [same, differ, failed, empty] => write!(
                 f,
-                "{same} the same, {differ} differ, {failed} failed, {empty} empty"
+                "{same} match, {differ} differ, {failed} failed, {empty} empty"
             ),
         }
     }

@@ -13,13 +13,13 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
         let Some(named) = item.take("roles") else {
             draft
                 .remarks
-                .on_all_of(item, Why::NotNeeded, "it has no roles");
+                .on_all_of(item, Why::NotNeeded, "this cache has no roles");
             continue;
         };
         let is_known = |role: &&str| ROLES.contains(role);
         let (roles, others): (Vec<_>, Vec<_>) = named.texts().into_iter().partition(is_known);
         let others = others.join("`, `");
-        let text = format!("Takt keeps nothing as `{others}`, see docs/caches.md");
+        let text = format!("Takt does not use these cache roles: `{others}`; see docs/caches.md");
         if roles.is_empty() {
             draft.remarks.on_all_of(item, Why::NotNeeded, text);
             continue;
@@ -42,7 +42,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             Some(server) => {
                 draft
                     .remarks
-                    .on_all_of(server, Why::NotNeeded, "another cache is chosen, or none")
+                    .on_all_of(server, Why::NotNeeded, "this cache is not the one that Tempo is configured to use")
             }
             None => {}
         }
@@ -60,7 +60,7 @@ fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
         draft.carry(server, redis, NUMBER, "db");
         draft.carry(server, redis, FLAG, "tls_enabled");
     } else if is_on(server, "tls_enabled") {
-        let text = "Takt cannot reach memcached by TLS, so this cache is left out; it runs without, or with Redis";
+        let text = "Takt does not support memcached over TLS, so this cache was omitted; run without it, or use Redis";
         return draft.remarks.on_all_of(server, Why::NotBuilt, text);
     } else {
         server.take("tls_enabled");
@@ -78,7 +78,7 @@ fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
             continue;
         };
         if node.duration() == "0s" {
-            let text = format!("Takt always has a bound: the default of `{new}` holds");
+            let text = format!("Takt does not support 0 (unlimited) here, so the default `{new}` applies");
             draft.remarks.on(node, Why::Differs, text);
         } else if old == "max_item_size" {
             draft.set(&format!("{to}{new}"), node.number(), node);
@@ -92,7 +92,7 @@ fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
 fn addresses(server: &Node, draft: &mut Draft<'_>) -> String {
     let mut by_srv = |node: &Node, host: &str| {
         let text = format!(
-            "SRV records are not looked up: every address of `{host}` is a server, on port {MEMCACHED_PORT}"
+            "Takt does not look up SRV records; it uses every address of `{host}` as a server on port {MEMCACHED_PORT}"
         );
         draft.remarks.on(node, Why::Differs, text);
         format!("{host}:{MEMCACHED_PORT}")

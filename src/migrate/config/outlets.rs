@@ -32,7 +32,7 @@ fn remote_write<'a>(item: &'a Node, draft: &mut Draft<'a>) {
         "url protobuf_message tls_config.ca_file>ca_file headers.Authorization>authorization";
     draft.carry(item, ("", &to), VERBATIM, texts);
     draft.carry(item, ("", &to), TIME, "remote_timeout");
-    let text = "while Tempo writes there too, sums count each span twice: until the switch, set the override `metrics_generator.disable_collection`";
+    let text = "while Tempo also writes to this destination, sums count each span twice; set the `metrics_generator.disable_collection` override until you switch over";
     draft.remarks.on(item, Why::ToDo, text);
     for kind in [
         "authorization",
@@ -46,7 +46,7 @@ fn remote_write<'a>(item: &'a Node, draft: &mut Draft<'a>) {
         let header = header(node).unwrap_or_else(|| {
             let variable = format!("TAKT_REMOTE_WRITE_{}", item.key);
             let text =
-                format!("Takt takes the whole `Authorization` header: put it into `{variable}`");
+                format!("Takt needs the full `Authorization` header value; put it in the environment variable `{variable}`");
             draft.remarks.on_all_of(node, Why::ToDo, text);
             format!("${{{variable}}}")
         });
@@ -77,7 +77,7 @@ fn header(node: &Node) -> Option<String> {
 
 fn forwarder<'a>(item: &'a Node, draft: &mut Draft<'a>) {
     let to = section(item, ("forwarders", "forwarder", "endpoint"), draft);
-    let text = "while Tempo forwards too, that endpoint gets each span twice";
+    let text = "while Tempo also forwards spans, this endpoint receives each span twice";
     draft.remarks.on(item, Why::ToDo, text);
     let is_plain = item
         .take("otlpgrpc.tls.insecure")
@@ -113,7 +113,7 @@ fn section(item: &Node, (all, kind, address): (&str, &str, &str), draft: &mut Dr
     if let Some(given) = given.filter(|it| it.text != name) {
         draft
             .remarks
-            .on(given, Why::Differs, format!("it is called `{name}`"));
+            .on(given, Why::Differs, format!("renamed to `{name}`"));
     }
     format!("{all}.{name}.")
 }

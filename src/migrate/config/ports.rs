@@ -41,11 +41,11 @@ const DECOMPRESSED_BYTES: u64 = 64 << 20;
 pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     if draft.is_open {
         draft.add("open_to_everybody", true);
-        let text = "as in Tempo, whoever reaches a port reads and writes every tenant's spans; docs/access.md says how to close them";
+        let text = "as in Tempo, anyone who can reach a port can read and write every tenant's spans; see docs/access.md to enable authentication";
         draft.remarks.on_file(Why::ToDo, text);
     } else {
         draft.add("auth", "required");
-        let text = "Tempo asks nobody who they are, and this file does: give Grafana and the collectors tokens (docs/access.md), or translate with `--open`";
+        let text = "unlike Tempo, the generated configuration requires authentication; create tokens for Grafana and your collectors (docs/access.md), or run again with `--open`";
         draft.remarks.on_file(Why::ToDo, text);
     }
     for (protocol, port) in [("http", "3200"), ("grpc", "9095")] {
@@ -59,7 +59,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
         }
     }
     let Some(all) = tempo.get("distributor.receivers") else {
-        let text = "it has no receivers, so Takt takes spans on loopback alone: translate the distributor's file, or set `receivers`";
+        let text = "the file has no receivers, so Takt accepts spans only on localhost; migrate the distributor's configuration file, or set `receivers`";
         draft.remarks.on_file(Why::ToDo, text);
         return;
     };
@@ -81,7 +81,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
 
 fn receiver<'a>(section: &'a Node, (to, family, port): (&str, &str, u16), draft: &mut Draft<'a>) {
     if family == UDP && (!draft.is_open || draft.text("multitenancy.enabled") == "true") {
-        let text = "is left out, since UDP carries neither token nor tenant: docs/receivers.md says how to give them";
+        let text = "omitted because UDP carries no token or tenant; see docs/receivers.md for how to configure them";
         return draft.remarks.on_all_of(section, Why::ToDo, text);
     }
     let path = format!("receivers.{to}.endpoint");
@@ -98,7 +98,7 @@ fn receiver<'a>(section: &'a Node, (to, family, port): (&str, &str, u16), draft:
     } else {
         draft.set(&path, format!("127.0.0.1:{port}"), section);
         let text =
-            "listens on loopback, as Tempo does since 2.7; for other machines write `0.0.0.0`";
+            "this receiver listens on localhost, as in Tempo 2.7 and later; use `0.0.0.0` to accept spans from other machines";
         draft.remarks.on(section, Why::Differs, text);
     }
     if section.is_blank() {
@@ -117,7 +117,7 @@ fn address(host: &str, port: &str, node: &Node, draft: &mut Draft<'_>) -> String
         ("localhost", ..) => format!("127.0.0.1:{port}"),
         (_, Err(_), _) if !host.contains("${") => {
             let text = format!(
-                "Takt listens on addresses, not names: `{host}` became `0.0.0.0`, which is every interface"
+                "Takt listens on IP addresses, not host names, so `{host}` was replaced with `0.0.0.0` (all interfaces)"
             );
             draft.remarks.on(node, Why::Differs, text);
             format!("0.0.0.0:{port}")
@@ -141,7 +141,7 @@ fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
     ] {
         if let Some(pem) = section.take(inline) {
             let file = format!("/etc/takt/{to}{inline}");
-            let text = format!("Takt reads PEM from files: put this into `{file}`");
+            let text = format!("Takt reads certificates and keys only from files; save this value as `{file}`");
             draft.remarks.on(pem, Why::ToDo, text);
             draft.set(&format!("{to}{field}"), file, pem);
         }
@@ -156,7 +156,7 @@ fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
     }
     if !draft.text(&format!("{to}cert_file")).is_empty() && !to.contains("zipkin") {
         let to = to.trim_end_matches('.');
-        let text = format!("`{to}` holds for HTTP and gRPC alike");
+        let text = format!("`{to}` applies to both HTTP and gRPC");
         draft.remarks.on(section, Why::Differs, text);
     }
 }
@@ -210,7 +210,7 @@ fn kafka<'a>(section: &'a Node, draft: &mut Draft<'a>) {
             "receivers.kafka.authorization",
             "Bearer ${TAKT_KAFKA_TOKEN}",
         );
-        let text = "messages carry no token: set `TAKT_KAFKA_TOKEN` to one with `traces:write`";
+        let text = "Kafka messages carry no token; set `TAKT_KAFKA_TOKEN` to a token with the `traces:write` scope";
         draft.remarks.on(section, Why::ToDo, text);
     }
 }
@@ -226,6 +226,6 @@ pub(super) fn between_processes(tempo: &Node, draft: &mut Draft<'_>) {
     draft.add("control.tls.cert_file", "/etc/takt/node.pem");
     draft.add("control.tls.key_file", "/etc/takt/node.key");
     draft.add("control.tls.ca_file", "/etc/takt/ca.pem");
-    let text = "the processes of a cluster know each other by certificates: make those that `control.tls` names (docs/control-plane.md)";
+    let text = "cluster processes authenticate each other with certificates; create the files listed in `control.tls` (docs/control-plane.md)";
     draft.remarks.on_file(Why::ToDo, text);
 }

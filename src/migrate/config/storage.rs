@@ -25,7 +25,7 @@ const STORES: [(&str, &str, &str); 3] = [
 
 pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     draft.add("data_dir", DATA_DIR);
-    let text = "Takt does not see Tempo's blocks while it has a place of its own; at the switch give it Tempo's, see docs/tempo-blocks.md";
+    let text = "Takt uses a separate storage location and does not see Tempo's blocks; point it at Tempo's location when you switch over (docs/tempo-blocks.md)";
     draft.remarks.on_file(Why::Differs, text);
     draft.carry(tempo, ("storage.trace.", "storage."), VERBATIM, "backend");
     if let Some(poll) = tempo.take("storage.trace.blocklist_poll") {
@@ -33,14 +33,14 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             every if every == "0s" => {
                 draft
                     .remarks
-                    .on(poll, Why::NotNeeded, "Takt always looks for blocks")
+                    .on(poll, Why::NotNeeded, "Takt always polls for new blocks")
             }
             every => draft.set("storage.blocklist_poll", every, poll),
         }
     }
     let is_unread = |it: &&Node| ["v2", "vParquet", "vParquet2", "vParquet3"].contains(&&*it.text);
     if let Some(version) = tempo.get("storage.trace.block.version").filter(is_unread) {
-        let text = "Takt reads vParquet4 and later: have Tempo write those, and keep it until its older blocks are past their retention";
+        let text = "Takt reads vParquet4 and later; configure Tempo to write such blocks, and keep Tempo running until its older blocks have expired";
         draft.remarks.on_all_of(version, Why::ToDo, text);
     }
     let backend = draft.text("storage.backend").to_owned();
@@ -51,7 +51,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             Some(section) => {
                 draft
                     .remarks
-                    .on_all_of(section, Why::NotNeeded, "`backend` is another")
+                    .on_all_of(section, Why::NotNeeded, "`backend` selects a different store")
             }
             None => {}
         }
@@ -62,10 +62,10 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             true => (
                 Why::Differs,
                 format!(
-                    "that directory stays Tempo's; Takt keeps all it has in `{DATA_DIR}`, which needs a disk"
+                    "Takt does not use Tempo's directory; it stores its data in `{DATA_DIR}`, which needs a persistent disk"
                 ),
             ),
-            false => (Why::NotNeeded, "`backend` is another".to_owned()),
+            false => (Why::NotNeeded, "`backend` selects a different store".to_owned()),
         };
         draft.remarks.on_all_of(section, why, text);
     }
@@ -89,7 +89,7 @@ fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a
     if let Some(prefix) = prefix.filter(is_known) {
         let own = format!("{}-takt", prefix.text.trim_matches('/'));
         let text = format!(
-            "Takt's blocks are beside Tempo's, below `{own}`, so that neither compacts or deletes the other's"
+            "Takt stores its blocks under the separate prefix `{own}`, so that neither system compacts or deletes the other's blocks"
         );
         draft.remarks.on(prefix, Why::Differs, text);
         draft.set(&format!("{to}{bucket}"), name.text.as_str(), name);
@@ -98,7 +98,7 @@ fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a
     }
     let own = format!("{}-takt", name.text);
     let text = format!(
-        "create `{own}`, or name another of yours: without a fixed prefix, Tempo takes the whole bucket for its own"
+        "create the bucket `{own}`, or configure a different one; without a fixed prefix, Tempo treats its whole bucket as its own"
     );
     draft.remarks.on(name, Why::ToDo, text);
     draft.set(&format!("{to}{bucket}"), own, name);
@@ -125,7 +125,7 @@ fn s3<'a>(section: &'a Node, draft: &mut Draft<'a>) {
         draft.add("storage.s3.forcepathstyle", true);
     }
     if draft.text("storage.s3.access_key").is_empty() {
-        let text = "without a key Takt uses the identity of its machine, and no `AWS_…` variable unless the file names it, as in `access_key: ${AWS_ACCESS_KEY_ID}`";
+        let text = "without an access key, Takt uses the machine's identity; it ignores `AWS_…` variables unless the file references them, as in `access_key: ${AWS_ACCESS_KEY_ID}`";
         draft.remarks.on(section, Why::Differs, text);
     }
     if draft.text("storage.s3.region").is_empty() {
@@ -133,7 +133,7 @@ fn s3<'a>(section: &'a Node, draft: &mut Draft<'a>) {
         match region.map(|it| it.trim_start_matches("s3-")) {
             Some(region) if region.contains('-') => draft.add("storage.s3.region", region),
             _ => {
-                let text = "Takt does not ask for the bucket's region: set `storage.s3.region` unless it is `us-east-1`";
+                let text = "Takt does not detect the bucket's region; set `storage.s3.region` unless it is `us-east-1`";
                 draft.remarks.on(section, Why::ToDo, text);
             }
         }
@@ -156,7 +156,7 @@ fn azure<'a>(section: &'a Node, draft: &mut Draft<'a>) {
     let endpoint = if host.split('.').any(|part| part == "blob") || host.contains("${") {
         format!("https://{account}.{host}")
     } else {
-        let text = "is taken for an emulator, and reached without TLS";
+        let text = "this endpoint is assumed to be an emulator, so Takt connects without TLS";
         draft.remarks.on(suffix, Why::Differs, text);
         format!("http://{host}/{account}")
     };
@@ -175,10 +175,10 @@ fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
     } else if let Some(section) = tempo.get("ingest.kafka") {
         draft
             .remarks
-            .on_all_of(section, Why::NotNeeded, "Kafka is off, or has no topic");
+            .on_all_of(section, Why::NotNeeded, "Kafka is disabled or has no topic");
     }
     if let Some(target) = target {
-        let text = "every process plays all roles; over Kafka, `--target` and `control.addresses` can give each its own (docs/kafka.md)";
+        let text = "every process runs all roles; with Kafka, you can separate them using `--target` and `control.addresses` (docs/kafka.md)";
         draft.remarks.on(target, Why::Differs, text);
     }
     if !has_kafka && (is_local || !has_peers) {
@@ -186,7 +186,7 @@ fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
     }
     draft.add("cluster.enabled", true);
     draft.add("overrides.defaults.ingestion.rate_strategy", "local");
-    let text = "Tempo is several processes, so this is a cluster: start three or more with this file, each with a small disk and the same `control.auth.admin_token_file` (docs/scaling.md)";
+    let text = "Tempo runs as several processes, so Takt is configured as a cluster; start three or more processes with this file, each with a small disk and the same `control.auth.admin_token_file` (docs/scaling.md)";
     draft.remarks.on_file(Why::ToDo, text);
     for (name, ..) in STORES {
         let blocks = draft.text(&format!("storage.{name}.prefix")).to_owned();
@@ -196,7 +196,7 @@ fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
     }
     if is_local {
         draft.add("storage.local.path", format!("{DATA_DIR}/shared/blocks"));
-        let text = format!("all processes have to share `{DATA_DIR}/shared`");
+        let text = format!("all processes must share the directory `{DATA_DIR}/shared`");
         draft.remarks.on_file(Why::ToDo, text);
     }
     ports::between_processes(tempo, draft);
@@ -215,7 +215,7 @@ fn kafka<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     if let Some(topic) = tempo.take("ingest.kafka.topic") {
         let own = format!("{}-takt", topic.text);
         let text = format!(
-            "Takt gets `{own}`, since Tempo cannot read what it writes; docs/kafka.md says how both share one topic"
+            "Takt uses the separate topic `{own}`, because Tempo cannot read its records by default; see docs/kafka.md to share one topic"
         );
         draft.remarks.on(topic, Why::Differs, text);
         draft.set("ingest.kafka.topic", own, topic);

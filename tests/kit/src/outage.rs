@@ -64,7 +64,7 @@ pub async fn outage(
     control.decide(Decision::Resume).await?;
     arrived(&data, corpus, true, &mut bytes).await?;
     let ready = data.client().get("/ready").await?.text();
-    ensure!(ready.contains("control plane followed"), "{ready}");
+    ensure!(ready.contains("control plane connected"), "{ready}");
 
     control.server.kill()?;
     let gone = Instant::now();
@@ -88,7 +88,7 @@ pub async fn outage(
     control.server.run().await?;
     eventually(Duration::from_secs(10), || async {
         let ready = data.client().get("/ready").await?.text();
-        ensure!(ready.contains("control plane followed"), "{ready}");
+        ensure!(ready.contains("control plane connected"), "{ready}");
         Ok(())
     })
     .await?;
@@ -270,7 +270,7 @@ async fn tells_its_age(data: &Server, away: Duration) -> anyhow::Result<f64> {
     let client = data.client();
     let ready = client.get("/ready").await?;
     ensure!(
-        ready.status == 200 && ready.text().contains("control plane away"),
+        ready.status == 200 && ready.text().contains("control plane unreachable"),
         "{}",
         ready.text()
     );
