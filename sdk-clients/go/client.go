@@ -127,7 +127,7 @@ func (c Config) credential(endpoint *url.URL) Credential {
 
 func (c Config) transport(endpoint *url.URL) (credentials.TransportCredentials, error) {
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		return nil, errors.New("a client certificate and its key go together: give both or neither")
+		return nil, errors.New("set both the client certificate and its key, or neither")
 	}
 	if endpoint.Scheme == "http" {
 		return insecure.NewCredentials(), nil
@@ -136,13 +136,13 @@ func (c Config) transport(endpoint *url.URL) (credentials.TransportCredentials, 
 	if c.CAFile != "" {
 		pem, err := os.ReadFile(c.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the authority: %w", err)
+			return nil, fmt.Errorf("cannot read the CA certificate file: %w", err)
 		}
 		if config.RootCAs, err = x509.SystemCertPool(); err != nil {
-			return nil, fmt.Errorf("cannot read the authorities of this machine: %w", err)
+			return nil, fmt.Errorf("cannot load the system's CA certificates: %w", err)
 		}
 		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("`%s` has no certificate in PEM", c.CAFile)
+			return nil, fmt.Errorf("the CA file `%s` contains no PEM certificate", c.CAFile)
 		}
 	}
 	if c.CertFile != "" {

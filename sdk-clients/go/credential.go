@@ -66,7 +66,7 @@ func OIDC(issuer, clientID, clientSecret string, scopes ...string) Credential {
 func usable(token string) (string, error) {
 	token = strings.TrimSpace(token)
 	if strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return "", local(codes.Unauthenticated, errors.New("the token has characters that no header may have"))
+		return "", local(codes.Unauthenticated, errors.New("the token contains characters that are not allowed in an HTTP header"))
 	}
 	return token, nil
 }
@@ -86,7 +86,7 @@ func (p *provider) current(ctx context.Context, refused string) (string, error) 
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
 	case <-ctx.Done():
-		return "", local(codes.Unavailable, fmt.Errorf("no token from `%s` yet", p.issuer))
+		return "", local(codes.Unavailable, fmt.Errorf("the call ended while waiting for a token from `%s`", p.issuer))
 	}
 	if p.token != "" && p.token != refused && (p.renewAt.IsZero() || time.Now().Before(p.renewAt)) {
 		return usable(p.token)
@@ -118,7 +118,7 @@ func (p *provider) discover(ctx context.Context) error {
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, issuer+"/.well-known/openid-configuration", nil)
 	if err != nil || defaultPorts[request.URL.Scheme] == "" {
-		return fail(codes.Unauthenticated, errors.New("it is not an http or https URL"))
+		return fail(codes.Unauthenticated, errors.New("the issuer is not an http or https URL"))
 	}
 	answer, err := oauth2.NewClient(ctx, nil).Do(request)
 	if err != nil {
@@ -136,13 +136,13 @@ func (p *provider) discover(ctx context.Context) error {
 		return fail(codes.Unauthenticated, err)
 	}
 	if strings.TrimSuffix(document.Issuer, "/") != issuer {
-		return fail(codes.Unauthenticated, fmt.Errorf("it calls itself `%s`", document.Issuer))
+		return fail(codes.Unauthenticated, fmt.Errorf("its discovery document names the issuer `%s`; configure that issuer instead", document.Issuer))
 	}
 	if document.TokenURL == "" {
-		return fail(codes.Unauthenticated, errors.New("it has no `token_endpoint`"))
+		return fail(codes.Unauthenticated, errors.New("its discovery document has no `token_endpoint`"))
 	}
 	if request.URL.Scheme == "https" && !strings.HasPrefix(document.TokenURL, "https://") {
-		return fail(codes.Unauthenticated, fmt.Errorf("it names `%s` as its token endpoint, to which no secret is sent", document.TokenURL))
+		return fail(codes.Unauthenticated, fmt.Errorf("its token endpoint `%s` does not use https, so the client secret was not sent", document.TokenURL))
 	}
 	p.config.TokenURL = document.TokenURL
 	return nil

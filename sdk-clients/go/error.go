@@ -20,7 +20,7 @@ type Reason string
 func (r Reason) Error() string { return string(r) }
 
 // ErrNoDryRun is why a view from [Client.DryRun] does not send a method that would be carried out.
-var ErrNoDryRun = errors.New("it has no dry run: call it on the client itself")
+var ErrNoDryRun = errors.New("the method does not support dry runs: call it on the regular client")
 
 // Error is what every call fails with. [errors.Is] finds its [Reason] in it, and the error of a context that ended.
 type Error struct {

@@ -83,7 +83,7 @@ func (w *watch) follow(ctx context.Context, yield func(*adminv1.WatchResponse, e
 	}
 }
 
-var errSilent = errors.New("the server is silent")
+var errSilent = errors.New("the watch timed out: the server stopped sending heartbeats")
 
 // broken says why a stream ended. One that was cut is unavailable, whichever code a proxy made of that.
 func broken(ctx context.Context, err error, heard bool) *Error {
@@ -92,7 +92,7 @@ func broken(ctx context.Context, err error, heard bool) *Error {
 	case context.Cause(ctx) == errSilent:
 		return local(codes.Unavailable, errSilent)
 	case err == io.EOF:
-		return local(codes.Unavailable, errors.New("the server has ended the watch"))
+		return local(codes.Unavailable, errors.New("the server closed the watch stream"))
 	case heard && failure.Reason == "" && ctx.Err() == nil:
 		return local(codes.Unavailable, err)
 	}

@@ -65,7 +65,7 @@ impl Builder {
     /// `InvalidArgument` when the address or the certificates are not usable, or outside of a Tokio runtime.
     pub fn build(self) -> Result<Client, Error> {
         if tokio::runtime::Handle::try_current().is_err() {
-            return Err(invalid("a client must be made inside a Tokio runtime"));
+            return Err(invalid("the client must be created inside a Tokio runtime"));
         }
         let url = self.endpoint.or_else(|| {
             let url = variable("TAKT_ENDPOINT")?;
@@ -89,7 +89,7 @@ impl Builder {
             endpoint = endpoint.tls_config(tls).map_err(|cause| {
                 Error::caused(
                     Code::InvalidArgument,
-                    "the certificates are not usable",
+                    "cannot load the TLS certificates",
                     &cause,
                 )
             })?;

@@ -104,7 +104,7 @@ impl Client {
             if !may_repeat || !error.is_transient() || pause >= left() {
                 return Err(error);
             }
-            tracing::debug!(method = R::PATH, %error, ?pause, "the call will be repeated");
+            tracing::debug!(method = R::PATH, %error, ?pause, "the call failed; retrying");
             sleep(pause).await;
         }
     }
@@ -176,7 +176,7 @@ impl Client {
             }
             None if self.dry_run && !R::READS => Err(Error::new(
                 Code::FailedPrecondition,
-                format!("`{}` has no dry run; use the client itself", R::PATH),
+                format!("`{}` does not support dry runs; use the regular client", R::PATH),
             )),
             None => Ok(R::READS),
         }
@@ -221,7 +221,7 @@ impl Client {
 
     fn too_late(&self) -> Error {
         let message = format!(
-            "no answer from `{}` within {:?}",
+            "no response from `{}` within {:?}",
             self.endpoint.uri(),
             self.timeout
         );

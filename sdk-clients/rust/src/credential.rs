@@ -159,7 +159,7 @@ fn bearer(secret: &str) -> Result<AsciiMetadataValue, Error> {
         }
         _ => Err(Error::new(
             Code::Unauthenticated,
-            "the token is empty, or has characters that no header may have",
+            "the token is empty or contains characters that are not allowed in an HTTP header",
         )),
     }
 }

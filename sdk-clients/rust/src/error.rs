@@ -57,7 +57,7 @@ impl Error {
         if status.code() == Code::Unknown
             && status.message().contains("missing grpc-status trailer")
         {
-            return Self::new(Code::Unavailable, "the answer was cut off");
+            return Self::new(Code::Unavailable, "the response ended unexpectedly");
         }
         let details = status.get_error_details();
         let reason_text = details.error_info().map(|info| info.reason.clone());

@@ -70,7 +70,7 @@ impl Oidc {
         let url = format!("{issuer}/.well-known/openid-configuration");
         let discovery: Discovery = self.ask(http.get(url)).await?;
         if discovery.issuer.trim_end_matches('/') != issuer {
-            let message = format!("the issuer `{issuer}` calls itself `{}`", discovery.issuer);
+            let message = format!("the issuer `{issuer}` reports itself as `{}`", discovery.issuer);
             return Err(Error::new(Code::Unauthenticated, message));
         }
         let grant: Grant = self.ask(self.token_request(&http, discovery)).await?;
@@ -109,7 +109,7 @@ impl Oidc {
         } else {
             Code::Unauthenticated
         };
-        let mut message = format!("`{}` answered {status}", answer.url());
+        let mut message = format!("`{}` returned HTTP {status}", answer.url());
         if let Ok(Denial { error }) = answer.json().await {
             message = format!("{message}: {error}");
         }
@@ -122,7 +122,7 @@ impl Oidc {
         } else {
             Code::Unauthenticated
         };
-        let message = format!("no token from the issuer `{}`", self.issuer);
+        let message = format!("cannot get a token from `{}`", self.issuer);
         Error::caused(code, &message, cause)
     }
 }

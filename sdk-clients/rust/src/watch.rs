@@ -59,7 +59,7 @@ impl Watch {
                 }
                 Err(error) if error.is_transient() => {
                     let pause = self.backoff.pause_after(&error);
-                    tracing::warn!(%error, ?pause, "the watch will be opened again");
+                    tracing::warn!(%error, ?pause, "the watch was interrupted; reconnecting");
                     sleep(pause).await;
                 }
                 Err(error) => return Err(error),
@@ -91,10 +91,10 @@ impl Watch {
 
 async fn part(answers: &mut Streaming<WatchResponse>) -> Result<WatchResponse, Error> {
     let part = heard(answers.message()).await?.map_err(Error::of_status)?;
-    part.ok_or_else(|| Error::new(Code::Unavailable, "the server ended the watch"))
+    part.ok_or_else(|| Error::new(Code::Unavailable, "the server closed the watch"))
 }
 
 async fn heard<T>(answer: impl Future<Output = T>) -> Result<T, Error> {
     let answer = timeout(SILENCE_MAX, answer).await;
-    answer.map_err(|_| Error::new(Code::Unavailable, "the server has fallen silent"))
+    answer.map_err(|_| Error::new(Code::Unavailable, "no heartbeat from the server"))
 }

@@ -80,7 +80,7 @@ func refusals(w *world) {
 	w.write("main.tf", example+`
 resource "takt_overrides" "twice" { fields = { "ingestion.rate_limit_spans" = 1 } }
 resource "takt_tenant" "bad" { name = "a b" }`)
-	w.contains(w.refused("apply", yes), "it is there already: import it", "TENANT_INVALID")
+	w.contains(w.refused("apply", yes), "the resource already exists: import it", "TENANT_INVALID")
 	w.write("main.tf", example)
 }
 
@@ -126,7 +126,7 @@ func drift(w *world) {
 	}, "plan", "-out=plan")
 
 	reprice(2)
-	w.contains(w.refused("apply", "plan"), "somebody has changed it since the plan was made")
+	w.contains(w.refused("apply", "plan"), "the resource changed on the server after the plan was made")
 	w.expect(actions{"takt_rate_card.standard": "update"}, "apply", yes)
 	if server := w.server(); server != wanted {
 		w.Fatalf("mended to\n%s, not\n%s", server, wanted)
@@ -192,7 +192,7 @@ func retentionStays(w *world) {
 func destroy(w *world) {
 	ctx := w.Context()
 	must(w.admin.Token.CreateToken(ctx, &adminv1.CreateTokenRequest{Name: "by-hand", Policy: "shop-collectors"}))
-	w.contains(w.refused("destroy", yes), "the token `by-hand` still stands for it")
+	w.contains(w.refused("destroy", yes), "the token `by-hand` still uses this access policy")
 	must(w.admin.Token.RevokeToken(ctx, &adminv1.RevokeTokenRequest{Name: "by-hand"}))
 	w.expect(actions{"takt_access_policy.collectors": "delete", "takt_tenant.shop": "delete"}, "destroy", yes)
 	server := w.server()

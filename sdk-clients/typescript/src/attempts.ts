@@ -40,7 +40,7 @@ export class Attempts {
     const token = typeof credential === "string" ? credential : await this.#scope.wait(credential(this.#refused));
     // Node's own complaint would quote the token.
     if (!/^[!-~]+$/.test(token.trim())) {
-      throw new TypeError("the token is empty, or has characters that no header may have");
+      throw new TypeError("the token is empty or contains characters that are not allowed in an HTTP header");
     }
     [this.#presented, this.#refused] = [token, undefined];
     return { authorization: `Bearer ${token.trim()}` };

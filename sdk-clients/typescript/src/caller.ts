@@ -57,7 +57,7 @@ export async function unary(caller: Caller, method: DescMethodUnary, init: Init 
   }
   const deadline = performance.now() + caller.timeoutMs;
   const scope = new Scope(options?.signal, caller.closed);
-  scope.startTimer(caller.timeoutMs, () => new Refusal(Code.DeadlineExceeded, `no answer in ${caller.timeoutMs} ms`));
+  scope.startTimer(caller.timeoutMs, () => new Refusal(Code.DeadlineExceeded, `no response in ${caller.timeoutMs} ms`));
   const attempts = new Attempts(caller.credential, scope, changes || reads ? deadline : 0);
   try {
     for (;;) {
@@ -132,7 +132,7 @@ export function copy<Schema extends DescMessage>(schema: Schema, init: MessageIn
 
 function refuseInDryRun(caller: Caller, method: DescMethod): void {
   if (caller.dryRun) {
-    const message = `\`${method.parent.name}/${method.name}\` has no dry run; call it on the client itself`;
+    const message = `\`${method.parent.name}/${method.name}\` does not support dry runs; use the regular client`;
     throw new Refusal(Code.FailedPrecondition, message);
   }
 }

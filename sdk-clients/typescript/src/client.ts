@@ -63,7 +63,7 @@ export function createClient(options: ClientOptions = {}): Client {
   const { env } = process;
   const url = endpointOf(options.endpoint ?? (env.TAKT_ENDPOINT || ENDPOINT));
   const { ca = env.TAKT_CA, cert = env.TAKT_CERT, key = env.TAKT_KEY, timeoutMs = 30_000 } = options;
-  if (!cert !== !key) throw new TypeError("give both `cert` and `key` (TAKT_CERT and TAKT_KEY), or neither");
+  if (!cert !== !key) throw new TypeError("set both `cert` and `key` (TAKT_CERT and TAKT_KEY), or neither");
   if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) {
     throw new TypeError(`\`timeoutMs\` is ${timeoutMs}; it must be above 0 and at most ${TIMEOUT_MS_MAX}`);
   }
@@ -104,7 +104,7 @@ function tlsOf(...files: [ca: string | undefined, cert: string | undefined, key:
     if (ca) new X509Certificate(ca);
     return createSecureContext({ ca, cert, key });
   } catch (cause) {
-    throw new TypeError(`the PEM files \`${files.filter(Boolean).join("`, `")}\` are not usable: ${cause}`, { cause });
+    throw new TypeError(`cannot load the PEM files \`${files.filter(Boolean).join("`, `")}\`: ${cause}`, { cause });
   }
 }
 

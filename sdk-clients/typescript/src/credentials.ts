@@ -58,18 +58,18 @@ async function fetchGrant({ issuer, clientId, clientSecret, parameters }: OidcOp
   const base = issuer.replace(/\/$/, "");
   const provider = await ask(`${base}/.well-known/openid-configuration`, {});
   if (String(provider.issuer).replace(/\/$/, "") !== base) {
-    throw refusal(issuer, `calls itself \`${provider.issuer}\`; give that as the issuer`);
+    throw refusal(issuer, `reports the issuer \`${provider.issuer}\`; configure that issuer instead`);
   }
   const endpoint = String(provider.token_endpoint);
   if (!endpoint.startsWith("https:") && !endpoint.startsWith(new URL(issuer).protocol)) {
-    throw refusal(issuer, `names \`${endpoint}\` as its token endpoint, to which no secret is sent`);
+    throw refusal(issuer, `has the non-HTTPS token endpoint \`${endpoint}\`; the client secret was not sent`);
   }
   const answer = await ask(endpoint, {
     method: "POST",
     headers: { authorization: `Basic ${btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`)}` },
     body: new URLSearchParams({ grant_type: "client_credentials", ...parameters }),
   });
-  if (typeof answer.access_token !== "string") throw refusal(endpoint, "answered without an `access_token`");
+  if (typeof answer.access_token !== "string") throw refusal(endpoint, "returned no `access_token`");
   // If the provider names no lifetime, the token lasts until it is refused.
   const lifetimeMs = Number(answer.expires_in) * 1000 || Number.POSITIVE_INFINITY;
   return { token: answer.access_token, renewAt: askedAt + Math.max(lifetimeMs / 2, lifetimeMs - RENEW_EARLY_MS) };
@@ -86,7 +86,7 @@ async function ask(url: string, request: RequestInit): Promise<Record<string, un
   const body = Object(await response.json().catch((error) => (error instanceof SyntaxError ? {} : unreachable(error))));
   if (response.ok) return body;
   const code = response.status >= 500 || response.status === 429 ? Code.Unavailable : Code.Unauthenticated;
-  throw refusal(url, `answered ${response.status} \`${body.error ?? response.statusText}\``, code);
+  throw refusal(url, `returned HTTP ${response.status} \`${body.error ?? response.statusText}\``, code);
 }
 
 function refusal(url: string, what: string, code = Code.Unauthenticated): Refusal {

@@ -44,7 +44,7 @@ async function* revisions(caller: Caller, request: WatchRequest, headers: Record
   // A connection of its own: one that has gone silent would swallow the next stream, too.
   const connection = caller.connect();
   const scope = new Scope(signal);
-  const silent = () => new Refusal(Code.Unavailable, "the watch has gone silent");
+  const silent = () => new Refusal(Code.Unavailable, "the watch timed out: the server stopped sending heartbeats");
   let parts: WatchResponse[] = [];
   try {
     scope.startTimer(SILENCE_MS, silent);
@@ -58,7 +58,7 @@ async function* revisions(caller: Caller, request: WatchRequest, headers: Record
       }
       scope.startTimer(SILENCE_MS, silent);
     }
-    throw new Refusal(Code.Unavailable, "the server ended the watch");
+    throw new Refusal(Code.Unavailable, "the server closed the watch stream");
   } finally {
     scope.end();
     connection.close();

@@ -39,25 +39,25 @@ type stamp struct {
 var accessPolicies = kind[accessPolicy]{
 	name: "access_policy",
 	keys: []string{"name"},
-	schema: schema.Schema{Description: "What somebody may do, where, and from where.", Attributes: attributes{
-		"name":         required.fixed("3 to 64 of a-z, 0-9, `-` and `_`."),
-		"display_name": optional.text("A name for people."),
-		"scopes":       required.set("What is allowed; `takt ctl access-policy list-scopes` shows what there is."),
-		"realms": required.objects("Whose data it is allowed on.", attributes{
-			"tenant": required.text("A tenant, or `*` for every one."),
-			"allow":  optional.list("A span is seen if one of these selectors selects it. Default: all."),
-			"deny":   optional.list("And if none of these does."),
+	schema: schema.Schema{Description: "An access policy defines what a caller may do, on which tenants, and from which networks.", Attributes: attributes{
+		"name":         required.fixed("Unique name: 3 to 64 characters from a-z, 0-9, `-` and `_`."),
+		"display_name": optional.text("Human-readable name."),
+		"scopes":       required.set("Permissions to grant. `takt ctl access-policy list-scopes` lists the valid scopes."),
+		"realms": required.objects("Tenants, and spans within them, that the policy gives access to.", attributes{
+			"tenant": required.text("A tenant ID, or `*` for all tenants."),
+			"allow":  optional.list("A span is visible if it matches one of these selectors. Default: all spans."),
+			"deny":   optional.list("A span is hidden if it matches one of these selectors, even if it matches `allow`."),
 		}),
-		"networks":   optional.set("Where callers may come from, such as `10.0.0.0/8`. Default: everywhere."),
-		"expires_at": optional.text("From then on it allows nothing; RFC 3339.", parses(unixNanos)),
-		"inactive":   optional.flag("It allows nothing."),
-		"labels":     optional.textMap("For people and for filters."),
-		"redaction":  optional.text("What is hidden of a trace with spans that must not be seen: their `attributes` (default), those `spans`, or all (`hide`).", parses(choice[adminv1.RedactionMode])),
-		"reveal":     optional.set("Attributes that stay visible on such spans."),
-		"stamps": optional.objects("Resource attributes that what is sent must carry.", attributes{
-			"key":       required.text("The attribute."),
-			"values":    required.list("Which values are right; the first is put where there is none."),
-			"otherwise": optional.text("What becomes of a span with another: `reject` (default) or `overwrite`.", parses(choice[adminv1.StampAction])),
+		"networks":   optional.set("Networks that callers may connect from, such as `10.0.0.0/8`. Default: any address."),
+		"expires_at": optional.text("Time at which the policy stops granting access, in RFC 3339 format.", parses(unixNanos)),
+		"inactive":   optional.flag("If true, the policy is disabled and grants nothing."),
+		"labels":     optional.textMap("Labels for organising and filtering."),
+		"redaction":  optional.text("What to hide when a trace contains restricted spans: their attributes (`attributes`, the default), the spans themselves (`spans`), or the whole trace (`hide`).", parses(choice[adminv1.RedactionMode])),
+		"reveal":     optional.set("Attributes that stay visible on restricted spans."),
+		"stamps": optional.objects("Resource attributes that incoming spans must have.", attributes{
+			"key":       required.text("Name of the attribute."),
+			"values":    required.list("Allowed values. If the attribute is missing, Takt sets it to the first value."),
+			"otherwise": optional.text("Action for a span with any other value: `reject` (default) or `overwrite`.", parses(choice[adminv1.StampAction])),
 		}),
 	}},
 	read: func(ctx context.Context, api api, known *accessPolicy) (*accessPolicy, uint64, error) {
@@ -83,7 +83,7 @@ func removeAccessPolicy(ctx context.Context, api api, stated *accessPolicy, chan
 			return err
 		}
 		if token.RevokedAt == nil && !isPast(token.ExpiresAt) {
-			return fmt.Errorf("the token `%s` still stands for it: revoke or delete that first", token.Name)
+			return fmt.Errorf("the token `%s` still uses this access policy: revoke or delete the token first", token.Name)
 		}
 	}
 	_, err := api.AccessPolicy.DeleteAccessPolicy(ctx, &adminv1.DeleteAccessPolicyRequest{Change: change, Name: stated.Name})

@@ -95,7 +95,7 @@ func (c check) ValidateMap(_ context.Context, req validator.MapRequest, resp *va
 		return
 	}
 	if len(req.ConfigValue.Elements()) == 0 {
-		resp.Diagnostics.AddAttributeError(req.Path, "Invalid value", "it is empty: give one element at least, or leave the resource out")
+		resp.Diagnostics.AddAttributeError(req.Path, "Invalid value", "the value is empty: add at least one element, or remove the resource")
 	}
 	for key := range req.ConfigValue.Elements() {
 		if c.text == nil {
@@ -109,7 +109,7 @@ func (c check) ValidateMap(_ context.Context, req validator.MapRequest, resp *va
 
 func (check) ValidateInt64(_ context.Context, req validator.Int64Request, resp *validator.Int64Response) {
 	if req.ConfigValue.ValueInt64() < 0 {
-		resp.Diagnostics.AddAttributeError(req.Path, "Invalid value", "it must not be negative")
+		resp.Diagnostics.AddAttributeError(req.Path, "Invalid value", "the value must not be negative")
 	}
 }
 
@@ -129,7 +129,7 @@ func checked[T any](parse func(string) (T, error), text *string) (value T) {
 func unixNanos(text string) (*uint64, error) {
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil || at.Unix() < 0 || at.After(time.Unix(0, math.MaxInt64)) {
-		return nil, fmt.Errorf("`%s` is not a time from 1970 to 2262 such as `2030-01-31T12:00:00Z`", text)
+		return nil, fmt.Errorf("`%s` is not an RFC 3339 time between 1970 and 2262, such as `2030-01-31T12:00:00Z`", text)
 	}
 	return new(uint64(at.UnixNano())), nil
 }
@@ -156,7 +156,7 @@ func choice[E enum](text string) (E, error) {
 			return value, nil
 		}
 	}
-	return 0, errors.New("it must be one of " + strings.Join(words, ", "))
+	return 0, errors.New("the value must be one of " + strings.Join(words, ", "))
 }
 
 // word is the other way. What is so when nothing is said is null.

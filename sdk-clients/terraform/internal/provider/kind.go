@@ -73,7 +73,7 @@ func (k *kind[M]) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest
 func (k *kind[M]) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
 	words := strings.SplitN(req.ID, "/", len(k.keys))
 	if len(words) < len(k.keys) || slices.Contains(words, "") {
-		resp.Diagnostics.AddError("Cannot import", fmt.Sprintf("The id is `%s`, not `%s`.", strings.ToUpper(strings.Join(k.keys, "/")), req.ID))
+		resp.Diagnostics.AddError("Cannot import", fmt.Sprintf("The import ID must have the form `%s`, but it is `%s`.", strings.ToUpper(strings.Join(k.keys, "/")), req.ID))
 		return
 	}
 	for i, key := range k.keys {
@@ -105,7 +105,7 @@ func (k *kind[M]) Create(ctx context.Context, req resource.CreateRequest, resp *
 	key := step.only(req.Config.Raw, func(name string) bool { return slices.Contains(k.keys, name) })
 	step.fail("create", step.guarded(key, func(now *M, change *adminv1.Change) error {
 		if now != nil {
-			return errors.New("it is there already: import it, or remove it first")
+			return errors.New("the resource already exists: import it, or remove it first")
 		}
 		return step.write(nil, req.Plan, change, &resp.State, resp.Private)
 	}))
@@ -138,7 +138,7 @@ func (k *kind[M]) Delete(ctx context.Context, req resource.DeleteRequest, resp *
 	}))
 }
 
-var errStale = errors.New("somebody has changed it since the plan was made: plan again")
+var errStale = errors.New("the resource changed on the server after the plan was made: create a new plan")
 
 // step is one request about one resource.
 type step[M any] struct {
@@ -159,7 +159,7 @@ func (s step[M]) fail(verb string, err error) {
 
 func (s step[M]) find(known tftypes.Value) (*M, uint64, error) {
 	if s.client == nil {
-		return nil, 0, errors.New("the provider's configuration is not known yet: apply what it depends on first, with -target")
+		return nil, 0, errors.New("the provider's configuration is not known yet: first apply the resources that it depends on, using -target")
 	}
 	model, err := s.model(known)
 	if err != nil {
@@ -214,7 +214,7 @@ func (s step[M]) model(value tftypes.Value) (*M, error) {
 	var model M
 	if problems := (tfsdk.State{Schema: s.schema, Raw: value}).Get(s.ctx, &model); problems.HasError() {
 		s.api.Append(problems...)
-		return nil, errors.New("a value does not fit: leave out elements that are null")
+		return nil, errors.New("cannot convert a value in the configuration: remove null elements from lists, sets and maps")
 	}
 	return &model, nil
 }

@@ -20,9 +20,9 @@ const retentionField = "compaction.block_retention"
 var overrideLayers = kind[overrides]{
 	name: "overrides",
 	keys: []string{"tenant"},
-	schema: schema.Schema{Description: "All that is set for a tenant, or for all tenants, but for rules.", Attributes: attributes{
-		"tenant": optional.fixed("Whose they are. Without it, the defaults that every tenant inherits."),
-		"fields": required.textMap("Values by dotted name; `takt ctl overrides list-override-fields` shows which there are.", check{notRules}),
+	schema: schema.Schema{Description: "All overrides of one tenant, or the defaults for all tenants. Rules are managed separately, with `takt_rule_group`.", Attributes: attributes{
+		"tenant": optional.fixed("Tenant ID. If omitted, the resource manages the defaults that every tenant inherits."),
+		"fields": required.textMap("Values by field name. `takt ctl overrides list-override-fields` lists the fields.", check{notRules}),
 	}},
 	read: func(ctx context.Context, api api, known *overrides) (*overrides, uint64, error) {
 		layer, err := readLayer(ctx, api, known.Tenant)
@@ -38,7 +38,7 @@ var overrideLayers = kind[overrides]{
 		}
 		_, err := putOverrides(ctx, api, stated, left, change)
 		if isSet && err == nil {
-			api.AddWarning("The retention stays", "`"+retentionField+"` is still "+retention+", so that no trace is deleted sooner. Import the overrides again, or clear it with `takt ctl overrides change`.")
+			api.AddWarning("The retention override was not removed", "`"+retentionField+"` is still "+retention+", because removing it could delete traces early. Import the overrides again, or clear the field with `takt ctl overrides change`.")
 		}
 		return err
 	},
@@ -61,7 +61,7 @@ func overridesOf(tenant *string, layer *adminv1.Overrides) *overrides {
 
 func notRules(name string) error {
 	if name == rulesField {
-		return errors.New("rules are a resource of their own: takt_rule_group")
+		return errors.New("rules cannot be set in takt_overrides: use a takt_rule_group resource")
 	}
 	return nil
 }

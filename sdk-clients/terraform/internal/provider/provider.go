@@ -42,17 +42,17 @@ func (taktProvider) Metadata(_ context.Context, _ provider.MetadataRequest, resp
 func (taktProvider) Schema(_ context.Context, _ provider.SchemaRequest, resp *provider.SchemaResponse) {
 	resp.Schema = schema.Schema{Attributes: map[string]schema.Attribute{
 		"endpoint":   schema.StringAttribute{Optional: true, Description: "URL of the server. Default: TAKT_ENDPOINT, else http://127.0.0.1:3200."},
-		"token":      schema.StringAttribute{Optional: true, Sensitive: true, Description: "The token to present."},
-		"token_file": schema.StringAttribute{Optional: true, Description: "A file with the token. Default: TAKT_TOKEN_FILE."},
-		"oidc": schema.SingleNestedAttribute{Optional: true, Description: "Client credentials at an OpenID provider.", Attributes: map[string]schema.Attribute{
+		"token":      schema.StringAttribute{Optional: true, Sensitive: true, Description: "API token to authenticate with."},
+		"token_file": schema.StringAttribute{Optional: true, Description: "Path to a file that contains the API token. Default: TAKT_TOKEN_FILE."},
+		"oidc": schema.SingleNestedAttribute{Optional: true, Description: "Client credentials for authenticating through an OpenID Connect provider.", Attributes: map[string]schema.Attribute{
 			"issuer":        schema.StringAttribute{Required: true},
 			"client_id":     schema.StringAttribute{Required: true},
 			"client_secret": schema.StringAttribute{Required: true, Sensitive: true},
 			"scopes":        schema.ListAttribute{Optional: true, ElementType: stringType},
 		}},
-		"ca_file":   schema.StringAttribute{Optional: true, Description: "PEM of an authority to trust. Default: TAKT_CA."},
-		"cert_file": schema.StringAttribute{Optional: true, Description: "PEM of a certificate to present. Default: TAKT_CERT."},
-		"key_file":  schema.StringAttribute{Optional: true, Description: "PEM of its key. Default: TAKT_KEY."},
+		"ca_file":   schema.StringAttribute{Optional: true, Description: "Path to a PEM file with a CA certificate to trust. Default: TAKT_CA."},
+		"cert_file": schema.StringAttribute{Optional: true, Description: "Path to a PEM file with the client certificate. Default: TAKT_CERT."},
+		"key_file":  schema.StringAttribute{Optional: true, Description: "Path to a PEM file with the client certificate's private key. Default: TAKT_KEY."},
 	}}
 }
 
@@ -77,7 +77,7 @@ func (taktProvider) Configure(ctx context.Context, req provider.ConfigureRequest
 		credentials = append(credentials, takt.OIDC(s.OIDC.Issuer, s.OIDC.ClientID, s.OIDC.ClientSecret, s.OIDC.Scopes...))
 	}
 	if len(credentials) > 1 {
-		resp.Diagnostics.AddError("Several credentials", "Give one of `token`, `token_file` and `oidc`.")
+		resp.Diagnostics.AddError("Conflicting credentials", "Set only one of `token`, `token_file` and `oidc`.")
 		return
 	}
 	if len(credentials) == 1 {

@@ -43,19 +43,19 @@ type tier struct {
 var rateCards = kind[rateCard]{
 	name: "rate_card",
 	keys: []string{"name"},
-	schema: schema.Schema{Description: "What usage costs. Amounts are millionths of the currency's unit.", Attributes: attributes{
-		"name":     required.fixed("Its name."),
-		"currency": required.fixed("Three capital letters, as in ISO 4217."),
-		"from": objectMap("Price lists by the month (`2027-01`) or the day (`2027-01-15`) they begin with. One can be added or changed, not taken away.", check{firstDay}, attributes{
-			"minimum": optional.count("What a full month costs at least."),
-			"prices": schema.MapNestedAttribute{Optional: true, Description: "By SKU.", NestedObject: schema.NestedAttributeObject{Attributes: attributes{
-				"dimension": required.text("What it counts, such as `received_bytes`."),
-				"unit":      required.count("The quantity that a unit price is for."),
-				"included":  optional.count("The quantity of a month that costs nothing."),
-				"scheme":    optional.text("`graduated` (default): each part costs what its tier says. `volume`: all costs what the last tier reached says.", parses(choice[logv1.PriceScheme])),
+	schema: schema.Schema{Description: "A rate card defines the prices of usage. Amounts are in millionths of the currency unit.", Attributes: attributes{
+		"name":     required.fixed("Name of the rate card."),
+		"currency": required.fixed("ISO 4217 currency code, such as `EUR`."),
+		"from": objectMap("Price lists, keyed by the month (`2027-01`) or day (`2027-01-15`) on which they take effect. You can add or change a list, but not remove one.", check{firstDay}, attributes{
+			"minimum": optional.count("Minimum fee for a full month."),
+			"prices": schema.MapNestedAttribute{Optional: true, Description: "Prices by SKU.", NestedObject: schema.NestedAttributeObject{Attributes: attributes{
+				"dimension": required.text("Usage dimension to charge for, such as `received_bytes`."),
+				"unit":      required.count("Quantity that a unit price applies to."),
+				"included":  optional.count("Free quantity per month."),
+				"scheme":    optional.text("`graduated` (default): each part of the quantity is charged at the price of its own tier. `volume`: the whole quantity is charged at the price of the highest tier reached.", parses(choice[logv1.PriceScheme])),
 				"tiers": required.objects("Rising.", attributes{
-					"up_to":      optional.count("The last quantity in the tier; the last tier has none."),
-					"unit_price": required.count("What a unit costs."),
+					"up_to":      optional.count("Upper limit of the tier (inclusive). Omit it on the last tier."),
+					"unit_price": required.count("Price per unit, in millionths of the currency unit."),
 				}),
 			}}},
 		}),
@@ -84,7 +84,7 @@ func putRateCard(ctx context.Context, api api, old, wanted *rateCard, change *ad
 			Change: change, Card: wanted.Name, Currency: *wanted.Currency, From: from, List: wanted.From[from].wire(),
 		})
 		if err != nil {
-			return rateCardOf(card), fmt.Errorf("the prices from %s: %w", from, err)
+			return rateCardOf(card), fmt.Errorf("cannot set the prices starting %s: %w", from, err)
 		}
 		card = answer.Card
 		change = &adminv1.Change{IfMatch: new(card.GetVersion())}
@@ -102,13 +102,13 @@ func keepPriceLists(_ context.Context, req resource.ModifyPlanRequest, resp *res
 		return
 	}
 	if err := noneDropped(parts(stated["from"]), parts(planned["from"])); err != nil {
-		resp.Diagnostics.AddAttributeError(path.Root("from"), "Prices cannot be taken away", err.Error())
+		resp.Diagnostics.AddAttributeError(path.Root("from"), "Price lists cannot be removed", err.Error())
 	}
 }
 
 func noneDropped[T any](old, wanted map[string]T) error {
 	if gone := dropped(old, wanted); len(gone) > 0 {
-		return fmt.Errorf("the card has prices from %s, and keeps them: write them into the configuration, as they are or as they shall be", strings.Join(gone, ", "))
+		return fmt.Errorf("the card has prices from %s that cannot be removed: add them to the configuration, with their current or new values", strings.Join(gone, ", "))
 	}
 	return nil
 }

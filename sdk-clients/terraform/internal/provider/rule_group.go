@@ -35,21 +35,21 @@ type ruleGroup struct {
 var ruleGroups = kind[ruleGroup]{
 	name: "rule_group",
 	keys: []string{"tenant", "name"},
-	schema: schema.Schema{Description: "Alerts and recorded series, as a group in a rule file of Prometheus.", Attributes: attributes{
-		"tenant":       optional.fixed("Whose it is. Without it, of every tenant that has no group of its own."),
-		"name":         required.fixed("Unique for the tenant."),
-		"interval":     optional.text("From one evaluation to the next, such as `1m`. Default: the server's."),
+	schema: schema.Schema{Description: "A group of alerting and recording rules, like a group in a Prometheus rule file.", Attributes: attributes{
+		"tenant":       optional.fixed("Tenant ID. If omitted, the group applies to every tenant that has no rule groups of its own."),
+		"name":         required.fixed("Name of the group, unique within the tenant."),
+		"interval":     optional.text("Time between evaluations, such as `1m`. Default: the server's setting."),
 		"query_window": optional.text("How far back a query looks. Default: one interval."),
-		"query_offset": optional.text("How long a moment must be past before it is asked about. Default: the server's."),
-		"limit":        optional.count("Most series that a rule may have."),
-		"rules": required.objects("In the order in which they are evaluated.", attributes{
-			"alert":           optional.text("The name of the alert; this or `record`."),
+		"query_offset": optional.text("How far behind the current time the rules are evaluated. Default: the server's setting."),
+		"limit":        optional.count("Maximum number of series that a rule may produce."),
+		"rules": required.objects("Rules, in evaluation order.", attributes{
+			"alert":           optional.text("Name of the alert. Set either `alert` or `record`."),
 			"record":          optional.text("The name of the metric to write."),
 			"expr":            required.text("A TraceQL metrics query."),
-			"for":             optional.text("How long a series must be there before its alert fires."),
-			"keep_firing_for": optional.text("How long an alert fires after its series went away."),
-			"labels":          optional.textMap("Added to each alert or series."),
-			"annotations":     optional.textMap("Added to each alert."),
+			"for":             optional.text("How long a series must be present before its alert fires."),
+			"keep_firing_for": optional.text("How long an alert keeps firing after its series disappears."),
+			"labels":          optional.textMap("Labels to add to each alert or recorded series."),
+			"annotations":     optional.textMap("Annotations to add to each alert."),
 		}),
 	}},
 	read: func(ctx context.Context, api api, known *ruleGroup) (*ruleGroup, uint64, error) {
@@ -87,7 +87,7 @@ func (g *ruleGroup) in(layer *adminv1.Overrides) (*ruleGroup, error) {
 func (g *ruleGroup) among(layer *adminv1.Overrides) (groups []json.RawMessage, at int, err error) {
 	if text, set := layer.GetFields()[rulesField]; set {
 		if err := json.Unmarshal([]byte(text), &groups); err != nil {
-			return nil, 0, fmt.Errorf("`%s` is not a list of groups: %w", rulesField, err)
+			return nil, 0, fmt.Errorf("`%s` is not a valid list of rule groups: %w", rulesField, err)
 		}
 	}
 	for at, group := range groups {

@@ -44,25 +44,25 @@ type window struct {
 var samplingSets = kind[samplingSet]{
 	name: "sampling_policies",
 	keys: []string{"tenant"},
-	schema: schema.Schema{Description: "All sampling policies of a tenant, changed in one step. What none of them keeps is dropped.", Attributes: attributes{
-		"tenant": required.fixed("Whose traces they are about."),
-		"policies": objectMap("By name.", check{}, attributes{
-			"rule":        required.text("What it keeps or drops, as JSON; `takt ctl explain policy.spec.rule` shows what can be said.", parses(policyRule)),
-			"description": optional.text("For people."),
-			"owner":       optional.text("The person or team to ask."),
-			"labels":      optional.textMap("For people and their tools."),
-			"shadow":      optional.flag("Evaluated and counted, without effect."),
-			"stage":       optional.text("Where it is evaluated: `tail` (default) or `head`.", parses(choice[logv1.PolicyStage])),
-			"starts_at":   optional.text("In effect from then on; RFC 3339.", parses(unixNanos)),
-			"expires_at":  optional.text("The server removes it then, which is no drift; RFC 3339.", parses(unixNanos)),
-			"windows": optional.objects("In effect within these parts of the week. Default: always.", attributes{
-				"from_minute": required.count("Minutes since Monday 00:00 UTC; part of it."),
-				"to_minute":   required.count("Not part of it."),
+	schema: schema.Schema{Description: "All sampling policies of a tenant, updated atomically. Traces that no policy keeps are dropped.", Attributes: attributes{
+		"tenant": required.fixed("Tenant ID."),
+		"policies": objectMap("Sampling policies, keyed by name.", check{}, attributes{
+			"rule":        required.text("The rule that selects traces to keep or drop, as JSON. `takt ctl explain policy.spec.rule` describes its fields.", parses(policyRule)),
+			"description": optional.text("Human-readable description."),
+			"owner":       optional.text("Person or team responsible for the policy."),
+			"labels":      optional.textMap("Labels for organising and filtering."),
+			"shadow":      optional.flag("If true, the policy is evaluated and counted, but does not affect which traces are kept."),
+			"stage":       optional.text("Sampling stage: `tail` (default) or `head`.", parses(choice[logv1.PolicyStage])),
+			"starts_at":   optional.text("Time at which the policy takes effect, in RFC 3339 format.", parses(unixNanos)),
+			"expires_at":  optional.text("Time at which the server removes the policy, in RFC 3339 format. The removal is not reported as drift.", parses(unixNanos)),
+			"windows": optional.objects("Weekly time windows in which the policy applies. Default: always.", attributes{
+				"from_minute": required.count("Start of the window (inclusive), in minutes since Monday 00:00 UTC."),
+				"to_minute":   required.count("End of the window (exclusive), in minutes since Monday 00:00 UTC."),
 			}),
-			"max_spans_per_second": optional.count("Most that a sampler keeps because of it."),
-			"max_bytes_per_second": optional.count("Most that a sampler keeps because of it."),
-			"max_amount_per_month": optional.count("What it keeps may cost so much, in millionths of the tenant's currency."),
-			"recommendation":       optional.text("The id of the recommendation it comes from."),
+			"max_spans_per_second": optional.count("Maximum spans per second that this policy keeps, across all samplers."),
+			"max_bytes_per_second": optional.count("Maximum bytes per second that this policy keeps, across all samplers."),
+			"max_amount_per_month": optional.count("Maximum monthly cost of the traces that this policy keeps, in millionths of the tenant's currency."),
+			"recommendation":       optional.text("ID of the recommendation that the policy came from."),
 		}),
 	}},
 	read: func(ctx context.Context, api api, known *samplingSet) (*samplingSet, uint64, error) {
@@ -92,9 +92,9 @@ func putSamplingSet(ctx context.Context, api api, _, wanted *samplingSet, change
 		return nil, err
 	}
 	for _, finding := range answer.Findings {
-		summary := "The sampling policies of `" + wanted.Tenant + "` are odd"
+		summary := "Possible mistake in the sampling policies of tenant `" + wanted.Tenant + "`"
 		if finding.Policy != "" {
-			summary += " at `" + finding.Policy + "`"
+			summary += ", policy `" + finding.Policy + "`"
 		}
 		api.AddWarning(summary, finding.Message)
 	}
@@ -155,7 +155,7 @@ func policyRule(text string) (*logv1.PolicyRule, error) {
 // ruleText writes as `jsonencode` does; the spaces of protojson differ from build to build.
 func ruleText(rule *logv1.PolicyRule) (string, error) {
 	if rule.GetRule() == nil {
-		return "", errors.New("a policy is of a type that this provider does not know: upgrade it")
+		return "", errors.New("a policy has a type that this provider version does not support: upgrade the provider")
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(rule)
 	if err != nil {

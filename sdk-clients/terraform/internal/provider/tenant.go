@@ -26,14 +26,14 @@ type tenant struct {
 var tenants = kind[tenant]{
 	name: "tenant",
 	keys: []string{"name"},
-	schema: schema.Schema{Description: "Somebody who uses the installation.", Attributes: attributes{
-		"name":          required.fixed("The id, as in the header `X-Scope-OrgID`."),
-		"display_name":  optional.text("A name for people."),
-		"labels":        optional.textMap("For people and for filters."),
-		"block_format":  optional.text("How new blocks are written: `native` (default), `vparquet4` or `vparquet5`.", parses(choice[adminv1.BlockFormat])),
-		"cell":          optional.text("Which cell serves it. Default: any."),
-		"suspended":     optional.flag("It may read and not write."),
-		"force_destroy": optional.flag("Must be applied as true before it can be destroyed: its traces are purged, and its id is never given out again."),
+	schema: schema.Schema{Description: "A tenant: a team or customer whose traces and settings are separate from those of others.", Attributes: attributes{
+		"name":          required.fixed("Tenant ID, as sent in the `X-Scope-OrgID` header."),
+		"display_name":  optional.text("Human-readable name."),
+		"labels":        optional.textMap("Labels for organising and filtering."),
+		"block_format":  optional.text("Format of new blocks: `native` (default), `vparquet4` or `vparquet5`.", parses(choice[adminv1.BlockFormat])),
+		"cell":          optional.text("Cell that serves the tenant. Default: any."),
+		"suspended":     optional.flag("If true, the tenant can read but not write."),
+		"force_destroy": optional.flag("Set to true and apply before you destroy the tenant. Destroying it purges its traces, and its ID cannot be reused."),
 	}},
 	read: func(ctx context.Context, api api, known *tenant) (*tenant, uint64, error) {
 		answer, err := api.Tenant.GetTenant(ctx, &adminv1.GetTenantRequest{Tenant: known.Name})
@@ -92,4 +92,4 @@ func protectTenant(ctx context.Context, req resource.ModifyPlanRequest, resp *re
 	}
 }
 
-const protected = "Its traces would be purged, and its id never be given out again. If that is meant, apply `force_destroy = true` first."
+const protected = "Deleting the tenant purges its traces, and its ID cannot be reused. To confirm, apply `force_destroy = true` first."

@@ -37,18 +37,18 @@ type token struct {
 var tokens = kind[token]{
 	name: "token",
 	keys: []string{"name"},
-	schema: schema.Schema{Description: "A secret that stands for an access policy. It is replaced when it is due, expired or revoked.", Attributes: attributes{
-		"name_prefix":   required.text("How its name begins. The rest is random, so that the next token can be there before this one goes."),
-		"policy":        required.fixed("The access policy it stands for."),
-		"display_name":  optional.fixed("A name for people."),
-		"rotate_after":  optional.text("A plan that finds it older than this, such as `720h`, replaces it. Default: never.", parses(duration)),
-		"expires_after": optional.text("At this age the server refuses it, whether anybody applies or not. Default: never.", parses(duration)),
-		"name":          computed("Its name.", false),
-		"id":            computed("A UUID that no other token ever has.", false),
-		"secret":        computed("What to present. Null for a token that was imported.", true),
-		"created_at":    computed("RFC 3339.", false),
-		"expires_at":    computed("RFC 3339; null if it does not expire.", false),
-		"revoked":       schema.BoolAttribute{Computed: true, Description: "Somebody has revoked it.", PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()}},
+	schema: schema.Schema{Description: "An API token that grants the permissions of an access policy. It is replaced when it is due for rotation, expired or revoked.", Attributes: attributes{
+		"name_prefix":   required.text("Prefix of the token's name. The rest is random, so that a replacement can be created before this token is destroyed."),
+		"policy":        required.fixed("Name of the access policy whose permissions the token grants."),
+		"display_name":  optional.fixed("Human-readable name."),
+		"rotate_after":  optional.text("Age, such as `720h`, after which the next plan replaces the token. Default: never.", parses(duration)),
+		"expires_after": optional.text("Age after which the server rejects the token, even if Terraform does not run. Default: never.", parses(duration)),
+		"name":          computed("Full name of the token.", false),
+		"id":            computed("UUID of the token. It is never reused.", false),
+		"secret":        computed("The secret to authenticate with. Null for an imported token.", true),
+		"created_at":    computed("Creation time in RFC 3339 format.", false),
+		"expires_at":    computed("Expiry time in RFC 3339 format. Null if the token does not expire.", false),
+		"revoked":       schema.BoolAttribute{Computed: true, Description: "True if the token has been revoked.", PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()}},
 	}},
 	read: func(ctx context.Context, api api, known *token) (*token, uint64, error) {
 		if known.Name.IsNull() {
@@ -98,7 +98,7 @@ func putToken(ctx context.Context, api api, old, wanted *token, _ *adminv1.Chang
 	}
 	made := tokenOf(answer.Token)
 	if answer.Secret == "" {
-		return made, errors.New("the token was made, but its secret was lost on the way: apply again to replace it")
+		return made, errors.New("the token was created, but the response with its secret was lost: apply again to replace the token")
 	}
 	made.Secret = types.StringValue(answer.Secret)
 	return made, nil

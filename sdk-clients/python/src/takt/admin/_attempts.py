@@ -36,7 +36,7 @@ class Attempts:
         token = await self._credential.token(self._refused)
         # gRPC's own complaint would quote the token.
         if not re.fullmatch("[!-~]+", token.strip()):
-            raise ValueError("the token is empty, or has characters that no header may have")
+            raise ValueError("the token is empty or contains characters that are not allowed in an HTTP header")
         self._presented, self._refused = token, None
         return (("authorization", f"Bearer {token.strip()}"),)
 

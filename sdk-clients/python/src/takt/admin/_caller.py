@@ -51,7 +51,7 @@ class Caller:
         try:
             metadata = await asyncio.wait_for(attempts.metadata(), deadline - time.monotonic())
         except asyncio.TimeoutError:
-            raise Refusal(grpc.StatusCode.DEADLINE_EXCEEDED, "the credential gave no token in time") from None
+            raise Refusal(grpc.StatusCode.DEADLINE_EXCEEDED, "timed out waiting for a token") from None
         method: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = self.connection.shared().unary_unary(path)
         try:
             return await method(request, metadata=metadata, timeout=deadline - time.monotonic())
@@ -78,7 +78,7 @@ class Caller:
 
     def _refuse_in_dry_run(self, path: str) -> None:
         if self.dry_run:
-            message = f"`{path.rpartition('.')[2]}` has no dry run; call it on the client itself"
+            message = f"`{path.rpartition('.')[2]}` does not support dry runs; call it on the regular client"
             raise Refusal(grpc.StatusCode.FAILED_PRECONDITION, message)
 
 

@@ -31,11 +31,11 @@ class Connection:
     def __init__(self, endpoint: str, ca: Path | None, cert: Path | None, key: Path | None) -> None:
         url = urlsplit(endpoint)
         if "@" in endpoint:
-            raise ValueError("an address is no place for credentials: give a token")
+            raise ValueError("the endpoint URL must not contain credentials; use a token instead")
         if url.scheme not in ("http", "https") or not url.hostname or url.path.strip("/"):
             raise ValueError(f"`{endpoint}` is not a URL such as `http://127.0.0.1:3200`")
         if (cert is None) != (key is None):
-            raise ValueError("give both `cert` and `key` (TAKT_CERT and TAKT_KEY), or neither")
+            raise ValueError("set both `cert` and `key` (TAKT_CERT and TAKT_KEY), or neither")
         self._target = url.netloc if url.port else f"{url.netloc}:{443 if url.scheme == 'https' else 80}"
         self._tls = _tls(ca, cert, key) if url.scheme == "https" else None
         self._shared: grpc.aio.Channel | None = None
@@ -78,5 +78,5 @@ def _tls(ca: Path | None, cert: Path | None, key: Path | None) -> grpc.ChannelCr
             context.load_cert_chain(cert, key, password="")
     except OSError as error:
         files = ", ".join(f"`{file}`" for file in (ca, cert, key) if file)
-        raise ValueError(f"the PEM files {files} are not usable: {error}") from error
+        raise ValueError(f"cannot load the PEM files {files}: {error}") from error
     return grpc.ssl_channel_credentials(*(file.read_bytes() if file else None for file in (ca, key, cert)))

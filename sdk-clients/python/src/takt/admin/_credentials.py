@@ -91,15 +91,15 @@ class Oidc:
         """A token and its lifetime in seconds. If the provider names none, it lasts until it is refused."""
         provider = self._ask(urllib.request.Request(f"{self._issuer}/.well-known/openid-configuration"))
         if str(provider.get("issuer")).rstrip("/") != self._issuer:
-            raise self._refusal(f"calls itself `{provider.get('issuer')}`; give that as the issuer")
+            raise self._refusal(f"reports the issuer `{provider.get('issuer')}`; configure that issuer instead")
         endpoint = str(provider.get("token_endpoint"))
         if urlsplit(endpoint).scheme not in ("https", urlsplit(self._issuer).scheme):
-            raise self._refusal(f"names `{endpoint}` as its token endpoint, to which no secret is sent")
+            raise self._refusal(f"has the non-HTTPS token endpoint `{endpoint}`; the client secret was not sent")
         request = urllib.request.Request(endpoint, data=self._form)
         request.add_unredirected_header("Authorization", f"Basic {self._basic}")
         answer = self._ask(request)
         if not isinstance(answer.get("access_token"), str):
-            raise self._refusal("answered without an `access_token`")
+            raise self._refusal("returned no `access_token`")
         return answer["access_token"], float(answer.get("expires_in") or math.inf)
 
     def _ask(self, request: urllib.request.Request) -> dict[str, Any]:
@@ -110,7 +110,7 @@ class Oidc:
             with error:
                 words = _object(error.read()).get("error", error.reason)
             code = StatusCode.UNAVAILABLE if error.code >= 500 or error.code == 429 else StatusCode.UNAUTHENTICATED
-            raise self._refusal(f"answered {error.code} `{words}` at `{request.full_url}`", code) from None
+            raise self._refusal(f"returned HTTP {error.code} `{words}` at `{request.full_url}`", code) from None
         except (OSError, http.client.HTTPException) as error:
             raise self._refusal(f"cannot be reached: {error}", StatusCode.UNAVAILABLE) from error
 

@@ -27,7 +27,7 @@ class _Method(Generic[Fields, Request, Response]):
         request = self._request_type(**fields)
         if args:
             if fields or len(args) > 1 or not isinstance(args[0], self._request_type):
-                raise TypeError(f"give either one `{self._request_type.__name__}` or its fields by name")
+                raise TypeError(f"pass either one `{self._request_type.__name__}` or its fields as keyword arguments")
             request.CopyFrom(args[0])
         return request
 

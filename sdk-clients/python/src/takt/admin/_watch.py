@@ -49,8 +49,8 @@ async def _revisions(caller: Caller, request: WatchRequest, attempts: Attempts) 
                 whole.more = False
                 yield whole
                 whole = WatchResponse()
-        raise Refusal(StatusCode.UNAVAILABLE, "the server ended the watch")
+        raise Refusal(StatusCode.UNAVAILABLE, "the server closed the watch stream")
     except asyncio.TimeoutError:
-        raise Refusal(StatusCode.UNAVAILABLE, "the watch has gone silent") from None
+        raise Refusal(StatusCode.UNAVAILABLE, "the watch timed out: the server stopped sending heartbeats") from None
     finally:
         await caller.connection.release(channel)
