@@ -36,9 +36,15 @@ export function returned(search: URLSearchParams): { begun: Begun; code: string 
   const begun = JSON.parse(sessionStorage.getItem(KEY) ?? "null") as Begun | null;
   sessionStorage.removeItem(KEY);
   // First, since anybody can write a link with words of their own in it.
-  if (!begun || begun.state !== search.get("state")) throw new Error("This tab has not asked to sign in.");
+  if (!begun || begun.state !== search.get("state"))
+    throw new Error("Sign-in was not started in this tab. Sign in again.");
   const code = search.get("code");
-  if (!code) throw new Error(search.get("error_description") ?? search.get("error") ?? "The provider sent no code.");
+  if (!code)
+    throw new Error(
+      search.get("error_description") ??
+        search.get("error") ??
+        "The identity provider returned no authorisation code. Sign in again.",
+    );
   return { begun, code };
 }
 

@@ -40,7 +40,7 @@ export function past(present: Transport, revision: bigint, { only = "", onUnkept
 
   const unkept = () => {
     onUnkept();
-    const text = `the log does not keep what this was at revision ${revision}; only the present has it`;
+    const text = `this data is not available for revision ${revision}; only its current state is stored`;
     return new ConnectError(text, Code.Unimplemented);
   };
 
@@ -108,7 +108,7 @@ function one(field: DescField, rows: Row[], input: Row, revision: bigint): objec
   if (found) return { [field.localName]: found };
   // A set that nobody touched is an empty one.
   if (field.message?.typeName === "takt.admin.v1.PolicySet") return { [field.localName]: { tenant: input.tenant } };
-  throw new ConnectError(`there was no such thing at revision ${revision}`, Code.NotFound);
+  throw new ConnectError(`this resource did not exist at revision ${revision}`, Code.NotFound);
 }
 
 const total = ({ output }: { output: DescMessage }, rows: Row[], input: Row) =>

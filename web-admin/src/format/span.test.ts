@@ -14,5 +14,5 @@ test("what is no duration is not taken for one", () => {
 });
 
 test("what is kept is kept for days, where it is whole ones", () => {
-  expect(["336h", "1d", "36h", "0s"].map(keptFor)).toEqual(["for 14 days", "for 1 day", "for 36h", "for ever"]);
+  expect(["336h", "1d", "36h", "0s"].map(keptFor)).toEqual(["for 14 days", "for 1 day", "for 36h", "forever"]);
 });

@@ -32,7 +32,7 @@ export function readSpan(text: string): bigint | undefined {
 
 /** How long something is kept: `for 14 days`. Nothing is for ever. */
 export function keptFor(value: string): string {
-  if (/^0s?$/.test(value)) return "for ever";
+  if (/^0s?$/.test(value)) return "forever";
   const days = Number(readSpan(value) ?? 0n) / 86_400e9;
   return `for ${days > 0 && Number.isInteger(days) ? several(days, "day") : value}`;
 }

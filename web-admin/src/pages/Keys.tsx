@@ -6,20 +6,20 @@ import { letters } from "./useKeys";
 const keys: readonly (readonly [keys: string, what: string])[] = [
   ["Ctrl K", "Go to a page, a tenant or a trace"],
   ...Object.entries(letters).map(([letter, [, name]]) => [`g ${letter}`, name] as const),
-  ["/", "Filter of the page"],
-  ["j k", "Down and up in a list"],
-  ["Enter", "Open"],
-  ["x Space", "Leave an invoice out, or take it in again"],
+  ["/", "Focus the search field"],
+  ["j k", "Move down or up in a list"],
+  ["Enter", "Open the selected row"],
+  ["x Space", "Include or exclude a draft invoice"],
   ["Esc", "Close"],
   ["e", "In a trace: next error"],
-  ["← →", "In a trace: fold and unfold"],
-  ["z", "In a trace: the span from edge to edge"],
+  ["← →", "In a trace: collapse or expand a span"],
+  ["z", "In a trace: zoom to the selected span"],
 ];
 
 /** All keys there are. None changes data. */
 export const Keys = ({ onClose }: { onClose: () => void }) => (
-  <Dialog label="Keys" onClose={onClose} onSubmit={onClose}>
-    <h2>Keys</h2>
+  <Dialog label="Keyboard shortcuts" onClose={onClose} onSubmit={onClose}>
+    <h2>Keyboard shortcuts</h2>
     <dl className={css.keys}>
       {keys.map(([key, what]) => (
         <div key={key}>

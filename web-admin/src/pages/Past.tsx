@@ -36,16 +36,16 @@ export function Past({ at, only = "", children }: { at: number; only: string | u
   return (
     <>
       <Revision>
-        As it was at revision <b>{count(at)}</b>
+        Viewing revision <b>{count(at)}</b>
         {data && `, ${asMoment(data.decidedAt)}`}
-        {missing === pathname && ". What is not here is not kept in the log."}
+        {missing === pathname && ". Some data on this page is not stored for past revisions."}
       </Revision>
       {error ? (
         <Refusal error={error} />
       ) : (
         data && (
           <TransportProvider transport={transport}>
-            <Closed value={() => "This is how it was. Go back to now to change it"}>
+            <Closed value={() => "Past revisions are read-only. Return to the current state to make changes"}>
               <Then value={data?.decidedAt}>{children}</Then>
             </Closed>
           </TransportProvider>

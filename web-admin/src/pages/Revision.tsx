@@ -7,7 +7,7 @@ export const Revision = ({ children }: { children: ReactNode }) => (
   <aside className={css.past} aria-label="Revision">
     <p>{children}</p>
     <Link to="." search={(was) => ({ ...was, at: undefined })}>
-      Back to now
+      Return to current state
     </Link>
   </aside>
 );

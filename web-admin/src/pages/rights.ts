@@ -40,7 +40,5 @@ export function toChange(path: string): string {
 /** Why somebody may not do what takes a right, if so. Of what is changed here, only sampling is left to a tenant's own people. */
 export function closed(right: string, { may, tenants }: Who, tenant?: string): string | undefined {
   const own = tenants.filter((one) => right === "sampling:write" && (!one.tenant || one.tenant === tenant));
-  return maySomewhere(right, { may, tenants: own })
-    ? undefined
-    : `This takes the right ${right}, which you do not have`;
+  return maySomewhere(right, { may, tenants: own }) ? undefined : `You need the ${right} permission to do this`;
 }

@@ -80,16 +80,21 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
       {warning && <p className={css.warning}>{warning}</p>}
       {children}
       <div className={css.writes} aria-live="polite">
-        {isUnanswered && <p role="alert">No answer came, so it may be written. Sent again, it is written once.</p>}
+        {isUnanswered && (
+          <p role="alert">
+            The server did not respond, so the change may already be saved. You can retry safely: it is applied only
+            once.
+          </p>
+        )}
         {refused ? (
           <p role="alert">
             <Prose>{ConnectError.from(refused).rawMessage}</Prose>
           </p>
         ) : request === undefined ? (
-          "What will be written stands here once the form is filled in."
+          "Complete the form to preview the change."
         ) : sentences.length ? (
           <>
-            This will be written:
+            Planned changes:
             <ul>
               {sentences.map((sentence) => (
                 <li key={sentence}>{sentence}</li>
@@ -97,7 +102,7 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
             </ul>
           </>
         ) : (
-          plan.data && "Nothing changes."
+          plan.data && "No changes."
         )}
         {request && !refused && plan.data && also?.(plan.data)}
       </div>

@@ -45,7 +45,7 @@ overrides: { defaults: { ingestion: { max_attribute_bytes: 0 } } }`);
     await expect(page.getByRole("button", { name: "Compare" })).toBeInViewport({ ratio: 1 });
     await expectSound(page);
     await page.getByRole("button", { name: "Compare" }).click();
-    await page.getByLabel("Trace id").fill(other);
+    await page.getByLabel("Trace ID").fill(other);
     await page.getByRole("dialog").getByRole("link", { name: "Compare" }).click();
     await expect(page.getByRole("heading", { name: /^This trace took/ })).toBeVisible();
     await expectSound(page);
@@ -94,14 +94,14 @@ test("a tenant's own people see its limits and its past, and leave nothing behin
   // As it comes out of a chat.
   await page.getByLabel("Token", { exact: true }).fill(`${secret}\u200B`);
   await page.getByRole("button", { name: "Sign in" }).click();
-  await expect(page.getByText("96h holds")).toBeAttached();
+  await expect(page.getByText("96h (in effect)")).toBeAttached();
   await page.goto(`${takt.console}tenants/shop/history?at=${outcome?.revision}`);
   await expect(page.getByRole("heading", { name: "The Shop" })).toBeVisible();
   await page.getByRole("button", { name: "Sign out" }).click();
   expected.push("ERR_INTERNET_DISCONNECTED");
-  await page.getByRole("button", { name: "Go on without" }).waitFor();
+  await page.getByRole("button", { name: "Continue without signing in" }).waitFor();
   await page.context().setOffline(true);
-  await page.getByRole("button", { name: "Go on without" }).click();
+  await page.getByRole("button", { name: "Continue without signing in" }).click();
   await expect(page.getByRole("navigation", { name: "Main" })).toBeVisible();
   await expect(page.locator("body")).not.toContainText(/The Shop|token:ada/);
 });
@@ -145,7 +145,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   await expect(page.getByText("token:ada")).toBeVisible();
   await expect(page.getByRole("alert")).toContainText("your token does not allow you to read tenant");
   const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
-  await expect(links).toHaveText(["Takt", "Attention", "Search", "Why was it dropped"]);
+  await expect(links).toHaveText(["Takt", "Attention", "Search", "Dropped traces"]);
   // Pages that are not offered have an address all the same.
   for (const path of [
     "history",
@@ -164,7 +164,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
       await expect(page.getByRole("row")).toHaveCount(0);
     });
   await page.goto(takt.console);
-  await expect(page.getByText("Nothing needs you.")).toBeVisible();
+  await expect(page.getByText("Nothing needs attention.")).toBeVisible();
   await page.goto(`${takt.console}traces?tenant=bank`);
   await expect(page.getByRole("alert")).toBeVisible();
 
@@ -174,10 +174,10 @@ test("a token that may only read traces of a tenant sees those and nothing else"
     for (const path of ["traces", "traces/bad", "traces/bad/against/bed"]) {
       await page.goto(takt.console + path);
       for (const tenant of ["shop", "bank"]) {
-        await expect(page.getByRole("heading", { name: "Whose traces?" })).toBeVisible();
+        await expect(page.getByRole("heading", { name: "Choose a tenant" })).toBeVisible();
         await page.getByRole("button", { name: tenant }).click();
         await expect(page).toHaveURL(new RegExp(`tenant=${tenant}`));
-        await page.getByRole("button", { name: "Another tenant" }).click();
+        await page.getByRole("button", { name: "Switch tenant" }).click();
       }
     }
   });
@@ -187,13 +187,13 @@ test("one click without a server leaves the navigation, and the page comes once 
   page,
   expected,
 }) => {
-  expected.push("ERR_INTERNET_DISCONNECTED", "the server does not answer");
+  expected.push("ERR_INTERNET_DISCONNECTED", "cannot reach the server");
   await page.goto("tenants");
   await page.getByRole("heading", { name: "Tenants", level: 1 }).waitFor();
   await page.context().setOffline(true);
   const navigation = page.getByRole("navigation", { name: "Main" });
   await navigation.getByRole("link", { name: "Invoices" }).click();
-  await expect(page.getByRole("alert")).toHaveText("the server does not answer");
+  await expect(page.getByRole("alert")).toHaveText("cannot reach the server");
   await page.getByRole("button", { name: "Try again" }).click();
   await expect(navigation).toBeVisible();
   await page.context().setOffline(false);
@@ -208,7 +208,7 @@ test("a search keeps its rows while no server answers", async ({ page, takt, exp
   await row.waitFor();
   await page.context().setOffline(true);
   await page.getByRole("button", { name: "6 hours" }).click();
-  await expect(page.getByRole("alert")).toHaveText("the server does not answer");
+  await expect(page.getByRole("alert")).toHaveText("cannot reach the server");
   await expect(row).toBeVisible();
   await page.context().setOffline(false);
   await expect(page.getByRole("alert")).toBeHidden();
@@ -240,11 +240,11 @@ test("a page outlives its server, and goes on with the next one", async ({ page,
   await expect(row).toBeVisible();
   await expect(page.getByText(/^Revision/)).toBeVisible();
   await takt.away(async () => {
-    await expect(page.getByText("No answer")).toBeVisible();
+    await expect(page.getByText("Disconnected")).toBeVisible();
     await expect(row).toBeVisible();
     await page.getByRole("button", { name: "Create tenant" }).click();
-    await page.getByRole("dialog").getByLabel("Id").fill("after");
-    await expect(page.getByRole("dialog").getByRole("alert")).toHaveText("the server does not answer");
+    await page.getByRole("dialog").getByLabel("ID").fill("after");
+    await expect(page.getByRole("dialog").getByRole("alert")).toHaveText("cannot reach the server");
   });
   // What was typed is still there.
   await expect(page.getByText(/^Revision/)).toBeVisible();

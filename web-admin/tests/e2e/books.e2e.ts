@@ -17,7 +17,7 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
     "accounts/baltic-logistics": "outage of 14 October",
     tenants: "so far",
     "tenants/alder-bank/usage": "Paid",
-    "tenants/alder-bank/access": "None yet",
+    "tenants/alder-bank/access": "No access policies yet",
     "tenants/alder-bank/history": "alder-bank is a",
     defaults: "rate_limit_bytes",
     nodes: "1 node",
@@ -27,14 +27,14 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
     "rate-cards": "standard-eu",
     "rate-cards/standard-eu": "would be",
     licences: "nothing is restricted",
-    access: "None yet",
-    "access?tab=tokens": "None yet",
-    "access?tab=issuers": "None yet",
-    "access?tab=refused": "Nobody was refused",
+    access: "No access policies yet",
+    "access?tab=tokens": "No tokens yet",
+    "access?tab=issuers": "No issuers yet",
+    "access?tab=refused": "No rejected requests",
     history: "Compare",
     "history?from=1": "New",
-    "signed-in": "has not asked to sign in",
-    nowhere: "no such page",
+    "signed-in": "was not started in this tab",
+    nowhere: "Page not found",
   };
   for (const [path, says] of Object.entries(pages))
     await test.step(path, async () => {
@@ -59,7 +59,7 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
     await expect(page.getByRole("row", { name: /EUR 1.00 .*over/ })).toBeVisible();
     await page.goto(`${takt.console}defaults?q=budget.amount`);
     await page.getByRole("button", { name: "Change", exact: true }).click();
-    await expect(page.getByText("It reaches 7 of 8 tenants.")).toBeVisible();
+    await expect(page.getByText("This change affects 7 of 8 tenants.")).toBeVisible();
   });
 
   await test.step("at a revision, what exists only for now is no error", async () => {
@@ -69,11 +69,11 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
     for (const name of ["Control plane", "Licences", "Sampling", "Usage"]) {
       await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name }).click();
       await expect(page.getByRole("heading", { name, level: 1 })).toBeVisible();
-      await expect(page.getByText("is known only for now")).toBeVisible();
+      await expect(page.getByText("Not available for past revisions")).toBeVisible();
       await expect(page.getByRole("alert")).toHaveCount(0);
     }
     await page.getByRole("link", { name: /Alder Bank/ }).click();
-    await expect(page.getByText("is known only for now")).toHaveCount(2);
+    await expect(page.getByText("Not available for past revisions")).toHaveCount(2);
   });
 });
 
@@ -85,7 +85,7 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   await page.getByRole("button", { name: "Sign in" }).click();
   await page.getByRole("button", { name: "Create policy" }).click();
   const dialog = page.getByRole("dialog");
-  await dialog.getByLabel("Id", { exact: true }).fill("lookers");
+  await dialog.getByLabel("ID", { exact: true }).fill("lookers");
   await dialog.getByRole("checkbox", { name: /control:read/ }).check();
   await dialog.getByLabel("Tenant", { exact: true }).fill("*");
   expect(await faults(page)).toEqual([]);
@@ -94,7 +94,7 @@ test("a token is shown once, opens what its policy allows, and no more once it i
 
   await page.getByRole("button", { name: "Tokens" }).click();
   await page.getByRole("button", { name: "Create token" }).click();
-  await dialog.getByLabel("Id", { exact: true }).fill("ada");
+  await dialog.getByLabel("ID", { exact: true }).fill("ada");
   await dialog.getByRole("button", { name: "Create token" }).click();
   const secret = await page.getByRole("region", { name: "New token" }).getByRole("status").textContent();
 
@@ -114,7 +114,7 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   await admin.getByRole("button", { name: "Sign in" }).click();
   await admin.getByRole("row", { name: /ada/ }).getByRole("button", { name: "Revoke" }).click();
   await admin.getByRole("dialog").getByRole("button", { name: "Revoke token" }).click();
-  await expect(page.getByText("The server does not know you any more. Sign in again.")).toBeVisible();
+  await expect(page.getByText("Your token is invalid or has expired. Sign in again.")).toBeVisible();
 });
 
 test("costs follow what is used, without a reload", async ({ page, start }) => {
@@ -142,7 +142,7 @@ test("terms that are being written outlast a report of usage, and not other term
   const ranges = [{ tenant, dimension: "received_bytes", quantity: 9n * 10n ** 15n, usedAt, to: 1n }];
   await createClient(UsageService, admin).postUsage({ source: "flood", epoch: 1n, ranges });
   await expect(page.locator("main")).toContainText("PB");
-  await form.getByLabel("Tax, %").fill("7");
+  await form.getByLabel("Tax (%)").fill("7");
   await expect(form.getByRole("button", { name: "Set terms" })).toBeEnabled();
   const terms = { card: "standard-eu", taxPpm: 50_000 };
   await createClient(BillingService, admin).setTerms({ tenant, from: lastMonths(1)[0] ?? "", terms });

@@ -170,7 +170,7 @@ overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   hold({ what: "a trace of 100,000 spans, by the clock", is: stands - clock, budget: 1000, unit: "ms" });
   hold({ what: "what is loaded for it", is: loaded() - bytes, budget: 3000, unit: "kB" });
   hold({ what: "until its tree stands", is: (await worked(browser)) - work, budget: 400, unit: "ms" });
-  await page.getByRole("button", { name: "Every span" }).click();
+  await page.getByRole("button", { name: "Show all spans" }).click();
   await expect(tree).toHaveAttribute("aria-rowcount", "100000");
   const frame = await scrolled(page, browser, "#span-0", 5 * 24);
   hold({ what: "scrolling 100,000 spans, five rows a frame", is: frame, budget: 12, unit: "ms a frame" });

@@ -22,16 +22,16 @@ test("an empty first page is the good news, and a tenant whose traces are all dr
 }) => {
   const takt = await start();
   await page.goto(takt.console);
-  await expect(page.getByText("Nothing needs you.")).toBeVisible();
+  await expect(page.getByText("Nothing needs attention.")).toBeVisible();
   expect(await faults(page)).toEqual([]);
   await createClient(TenantService, api(takt)).createTenant({ tenant: "bank" });
   const spec = fromJson(PolicySpecSchema, { name: "none", rule: { drop: { policies: [{ always_sample: {} }] } } });
   await createClient(PolicyService, api(takt)).createPolicy({ tenant: "bank", spec });
   await expect(page.getByText("All traces of bank are dropped")).toBeVisible();
-  await page.getByRole("link", { name: "Its policies" }).click();
+  await page.getByRole("link", { name: "View policies" }).click();
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete policy" }).click();
-  await expect(page.getByText("Every trace is kept.")).toBeVisible();
+  await expect(page.getByText("All traces are kept.")).toBeVisible();
 });
 
 test("partitions are made where none are, and move with their node", async ({ page, start }) => {
@@ -40,9 +40,9 @@ test("partitions are made where none are, and move with their node", async ({ pa
   await page.getByRole("button", { name: "Create ring" }).click();
   const form = page.getByRole("dialog");
   await form.getByLabel("Partitions").fill("2");
-  await form.getByLabel("How long they have been there by then").fill("soon");
+  await form.getByLabel("Minimum owner age before writes").fill("soon");
   await expect(form.getByRole("button", { name: "Create ring" })).toBeDisabled();
-  await form.getByLabel("How long they have been there by then").fill("0s");
+  await form.getByLabel("Minimum owner age before writes").fill("0s");
   await form.getByRole("button", { name: "Create ring" }).click();
   await expect(page.getByRole("row", { name: /^1 Active takt-1/ })).toBeVisible({ timeout: 20_000 });
   expect(await faults(page)).toEqual([]);
@@ -66,13 +66,13 @@ control: { node: ${node}, listen_address: "127.0.0.1:${await freePort()}", waits
   const first = await member("a");
   const [, last] = await Promise.all([member("b"), member("c")]);
   await page.goto(`${first.console}members`);
-  await expect(page.getByRole("row", { name: /Leads|Votes/ })).toHaveCount(3, { timeout: 20_000 });
+  await expect(page.getByRole("row", { name: /Leader|Voter/ })).toHaveCount(3, { timeout: 20_000 });
   await page.getByRole("link", { name: "Lanes" }).click();
   const lanes = page.getByRole("table", { name: "Lanes" });
-  await expect(lanes.getByRole("row", { name: /^([abc]) Written \1/ })).toHaveCount(3);
-  await expect(page.getByText(/^(Taken over|Under way)$/)).toHaveCount(0);
+  await expect(lanes.getByRole("row", { name: /^([abc]) Active \1/ })).toHaveCount(3);
+  await expect(page.getByText(/^(Taken over|Running)$/)).toHaveCount(0);
   await last.kill();
-  await expect(page.getByRole("row", { name: /^c Ended [ab]/ })).toBeVisible({ timeout: 40_000 });
+  await expect(page.getByRole("row", { name: /^c Completed [ab]/ })).toBeVisible({ timeout: 40_000 });
   await expect(lanes.getByRole("row", { name: /^c / })).toHaveCount(0);
   expect(await faults(page)).toEqual([]);
 });
@@ -83,18 +83,18 @@ test("a job that waits is cancelled", async ({ page, takt }) => {
   const payload = { kind: { case: "retention", value: {} } } as const;
   await createClient(JobService, api(takt)).createJobs({ jobs: [{ tenant: "shop", payload, notBefore }] });
   await page.goto("jobs?state=open");
-  const job = page.getByRole("row", { name: /Delete what is older than the tenant keeps shop Waiting/ });
+  const job = page.getByRole("row", { name: /Delete data past retention shop Waiting/ });
   await job.getByRole("button", { name: "Cancel" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Cancel job" }).click();
-  await expect(page.getByText("Nothing is to be done.")).toBeVisible();
-  await page.getByRole("button", { name: "Over" }).click();
+  await expect(page.getByText("No jobs.")).toBeVisible();
+  await page.getByRole("button", { name: "Finished" }).click();
   await expect(page.getByRole("row", { name: /shop Cancelled/ })).toBeVisible();
   expect(await faults(page)).toEqual([]);
 });
 
 test("the control log is kept as a file", async ({ page }) => {
   await page.goto("members");
-  await expect(page.getByRole("row", { name: /Leads Revision/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /Leader Revision/ })).toBeVisible();
   const [file] = await Promise.all([
     page.waitForEvent("download"),
     page.getByRole("button", { name: "Download backup" }).click(),

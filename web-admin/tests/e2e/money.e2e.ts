@@ -36,7 +36,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   await page.getByLabel("Token", { exact: true }).fill(secret);
   await keyboard.press("Enter");
   await expect(page.getByRole("button", { name: "Suspend" })).toBeDisabled();
-  await expect(page.getByText("Its limits are not shown")).toBeVisible();
+  await expect(page.getByText("Could not load the limits")).toBeVisible();
   await keyboard.press("g");
   await keyboard.press("i");
   await all(300);
@@ -49,7 +49,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await invoices.getByRole("link").first().press("Enter");
     await page.getByRole("main").getByRole("link", { name: "Invoices" }).click();
     await page.getByRole("button", { name: "Finalise 299 invoices" }).press("Enter");
-    await expect(dialog).toContainText(/Left out: \w/);
+    await expect(dialog).toContainText(/Excluded: \w/);
     await keyboard.press("Escape");
     await invoices.getByRole("link").first().press("x");
     await expect(page.getByRole("button", { name: "Finalise 300 invoices" })).toBeVisible();
@@ -77,10 +77,10 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     const tax = page.getByRole("row", { name: /^Tax [\d.]+ % of EUR [\d,.]+/ });
     const address = page.url();
     await expect(tax).toContainText("19 %");
-    await press(page, "Correct terms");
-    await dialog.getByLabel("Tax, %").fill("7,5");
-    await expect(dialog.getByRole("alert")).toContainText("with a point");
-    await dialog.getByLabel("Tax, %").fill("7.5");
+    await press(page, "Edit terms");
+    await dialog.getByLabel("Tax (%)").fill("7,5");
+    await expect(dialog.getByRole("alert")).toContainText("with a decimal point");
+    await dialog.getByLabel("Tax (%)").fill("7.5");
     await press(page, "Set terms", dialog);
     await expect(page).not.toHaveURL(address);
     await expect(tax).toContainText("7.5 %");
@@ -90,7 +90,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.press("g");
     await keyboard.press("i");
     await all(300);
-    await press(page, "To be paid");
+    await press(page, "Unpaid");
     // Two of them are over nothing, and paid with that.
     await all(36);
     await keyboard.press("/");
@@ -98,13 +98,13 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await all(1);
     await keyboard.press("ArrowDown");
     await keyboard.press("Enter");
-    await press(page, "Take back");
+    await press(page, "Void");
     await keyboard.type("it was for somebody else");
     // Nothing is made that was not shown.
-    await expect(dialog.getByRole("button", { name: "Take back" })).toBeEnabled();
+    await expect(dialog.getByRole("button", { name: "Void invoice" })).toBeEnabled();
     await keyboard.press("Enter");
-    await press(page, "Draft anew");
-    await press(page, "Draft anew", dialog);
+    await press(page, "Create new draft");
+    await press(page, "Create new draft", dialog);
     await expect(page.getByRole("button", { name: "Finalise invoice" })).toBeVisible();
   });
 
@@ -115,7 +115,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await press(page, "Finalise 301 invoices");
     await expect(dialog).toContainText("the same for 300 more", { timeout: 60_000 });
     await press(page, "Finalise 301 invoices", dialog);
-    await expect(page.getByText("301 of 301 are final.")).toBeVisible({ timeout: 120_000 });
+    await expect(page.getByText("301 of 301 finalised.")).toBeVisible({ timeout: 120_000 });
     await press(page, "Close");
     await expect(page.getByText("No drafts.")).toBeVisible();
   });
@@ -133,11 +133,11 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
   });
 
   await test.step("a payment is booked, and a credit granted", async () => {
-    await page.getByRole("button", { name: "To be paid" }).press("Enter");
+    await page.getByRole("button", { name: "Unpaid" }).press("Enter");
     await invoices.getByRole("link").first().press("Enter");
-    await press(page, "Book payment");
+    await press(page, "Record payment");
     await keyboard.type("transfer of today");
-    await press(page, "Book payment", dialog);
+    await press(page, "Record payment", dialog);
     await page.getByRole("link", { name: "Open the account" }).press("Enter");
     await press(page, "Grant credit");
     await keyboard.type("2.50");

@@ -167,15 +167,15 @@ test("pictures of every page", async ({ page, start }) => {
       await page.getByRole("treegrid", { name: "Spans" }).press("e");
     },
   );
-  await take("explain", `explain/${dropped}?tenant=alder-bank`, () => button("Bring it back").waitFor());
+  await take("explain", `explain/${dropped}?tenant=alder-bank`, () => button("Restore trace").waitFor());
   await take("tenant-sampling", "tenants/alder-bank/sampling", async () => {
     await button("1 hour").click();
-    await page.getByRole("row", { name: /^Cost a month/ }).waitFor();
+    await page.getByRole("row", { name: /^Cost per month/ }).waitFor();
     await button("Apply").waitFor();
   });
   await take("invoice", "invoices?q=varga health", async () => {
     await page.getByRole("table", { name: "Invoices" }).getByRole("row").nth(1).click();
-    await page.getByRole("heading", { name: "Whose usage it is" }).waitFor();
+    await page.getByRole("heading", { name: "Usage by label" }).waitFor();
   });
   await take("change", PAGES.limits, async () => {
     await button(/^Change$/).click();
@@ -196,7 +196,7 @@ control: { node: takt-1, auth: { anonymous: admin }, ${vendor(key)} }`);
     await page.getByRole("row", { name: /Globe/ }).first().click();
     await page.getByRole("button", { name: "Finalise invoice" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Finalise invoice" }).click();
-    await page.getByRole("button", { name: "Book payment" }).waitFor();
+    await page.getByRole("button", { name: "Record payment" }).waitFor();
   });
 });
 

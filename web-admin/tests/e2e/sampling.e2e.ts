@@ -38,35 +38,35 @@ test("a dropped trace says why, and is brought back", async ({ page, start }) =>
   await keepErrors(takt);
   const id = await sendTrace(takt.otlp, 0xd0, [{ name: "GET /dropped" }, { name: "query", parent: 0 }]);
   await page.goto(takt.console);
-  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Why was it dropped" }).click();
-  await page.getByLabel("Trace id").fill(id);
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Dropped traces" }).click();
+  await page.getByLabel("Trace ID").fill(id);
   expect(await faults(page)).toEqual([]);
-  await page.getByRole("button", { name: "Look it up" }).click();
+  await page.getByRole("button", { name: "Look up trace" }).click();
   // It is followed there until it is decided.
-  await expect(page.getByRole("heading", { name: "Dropped, as no policy keeps it" })).toBeVisible();
-  await expect(page.getByText("No trace like it is kept.")).toBeVisible();
-  await expect(page.getByRole("row", { name: "errors Keep traces with an error Has no say" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Dropped because no policy kept it" })).toBeVisible();
+  await expect(page.getByText("No similar traces are kept.")).toBeVisible();
+  await expect(page.getByRole("row", { name: "errors Keep traces with an error Does not apply" })).toBeVisible();
   expect(await faults(page)).toEqual([]);
 
   await page.getByRole("link", { name: "Open trace" }).click();
   await expect(page.getByRole("treegrid", { name: "Spans" }).getByText("query")).toBeVisible();
-  await expect(page.getByRole("link", { name: /^there until/ })).toBeVisible();
-  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Why was it dropped" }).click();
-  await page.getByRole("link", { name: "search what was dropped" }).click();
+  await expect(page.getByRole("link", { name: /^available until/ })).toBeVisible();
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Dropped traces" }).click();
+  await page.getByRole("link", { name: "search dropped traces" }).click();
   await page.getByRole("row", { name: /GET \/dropped/ }).click();
-  await page.getByRole("link", { name: /^there until/ }).click();
-  await page.getByRole("button", { name: "Bring it back" }).click();
-  await expect(page.getByRole("heading", { name: "Dropped, and brought back" })).toBeVisible();
+  await page.getByRole("link", { name: /^available until/ }).click();
+  await page.getByRole("button", { name: "Restore trace" }).click();
+  await expect(page.getByRole("heading", { name: "Dropped, then restored" })).toBeVisible();
   await page.goto(`${takt.console}traces`);
-  await expect(page.getByRole("row", { name: /GET \/dropped.* brought back/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /GET \/dropped.* restored/ })).toBeVisible();
 
   await test.step("a late error brings one back by itself", async () => {
     const late = await sendTrace(takt.otlp, 0xd2, [undefined, { name: "query", parent: 0 }]);
     await page.goto(`${takt.console}explain/${late}`);
-    await expect(page.getByText("Its root span has not come. The parent of 1 span never came.")).toBeVisible();
+    await expect(page.getByText("The root span has not arrived. The parent of 1 span never arrived.")).toBeVisible();
     await sendTrace(takt.otlp, 0xd2, [{ name: "GET /late", failed: true }]);
-    await soon(page.getByRole("heading", { name: "Dropped, and brought back by “errors”" }));
-    await expect(page.getByText("1 span came after it was decided.")).toBeVisible();
+    await soon(page.getByRole("heading", { name: "Dropped, then restored by “errors”" }));
+    await expect(page.getByText("1 span arrived after the decision.")).toBeVisible();
   });
 });
 
@@ -83,9 +83,9 @@ test("a kept trace says who kept it, three keys from its id", async ({ page, sta
   await expect(page.getByRole("heading", { name: "Kept by “errors”" })).toBeVisible();
   await page.getByRole("link", { name: "Open trace" }).click();
   await page.getByRole("link", { name: "errors", exact: true }).click();
-  await expect(page.getByText("Decided about this one")).toBeVisible();
+  await expect(page.getByText("Decided this trace")).toBeVisible();
   await page.getByRole("link", { name: /^the policies of revision/ }).click();
-  await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("As it was");
+  await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("Viewing revision");
   await expect(page.getByRole("row", { name: /^errors Keep traces with an error/ })).toBeVisible();
 });
 
@@ -99,16 +99,16 @@ test("a refused trace says so, and its tenant counts it", async ({ page, start }
   let id = 0xa00;
   await expect(() => expect(sendTrace(takt.otlp, ++id, [{ name: "GET /".repeat(80) }])).rejects.toThrow()).toPass();
   await page.goto(`${takt.console}explain/${id.toString(16)}`);
-  await expect(page.getByText(/^Its spans were refused on .*: rate limited/)).toBeVisible();
+  await expect(page.getByText(/^The trace's spans were rejected on .*: rate limited/)).toBeVisible();
   await expect(page.getByRole("link", { name: "Open trace" })).toBeHidden();
-  await page.getByRole("link", { name: "See what else was refused" }).click();
+  await page.getByRole("link", { name: "See all rejections for this tenant" }).click();
   await expect(page.getByText(/^Rate limited: /)).toBeVisible();
 });
 
 test("a trace that nobody knows says what that can mean", async ({ page }) => {
   await page.goto("explain/bad");
-  await expect(page.getByRole("heading", { level: 1 })).toHaveText("There is no trace bad");
-  await expect(page.getByText("It was refused")).toBeVisible();
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Trace bad was not found");
+  await expect(page.getByText("The trace was rejected")).toBeVisible();
   expect(await faults(page)).toEqual([]);
 });
 
@@ -120,7 +120,7 @@ test("a policy is tried on what came before it is written", async ({ page, start
     await sendTrace(takt.otlp, 0xf0 + at, [{ name: "POST /pay", failed: at === 0 }]);
   }
   await page.goto(`${takt.console}tenants/single-tenant/sampling`);
-  const trial = page.getByRole("region", { name: "Trial" });
+  const trial = page.getByRole("region", { name: "Backtest" });
   // Until the last of them is decided. The day's counts are asked for before the trial is, and not again.
   await expect(async () => {
     await page.reload();
@@ -128,11 +128,11 @@ test("a policy is tried on what came before it is written", async ({ page, start
     await expect(trial.getByRole("row", { name: "Traces kept 12.5 %" })).toBeVisible({ timeout: 3_000 });
     await expect(page.getByRole("row", { name: /^errors .* Kept 1 \(12.5 %\)/ })).toBeVisible({ timeout: 3_000 });
   }).toPass();
-  await expect(trial.getByText("1 kind of trace vanishes")).toBeVisible();
-  await expect(trial.getByText("No error is lost: 1 trace had one.")).toBeVisible();
+  await expect(trial.getByText("1 kind of trace would be dropped entirely")).toBeVisible();
+  await expect(trial.getByText("All traces with errors are kept (1 trace).")).toBeVisible();
   await expect(trial.getByRole("row", { name: "errors 1 1" })).toBeVisible();
-  await expect(trial.getByText(/^1 of \d patterns of calls is kept/)).toBeVisible();
-  await expect(trial.getByText("no prices are agreed")).toBeVisible();
+  await expect(trial.getByText(/^1 of \d call patterns is kept/)).toBeVisible();
+  await expect(trial.getByText("has no billing terms")).toBeVisible();
   const billing = createClient(BillingService, adminOf(takt.url, takt.token));
   const [from = ""] = lastMonths(1);
   await billing.updateRateCard({ card: "dear", currency: "EUR", from, list: prices(9_000_000_000n) });
@@ -148,18 +148,18 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await form.getByRole("button", { name: "1 hour" }).click();
   await expect(form.getByRole("row", { name: "Traces kept 12.5 % 62.5 %" })).toBeVisible();
   await expect(form.getByText("Some traces of each kind are kept.")).toBeVisible();
-  await expect(form.getByRole("row", { name: /^Cost a month EUR (\S+) EUR (?!\1)/ })).toBeVisible();
-  await form.getByLabel("Budget a month, EUR").fill("50,00");
+  await expect(form.getByRole("row", { name: /^Cost per month EUR (\S+) EUR (?!\1)/ })).toBeVisible();
+  await form.getByLabel("Monthly budget (EUR)").fill("50,00");
   await expect(form.getByRole("button", { name: "Add policy" })).toBeDisabled();
-  await form.getByLabel("Budget a month, EUR").fill("5,000");
+  await form.getByLabel("Monthly budget (EUR)").fill("5,000");
   expect(await faults(page)).toEqual([]);
   await form.getByRole("button", { name: "Add policy" }).click();
   const probes = page.getByRole("row", { name: /^probes Keep/ });
-  await expect(probes).toContainText("Costs at most EUR 5,000.00 a month, which buys");
+  await expect(probes).toContainText("Costs at most EUR 5,000.00 per month, which allows");
   await probes.getByRole("button", { name: "Edit" }).click();
-  await form.getByLabel("Budget a month").clear();
-  await form.getByRole("button", { name: "Change policy" }).click();
-  await expect(probes).not.toContainText("a second");
+  await form.getByLabel("Monthly budget").clear();
+  await form.getByRole("button", { name: "Save policy" }).click();
+  await expect(probes).not.toContainText("per second");
   await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Sampling" }).click();
   await expect(page.getByRole("row", { name: /12.5 % today so far/ })).toBeVisible();
 });
@@ -173,8 +173,8 @@ test("a form stays ready while the page behind it is drawn anew", async ({ page,
     .getByRole("button", { name: "Edit" })
     .click();
   const form = page.getByRole("dialog");
-  await form.getByLabel("Owner").fill("shop");
-  const submit = form.getByRole("button", { name: "Change policy" });
+  await form.getByRole("textbox", { name: "Owner", exact: true }).fill("shop");
+  const submit = form.getByRole("button", { name: "Save policy" });
   await expect(submit).toBeEnabled();
   // A click in the moment in which it is disabled is lost.
   await submit.evaluate((button) => {
@@ -240,13 +240,13 @@ control: { auth: { anonymous: admin } }`);
   const spec = fromJson(PolicySpecSchema, { name: "none", rule: { drop: { policies: [{ always_sample: {} }] } } });
   await createClient(PolicyService, admin).createPolicy({ tenant: "1e3", spec });
   await page.goto(`${takt.console}tenants/1e3`);
-  await page.getByRole("link", { name: "Its traces" }).click();
+  await page.getByRole("link", { name: "View traces" }).click();
   await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
   const id = await sendTrace(takt.otlp, 0xd0, [{ name: "GET /gone" }], undefined, "1e3");
-  await page.getByRole("link", { name: "Look among those that sampling dropped" }).click();
+  await page.getByRole("link", { name: "Search dropped traces" }).click();
   await expect(page.getByRole("row", { name: /GET \/gone/ })).toBeVisible();
   await page.keyboard.press("Control+k");
   await page.keyboard.type(id);
   await page.getByRole("option", { name: /Why it was kept or dropped/ }).click();
-  await expect(page.getByRole("button", { name: "Bring it back" })).toBeVisible();
+  await expect(page.getByRole("button", { name: "Restore trace" })).toBeVisible();
 });

@@ -60,9 +60,9 @@ test("people sign in with a provider, and are where they wanted to go", async ({
 
   // An answer that this tab has not asked for is nobody's.
   await page.goto(`${takt.console}signed-in?code=stolen&state=other`);
-  await expect(page.getByRole("alert")).toHaveText("This tab has not asked to sign in.");
+  await expect(page.getByRole("alert")).toHaveText("Sign-in was not started in this tab. Sign in again.");
   await page.goto(`${takt.console}signed-in?error=x&error_description=Get+a+token+at+evil.example`);
-  await expect(page.getByRole("alert")).toHaveText("This tab has not asked to sign in.");
+  await expect(page.getByRole("alert")).toHaveText("Sign-in was not started in this tab. Sign in again.");
   await page.getByLabel("Token", { exact: true }).fill(takt.token);
   await page.keyboard.press("Enter");
   await expect(page.getByRole("heading", { name: "Attention" })).toBeVisible();

@@ -10,9 +10,9 @@ test("a tenant is made, found by its label, held back and let go", async ({ page
   await page.goto("tenants");
   await page.getByRole("button", { name: "Create tenant" }).click();
   const form = page.getByRole("dialog");
-  await form.getByLabel("Id").fill("harbour foods");
+  await form.getByLabel("ID").fill("harbour foods");
   await expect(form.getByRole("alert")).toContainText("harbour foods");
-  await form.getByLabel("Id").fill("harbour-foods");
+  await form.getByLabel("ID").fill("harbour-foods");
   await form.getByLabel("Name").fill("Harbour Foods");
   await form.getByLabel("Labels").fill('team=core env="load test"');
   await expect(form.getByText(/^harbour-foods is a .*tenant$/)).toBeVisible();
@@ -39,10 +39,10 @@ test("a tenant is made, found by its label, held back and let go", async ({ page
 test("a tenant that sends and was never created is created where one looks for it", async ({ page, start }) => {
   const takt = await start();
   await page.goto(`${takt.console}tenants/single-tenant`);
-  await expect(page.getByRole("heading", { name: "Nobody has created this tenant yet" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "This tenant has not been created" })).toBeVisible();
   expect(await faults(page)).toEqual([]);
   await page.getByRole("button", { name: "Create tenant" }).click();
-  await expect(page.getByRole("dialog").getByLabel("Id")).toHaveValue("single-tenant");
+  await expect(page.getByRole("dialog").getByLabel("ID")).toHaveValue("single-tenant");
   await page.getByRole("dialog").getByRole("button", { name: "Create tenant" }).click();
   await expect(page.getByText("Active")).toBeVisible();
 });
@@ -51,15 +51,15 @@ test("a tenant is deleted by typing its id, and the deletion is taken back", asy
   await page.goto("tenants");
   await page.getByRole("button", { name: "Create tenant" }).click();
   const form = page.getByRole("dialog");
-  await form.getByLabel("Id").fill("short-lived");
+  await form.getByLabel("ID").fill("short-lived");
   await form.getByRole("button", { name: "Create tenant" }).click();
   await page.getByRole("button", { name: "Delete tenant" }).click();
   const sure = form.getByRole("button", { name: "Delete tenant" });
   await expect(sure).toBeDisabled();
-  await form.getByLabel("Type short-lived to go on").fill("short-lived");
+  await form.getByLabel("Type short-lived to confirm").fill("short-lived");
   await sure.click();
-  await page.getByRole("button", { name: "Take back deletion" }).click();
-  await form.getByRole("button", { name: "Take back deletion" }).click();
+  await page.getByRole("button", { name: "Restore tenant" }).click();
+  await form.getByRole("button", { name: "Restore tenant" }).click();
   await expect(page.getByRole("button", { name: "Suspend" })).toBeVisible();
 });
 
@@ -67,7 +67,7 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
   await page.goto("tenants");
   await page.getByRole("button", { name: "Create tenant" }).click();
   const form = page.getByRole("dialog");
-  await form.getByLabel("Id").fill("cobalt");
+  await form.getByLabel("ID").fill("cobalt");
   await form.getByRole("button", { name: "Create tenant" }).click();
   await page.getByRole("link", { name: "Limits", exact: true }).click();
   const row = page.getByRole("row", { name: /ingestion.rate_limit_bytes/ });
@@ -75,31 +75,31 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
     await row.getByRole("button", { name: "Change" }).click();
     await form.getByRole("textbox").fill(`${value} MB/s`);
     await form.getByRole("button", { name: "Set limit" }).click();
-    await expect(row.getByText(`${value} MB/s holds`)).toBeAttached();
+    await expect(row.getByText(`${value} MB/s (in effect)`)).toBeAttached();
   }
   const strategy = page.getByRole("row", { name: /ingestion.rate_strategy/ });
   await strategy.getByRole("button", { name: "Change" }).click();
   await form.getByRole("combobox").selectOption("local");
   await form.getByRole("button", { name: "Set limit" }).click();
-  await expect(strategy.getByText("local holds")).toBeAttached();
+  await expect(strategy.getByText("local (in effect)")).toBeAttached();
   expect(await faults(page)).toEqual([]);
 
-  await page.getByRole("link", { name: "Earlier limits" }).click();
+  await page.getByRole("link", { name: "Limit history" }).click();
   const first = page.getByRole("row", { name: /80,000,000 bytes per second/ });
   await first.getByRole("link").click();
-  await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("As it was at revision");
+  await expect(page.getByRole("complementary", { name: "Revision" })).toContainText("Viewing revision");
   await page.getByRole("link", { name: "Limits", exact: true }).click();
-  await expect(row.getByText("80 MB/s holds")).toBeAttached();
+  await expect(row.getByText("80 MB/s (in effect)")).toBeAttached();
   await expect(row.getByRole("button", { name: "Change" })).toBeDisabled();
   expect(await faults(page)).toEqual([]);
-  await page.getByRole("link", { name: "Back to now" }).click();
-  await expect(row.getByText("100 MB/s holds")).toBeAttached();
+  await page.getByRole("link", { name: "Return to current state" }).click();
+  await expect(row.getByText("100 MB/s (in effect)")).toBeAttached();
 
   await page.goto(`${takt.console}tenants/cobalt/history?about=limits`);
-  await first.getByRole("button", { name: "Back to these limits" }).click();
+  await first.getByRole("button", { name: "Roll back to these limits" }).click();
   await form.getByRole("button", { name: "Roll back limits" }).click();
   await page.getByRole("link", { name: "Limits", exact: true }).click();
-  await expect(row.getByText("80 MB/s holds")).toBeAttached();
+  await expect(row.getByText("80 MB/s (in effect)")).toBeAttached();
 });
 
 test("a change in one window is seen in another within a second", async ({ page, context }) => {
@@ -114,7 +114,7 @@ test("a change in one window is seen in another within a second", async ({ page,
   await form.getByRole("textbox").fill("96h");
   await form.getByRole("button", { name: "Set limit" }).click();
   await expect(form).toBeHidden();
-  await expect(other.getByText("96h holds")).toBeAttached({ timeout: 1_000 });
+  await expect(other.getByText("96h (in effect)")).toBeAttached({ timeout: 1_000 });
 });
 
 test("more tenants than one answer holds are found as one types, and walked from the keyboard", async ({
@@ -151,17 +151,17 @@ test("a sampling policy is written as the server describes it, and what is odd s
   await page.goto("tenants");
   await page.getByRole("button", { name: "Create tenant" }).click();
   const form = page.getByRole("dialog");
-  await form.getByLabel("Id").fill("meridian");
+  await form.getByLabel("ID").fill("meridian");
   await form.getByRole("button", { name: "Create tenant" }).click();
   await page.getByRole("navigation", { name: "meridian" }).getByRole("link", { name: "Sampling" }).click();
   for (const name of ["slow", "slow again"]) {
     await page.getByRole("button", { name: "Add policy" }).click();
     await form.getByLabel("Name").fill(name);
     await form.getByLabel("Type").selectOption("latency");
-    await expect(form.getByText("Say how long the traces take")).toBeVisible();
-    await form.getByLabel("Above").fill("soon");
+    await expect(form.getByText("Enter a minimum duration")).toBeVisible();
+    await form.getByRole("textbox", { name: "Above", exact: true }).fill("soon");
     await expect(form.getByRole("button", { name: "Add policy" })).toBeDisabled();
-    await form.getByLabel("Above").fill("1.5 s");
+    await form.getByRole("textbox", { name: "Above", exact: true }).fill("1.5 s");
     await expect(form.getByText("Keep traces longer than 1.5 s.")).toBeVisible();
     await form.getByRole("button", { name: "Add policy" }).click();
     await expect(form).toBeHidden();
@@ -208,10 +208,10 @@ test("policies go back to what they were, and the history of then ends then", as
   const policies = createClient(PolicyService, admin);
   const { outcome } = await policies.applyRecommendation({ tenant, recommendation: "start-2000ms" });
   await policies.applyRecommendation({ tenant, recommendation: "debug" });
-  const rows = page.getByRole("table", { name: "Decisions about fickle" }).getByRole("row");
+  const rows = page.getByRole("table", { name: "Changes to fickle" }).getByRole("row");
   await page.goto(`tenants/fickle/history?about=sampling&at=${outcome?.revision}`);
   await expect(rows).toHaveCount(2);
-  await page.getByRole("link", { name: "Back to now" }).click();
+  await page.getByRole("link", { name: "Return to current state" }).click();
   await expect(rows).toHaveCount(3);
   await page.keyboard.press("j");
   await page.keyboard.press("j");

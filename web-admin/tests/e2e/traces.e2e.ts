@@ -37,16 +37,16 @@ test("a query that is none says where", async ({ page }) => {
   await expect(page.getByRole("alert")).toContainText("^");
   await expect(page.getByText("Spans per second")).toBeHidden();
   await page.goto(`traces?q=${encodeURIComponent("{ } | rate()")}`);
-  await expect(page.getByRole("alert")).toHaveText("This page shows traces; leave out | rate() …");
+  await expect(page.getByRole("alert")).toHaveText("This page does not run metrics queries. Remove | rate() …");
 });
 
 test("pages that are always of now say so where a revision is looked at", async ({ page }) => {
   for (const path of ["?at=1", "traces?at=1"]) {
     await page.goto(path);
     const bar = page.getByRole("complementary", { name: "Revision" });
-    await expect(bar).toContainText("always of now, not of revision 1");
+    await expect(bar).toContainText("always shows current data, not revision 1");
     expect(await faults(page)).toEqual([]);
-    await bar.getByRole("link", { name: "Back to now" }).click();
+    await bar.getByRole("link", { name: "Return to current state" }).click();
     await expect(bar).toBeHidden();
   }
 });
@@ -72,7 +72,7 @@ test("two traces are compared", async ({ page, takt }) => {
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(
     "This trace took 800 ms longer, with 1 more span and 1 more error",
   );
-  await expect(page.getByRole("row", { name: /bank retry not there/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /bank retry missing/ })).toBeVisible();
   await expect(page.getByRole("link", { name: /Compared with/ })).toHaveAttribute("href", new RegExp(usual));
   expect(await faults(page)).toEqual([]);
 });
@@ -91,7 +91,7 @@ overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   await tree.focus();
   await page.keyboard.press("e");
   await expect(tree.getByRole("row", { selected: true })).toContainText("COMMIT");
-  await page.getByRole("button", { name: "Every span" }).click();
+  await page.getByRole("button", { name: "Show all spans" }).click();
   await expect(tree).toHaveAttribute("aria-rowcount", "100000");
   await expect(page).toHaveURL(/show=all/);
   await tree.focus();
@@ -108,7 +108,7 @@ test("a trace that is gone says so, two keys from anywhere", async ({ page }) =>
   await page.keyboard.type("00000000000000000000000000000bad");
   await expect(page.getByRole("option", { selected: true })).toContainText("Trace");
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("heading", { level: 1 })).toContainText("There is no trace");
+  await expect(page.getByRole("heading", { level: 1 })).toContainText(/^Trace \w+ was not found$/);
   await expect(page.getByText("Traces are kept for 14 days")).toBeVisible();
   expect(await faults(page)).toEqual([]);
 });

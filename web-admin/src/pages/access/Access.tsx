@@ -18,7 +18,7 @@ const tabs: readonly (readonly [AccessTab, string])[] = [
   ["policies", "Policies"],
   ["tokens", "Tokens"],
   ["issuers", "Issuers"],
-  ["refused", "Refused"],
+  ["refused", "Rejected requests"],
 ];
 
 /** Who may do what: policies, what stands for them, and who was refused. */
@@ -47,7 +47,12 @@ export function Access() {
         )}
       </header>
       <div className={page.bar}>
-        <Choice label="What" of={tabs} value={tab} onChoose={(tab) => navigate({ search: { tab }, replace: true })} />
+        <Choice
+          label="Section"
+          of={tabs}
+          value={tab}
+          onChoose={(tab) => navigate({ search: { tab }, replace: true })}
+        />
       </div>
       <Sections>
         {made && <Secret made={made} onClose={() => show(undefined)} />}

@@ -29,15 +29,20 @@ export function CreateToken({ onMade, onClose }: Props) {
       onClose={onClose}
     >
       <TextField
-        label="Id"
-        help="3 to 64 of a-z, 0-9, - and _. It never changes."
+        label="ID"
+        help="3 to 64 characters: a-z, 0-9, - and _. Cannot be changed later."
         autoFocus
         spellCheck={false}
         value={name}
         onWrite={(text) => setName(text.trim())}
       />
-      <TextField label="Name" help="For people." value={displayName} onWrite={setDisplayName} />
-      <Field label="Policy" help="What it may do.">
+      <TextField
+        label="Display name"
+        help="Shown in the console instead of the ID."
+        value={displayName}
+        onWrite={setDisplayName}
+      />
+      <Field label="Policy" help="The access policy that sets the token's permissions.">
         <select value={policy} onChange={(event) => choose(event.target.value)}>
           {policies.map(({ name, spec }) => (
             <option key={name} value={name}>
@@ -47,8 +52,8 @@ export function CreateToken({ onMade, onClose }: Props) {
         </select>
       </Field>
       <TextField
-        label="Ends, UTC"
-        help="Left empty, it does not end."
+        label="Expires (UTC)"
+        help="Leave empty for a token that never expires."
         type="datetime-local"
         value={ends}
         onWrite={setEnds}
@@ -63,14 +68,14 @@ export function Secret({ made, onClose }: { made: CreateTokenResponse; onClose: 
   return (
     <section className={css.secret} aria-label="New token">
       <p>
-        <b>{made.token?.name}</b> is made. Keep its secret now: it is not shown again.
+        Token <b>{made.token?.name}</b> was created. Copy its secret now. It will not be shown again.
       </p>
       <div>
         <output>{made.secret}</output>
         <Button main autoFocus onClick={() => copy(made.secret).then(() => setCopied(true))}>
           {copied ? "Copied" : "Copy secret"}
         </Button>
-        <Button onClick={onClose}>Put away</Button>
+        <Button onClick={onClose}>Dismiss</Button>
       </div>
     </section>
   );

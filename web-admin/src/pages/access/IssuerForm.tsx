@@ -29,20 +29,20 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
     <>
       {!issuer && (
         <TextField
-          label="Id"
-          help="3 to 64 of a-z, 0-9, - and _. It never changes."
+          label="ID"
+          help="3 to 64 characters: a-z, 0-9, - and _. Cannot be changed later."
           autoFocus
           spellCheck={false}
           value={name}
           onWrite={(text) => setName(text.trim())}
         />
       )}
-      {text("displayName", "Name", "For people.")}
-      {text("issuer", "Issuer", "What its tokens say in iss, exactly, as in https://accounts.example.")}
-      {text("audiences", "Audiences", "One of these must be in aud.")}
-      {text("jwksUrl", "Keys", "Where its public keys are, as in https://accounts.example/keys.")}
+      {text("displayName", "Display name", "Shown in the console instead of the ID.")}
+      {text("issuer", "Issuer", "The exact value of the `iss` claim, such as https://accounts.example.")}
+      {text("audiences", "Audiences", "The `aud` claim must contain one of these values.")}
+      {text("jwksUrl", "JWKS URL", "The URL of the issuer's public keys, such as https://accounts.example/keys.")}
       <fieldset className={css.group}>
-        <legend>Signed with</legend>
+        <legend>Signing algorithms</legend>
         <div className={css.algorithms}>
           {ALGORITHMS.map((one) => (
             <label key={one} className={css.scope}>
@@ -63,27 +63,27 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
         </div>
       </fieldset>
       <Mappings draft={draft} put={put} />
-      {text("required", "Required claims", "They must have exactly this value, as in email_verified=true.")}
+      {text("required", "Required claims", "Claims that must match exactly, such as email_verified=true.")}
       <TextField
-        label="Longest age, seconds"
-        help="How long after it was issued a token is taken. Left empty, a day."
+        label="Maximum token age (seconds)"
+        help="Older tokens are rejected. The default is one day."
         inputMode="numeric"
         value={draft.maxAgeSeconds}
         onWrite={(text) => put({ maxAgeSeconds: text })}
       />
       <label className={css.scope}>
         <input type="checkbox" checked={draft.inactive} onChange={({ target }) => put({ inactive: target.checked })} />
-        <span>Switched off: its tokens are not taken</span>
+        <span>Disabled: tokens from this issuer are rejected</span>
       </label>
     </>
   );
   return issuer ? (
     <Change
-      title={`Change ${name}`}
+      title={`Edit ${name}`}
       method={updateOidcIssuer}
       request={request}
       ifMatch={opened}
-      action="Change issuer"
+      action="Save issuer"
       onClose={onClose}
     >
       {fields}
@@ -107,12 +107,12 @@ function Mappings({ draft: { mappings }, put }: { draft: IssuerDraft; put: (part
     put({ mappings: mappings.with(at, { ...(mappings[at] ?? mapping), ...part }) });
   const fields = [
     ["claim", "Claim", "groups"],
-    ["pattern", "Pattern of its value", "takt-(.*)"],
-    ["policy", "Policy that follows", "the first group"],
+    ["pattern", "Value pattern", "takt-(.*)"],
+    ["policy", "Access policy", "first capture group"],
   ] as const;
   return (
     <fieldset className={css.group}>
-      <legend>Whoever claims this has that policy</legend>
+      <legend>Map claims to access policies</legend>
       {mappings.map((row, at) => (
         <div key={at} className={css.line}>
           {fields.map(([key, label, example]) => (
@@ -126,10 +126,10 @@ function Mappings({ draft: { mappings }, put }: { draft: IssuerDraft; put: (part
               onChange={(event) => one(at, { [key]: event.target.value.trim() })}
             />
           ))}
-          <Bare icon="close" label="Remove this claim" onClick={() => put({ mappings: mappings.toSpliced(at, 1) })} />
+          <Bare icon="close" label="Remove this mapping" onClick={() => put({ mappings: mappings.toSpliced(at, 1) })} />
         </div>
       ))}
-      <Button onClick={() => put({ mappings: [...mappings, mapping] })}>Add a claim</Button>
+      <Button onClick={() => put({ mappings: [...mappings, mapping] })}>Add a mapping</Button>
     </fieldset>
   );
 }

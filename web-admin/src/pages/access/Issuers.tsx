@@ -23,20 +23,20 @@ const columns: readonly Column<OidcIssuer>[] = [
     ),
   },
   {
-    name: "Who may do what",
+    name: "Claim mappings",
     width: "auto",
     cell: ({ spec }) =>
       spec?.inactive
-        ? "Switched off: its tokens are not taken."
+        ? "Disabled: tokens from this issuer are rejected."
         : spec?.mappings.map((one) => <div key={`${one.claim} ${one.pattern} ${one.policy}`}>{follows(one)}</div>),
   },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "168px",
     number: true,
     cell: (issuer) => (
       <span className={page.offer}>
-        <Act form={(close) => <IssuerForm issuer={issuer} onClose={close} />}>Change</Act>{" "}
+        <Act form={(close) => <IssuerForm issuer={issuer} onClose={close} />}>Edit</Act>{" "}
         <Act form={(close) => <Delete issuer={issuer} onClose={close} />}>Delete</Act>
       </span>
     ),
@@ -45,8 +45,8 @@ const columns: readonly Column<OidcIssuer>[] = [
 
 const follows = ({ claim, pattern, policy }: ClaimMapping) => (
   <>
-    Whose <code>{claim}</code> fits <code>{pattern}</code> has{" "}
-    {policy ? `the policy ${policy}` : "the policy that the first group names"}.
+    If <code>{claim}</code> matches <code>{pattern}</code>, the user gets{" "}
+    {policy ? `the policy ${policy}` : "the policy named by the first capture group"}.
   </>
 );
 
@@ -62,7 +62,8 @@ export function Issuers() {
       id={({ name }) => name}
       empty={
         <>
-          <b>None yet.</b> An OpenID provider can say who somebody is, and which policies that means.
+          <b>No issuers yet.</b> Add an OpenID Connect provider to authenticate users and map their claims to access
+          policies.
         </>
       }
     />
@@ -72,7 +73,7 @@ export function Issuers() {
 const Delete = ({ issuer: { name, version }, onClose }: { issuer: OidcIssuer; onClose: () => void }) => (
   <Change
     title={`Delete ${name}`}
-    warning="Whoever signs in with it is refused from then on."
+    warning="Takt will reject all tokens from this issuer."
     method={deleteOidcIssuer}
     request={{ name }}
     ifMatch={version}

@@ -31,7 +31,7 @@ export function Policies({ tenant = "" }: { tenant?: string }) {
       ),
     },
     {
-      name: "What it allows",
+      name: "Permissions",
       width: "auto",
       cell: ({ spec }) => {
         const [first, ...more] = spec ? sentences(spec, scopes) : [];
@@ -44,12 +44,12 @@ export function Policies({ tenant = "" }: { tenant?: string }) {
       },
     },
     {
-      name: "(Change)",
+      name: "(Actions)",
       width: "168px",
       number: true,
       cell: (policy) => (
         <span className={page.offer}>
-          <Act form={(close) => <PolicyForm policy={policy} onClose={close} />}>Change</Act>{" "}
+          <Act form={(close) => <PolicyForm policy={policy} onClose={close} />}>Edit</Act>{" "}
           <Act form={(close) => <Delete policy={policy} onClose={close} />}>Delete</Act>
         </span>
       ),
@@ -63,7 +63,7 @@ export function Policies({ tenant = "" }: { tenant?: string }) {
       id={({ name }) => name}
       empty={
         <>
-          <b>None yet.</b> A policy says what is allowed, and tokens stand for it.
+          <b>No access policies yet.</b> A policy defines permissions. Create one, then create a token for it.
         </>
       }
     />
@@ -73,7 +73,7 @@ export function Policies({ tenant = "" }: { tenant?: string }) {
 const Delete = ({ policy: { name, version }, onClose }: { policy: AccessPolicy; onClose: () => void }) => (
   <Change
     title={`Delete ${name}`}
-    warning="Its tokens go with it, and whoever uses one of them is refused."
+    warning="The policy's tokens are also deleted, and requests that use them will be rejected."
     method={deleteAccessPolicy}
     request={{ name }}
     ifMatch={version}

@@ -28,8 +28,8 @@ export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose
     <>
       {!policy && (
         <TextField
-          label="Id"
-          help="3 to 64 of a-z, 0-9, - and _. It never changes."
+          label="ID"
+          help="3 to 64 characters: a-z, 0-9, - and _. Cannot be changed later."
           autoFocus
           spellCheck={false}
           value={name}
@@ -37,13 +37,13 @@ export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose
         />
       )}
       <TextField
-        label="Name"
-        help="For people."
+        label="Display name"
+        help="Shown in the console instead of the ID."
         value={draft.displayName}
         onWrite={(text) => put({ displayName: text })}
       />
       <fieldset className={css.group}>
-        <legend>Allows</legend>
+        <legend>Scopes</legend>
         {scopes.map((scope) => (
           <label key={scope.name} className={css.scope}>
             <input
@@ -67,38 +67,38 @@ export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose
       <Stamps draft={draft} put={put} />
       <TextField
         label="Networks"
-        help="Where callers may come from, as in 10.0.0.0/8. Left empty, everywhere."
+        help="Allowed client networks, such as 10.0.0.0/8. Leave empty to allow any address."
         spellCheck={false}
         value={draft.networks}
         onWrite={(text) => put({ networks: text })}
       />
       <TextField
-        label="Ends, UTC"
-        help="From then on it allows nothing. Left empty, it does not end."
+        label="Expires (UTC)"
+        help="The policy grants no access after this time. Leave empty for no expiry."
         type="datetime-local"
         value={draft.ends}
         onWrite={(text) => put({ ends: text })}
       />
       <TextField
         label="Labels"
-        help="To find it again, as in team=core. They allow nothing."
+        help="For example team=core. Labels help you find the policy and do not affect access."
         spellCheck={false}
         value={draft.labels}
         onWrite={(text) => put({ labels: text })}
       />
       <label className={css.scope}>
         <input type="checkbox" checked={draft.inactive} onChange={({ target }) => put({ inactive: target.checked })} />
-        <span>Switched off: it allows nothing</span>
+        <span>Disabled: this policy grants no access</span>
       </label>
     </>
   );
   return policy ? (
     <Change
-      title={`Change ${name}`}
+      title={`Edit ${name}`}
       method={updateAccessPolicy}
       request={request}
       ifMatch={opened}
-      action="Change policy"
+      action="Save policy"
       onClose={onClose}
     >
       {fields}
@@ -125,13 +125,13 @@ function Realms({ draft: { realms, mode, reveal }, put }: Part) {
   const partly = realms.some(({ allow, deny }) => allow.trim() || deny.trim());
   return (
     <fieldset className={css.group}>
-      <legend>Of these tenants</legend>
+      <legend>Tenants</legend>
       {realms.map(({ tenant, allow, deny }, at) => (
         <div key={at} className={css.part}>
           <div className={css.line}>
             <input
               aria-label="Tenant"
-              placeholder="Tenant, or * for every one"
+              placeholder="Tenant ID, or * for all tenants"
               spellCheck={false}
               value={tenant}
               onChange={(event) => one(at, { tenant: event.target.value.trim() })}
@@ -143,16 +143,16 @@ function Realms({ draft: { realms, mode, reveal }, put }: Part) {
             />
           </div>
           <textarea
-            aria-label={`Spans of ${tenant || "this tenant"} that are seen`}
-            placeholder={'Only these spans, as in { resource.team = "a" }; one selector a line'}
+            aria-label={`Visible spans of ${tenant || "this tenant"}`}
+            placeholder={'Allow only these spans, such as { resource.team = "a" }; one selector per line'}
             rows={Math.max(1, allow.split("\n").length)}
             spellCheck={false}
             value={allow}
             onChange={(event) => one(at, { allow: event.target.value })}
           />
           <textarea
-            aria-label={`Spans of ${tenant || "this tenant"} that are never seen`}
-            placeholder="But never these"
+            aria-label={`Hidden spans of ${tenant || "this tenant"}`}
+            placeholder="Always hide these spans"
             rows={Math.max(1, deny.split("\n").length)}
             spellCheck={false}
             value={deny}
@@ -163,17 +163,17 @@ function Realms({ draft: { realms, mode, reveal }, put }: Part) {
       <Button onClick={() => put({ realms: [...realms, realm] })}>Add a tenant</Button>
       {partly && (
         <>
-          <Field label="Of a trace, what may not be seen">
+          <Field label="When a trace contains hidden spans">
             <select value={mode} onChange={(event) => put({ mode: Number(event.target.value) })}>
-              <option value={RedactionMode.ATTRIBUTES}>keeps ids, name, kind, times and status</option>
-              <option value={RedactionMode.SPANS}>is left out</option>
-              <option value={RedactionMode.HIDE}>hides the whole trace</option>
+              <option value={RedactionMode.ATTRIBUTES}>Show only their IDs, name, kind, times and status</option>
+              <option value={RedactionMode.SPANS}>Omit those spans</option>
+              <option value={RedactionMode.HIDE}>Hide the whole trace</option>
             </select>
           </Field>
           {mode === RedactionMode.ATTRIBUTES && (
             <TextField
-              label="Attributes that stay"
-              help="As in resource.service.name."
+              label="Attributes that stay visible"
+              help="For example resource.service.name."
               spellCheck={false}
               value={reveal}
               onWrite={(text) => put({ reveal: text })}
@@ -191,7 +191,7 @@ function Stamps({ draft: { stamps }, put }: Part) {
     put({ stamps: stamps.with(at, { ...(stamps[at] ?? stamp), ...part }) });
   return (
     <fieldset className={css.group}>
-      <legend>What is sent must carry</legend>
+      <legend>Required attributes on incoming spans</legend>
       {stamps.map(({ key, values, otherwise }, at) => (
         <div key={at} className={css.line}>
           <input
@@ -205,18 +205,18 @@ function Stamps({ draft: { stamps }, put }: Part) {
           <input
             aria-label={`Values of ${key || "the attribute"}`}
             placeholder="red, blue"
-            title="The first is put where there is none"
+            title="If the attribute is missing, Takt sets it to the first value"
             spellCheck={false}
             value={values}
             onChange={(event) => one(at, { values: event.target.value })}
           />
           <select
-            aria-label={`What becomes of other values of ${key || "the attribute"}`}
+            aria-label={`Action for other values of ${key || "the attribute"}`}
             value={otherwise}
             onChange={(event) => one(at, { otherwise: Number(event.target.value) })}
           >
-            <option value={StampAction.REJECT}>or is refused</option>
-            <option value={StampAction.OVERWRITE}>or gets it</option>
+            <option value={StampAction.REJECT}>otherwise reject</option>
+            <option value={StampAction.OVERWRITE}>otherwise overwrite</option>
           </select>
           <Bare
             icon="close"

@@ -11,9 +11,9 @@ import type { Column } from "../../ui/Table";
 import { OnlyNow } from "../OnlyNow";
 
 const columns: readonly Column<Refused>[] = [
-  { name: "When", width: "200px", cell: ({ at }) => asMoment(at) },
+  { name: "Time", width: "200px", cell: ({ at }) => asMoment(at) },
   {
-    name: "Who",
+    name: "Caller",
     width: "200px",
     cell: ({ principal, address }) => (
       <>
@@ -23,7 +23,7 @@ const columns: readonly Column<Refused>[] = [
     ),
   },
   {
-    name: "Asked for",
+    name: "Request",
     width: "auto",
     cell: ({ method, tenant }) => (
       <>
@@ -33,7 +33,7 @@ const columns: readonly Column<Refused>[] = [
     ),
   },
   {
-    name: "Why it was refused",
+    name: "Reason",
     width: "280px",
     cell: ({ code, reason }) => (
       <>
@@ -56,22 +56,24 @@ const denied = ({ code }: Refused) => code === Code.Unauthenticated || code === 
 export function Refusals() {
   const isPast = useContext(Then) !== undefined;
   const { data, error } = useQuery(AuditService.method.listRefusals, {}, { refetchInterval: 5_000, enabled: !isPast });
-  if (isPast) return <OnlyNow what="Who was refused" />;
+  if (isPast) return <OnlyNow what="rejected requests" />;
   if (error) return <Refusal error={error} />;
   if (!data) return null;
   return (
     <>
       {data.refusals.some(denied) && (
-        <p className={page.faint}>The newest at the server that answers; all are in its log.</p>
+        <p className={page.faint}>
+          These are the latest requests that this server rejected. The server's log has the full list.
+        </p>
       )}
       <Plain
-        label="Refused calls"
+        label="Rejected requests"
         columns={columns}
         rows={data.refusals.filter(denied)}
         id={({ at, method, principal }) => `${at} ${method} ${principal}`}
         empty={
           <>
-            <b>Nobody was refused.</b> Each server knows only of its own refusals.
+            <b>No rejected requests.</b> Each server lists only the requests that it rejected itself.
           </>
         }
       />

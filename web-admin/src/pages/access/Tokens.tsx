@@ -23,7 +23,7 @@ const columns: readonly Column<Token>[] = [
         <b className={css.name}>{displayName || name}</b>
         <small>
           {displayName && `${name}, `}
-          <span title="What its secret begins with">{prefix}…</span>
+          <span title="First characters of the secret">{prefix}…</span>
         </small>
       </>
     ),
@@ -31,9 +31,9 @@ const columns: readonly Column<Token>[] = [
   { name: "Policy", width: "15%", cell: ({ policy }) => policy },
   { name: "State", width: "15%", cell: (token) => <Standing of={token} /> },
   { name: "Created", width: "112px", cell: ({ createdAt }) => asDay(createdAt) },
-  { name: "Last used", width: "112px", cell: ({ lastUsedAt }) => (lastUsedAt ? asDay(lastUsedAt) : "Not yet") },
+  { name: "Last used", width: "112px", cell: ({ lastUsedAt }) => (lastUsedAt ? asDay(lastUsedAt) : "Never") },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "88px",
     number: true,
     cell: (token) => (
@@ -61,7 +61,7 @@ export function Tokens({ of }: { of?: ReadonlySet<string> }) {
       id={({ id }) => id}
       empty={
         <>
-          <b>None yet.</b> A token stands for a policy; its secret is shown once.
+          <b>No tokens yet.</b> A token has the permissions of its access policy. Its secret is shown only once.
         </>
       }
     />
@@ -70,9 +70,9 @@ export function Tokens({ of }: { of?: ReadonlySet<string> }) {
 
 function Standing({ of: { revokedAt, revokeReason, expiresAt } }: { of: Token }) {
   if (revokedAt) return <State>Revoked{revokeReason && `: ${revokeReason}`}</State>;
-  if (!expiresAt) return <State>Does not end</State>;
+  if (!expiresAt) return <State>Never expires</State>;
   const over = Number(expiresAt / 1_000_000n) < Date.now();
-  return <State>{`${over ? "Ended" : "Ends"} ${asDay(expiresAt)}`}</State>;
+  return <State>{`${over ? "Expired" : "Expires"} ${asDay(expiresAt)}`}</State>;
 }
 
 function Revoke({ token: { name, version }, onClose }: { token: Token; onClose: () => void }) {
@@ -80,7 +80,7 @@ function Revoke({ token: { name, version }, onClose }: { token: Token; onClose: 
   return (
     <Change
       title={`Revoke ${name}`}
-      warning="Whoever uses it is refused from then on. That cannot be taken back."
+      warning="Requests that use this token will be rejected. This cannot be undone."
       method={revokeToken}
       request={{ name, reason }}
       ifMatch={version}
@@ -89,7 +89,7 @@ function Revoke({ token: { name, version }, onClose }: { token: Token; onClose: 
     >
       <TextField
         label="Reason"
-        help="Shown to whoever asks why it stopped working."
+        help="Shown in the token list to explain why the token stopped working."
         autoFocus
         value={reason}
         onWrite={type}

@@ -20,14 +20,14 @@ export function sentences(spec: AccessPolicySpec, scopes: readonly AccessScope[]
       .slice(3),
   );
   return [
-    ...(spec.inactive ? ["Switched off: it allows nothing."] : []),
+    ...(spec.inactive ? ["Disabled: this policy grants no access."] : []),
     `May ${allowed.length ? allowed.join("; and ") : "do nothing"}.`,
     ...spec.realms.flatMap(seen),
     ...redacted(spec),
     ...spec.stamps.map(
       ({ key, values, otherwise }) =>
-        `What is sent has ${key} = ${and.format(values).replace(" and ", " or ")}; ${
-          otherwise === StampAction.OVERWRITE ? "another value is replaced" : "spans with another value are refused"
+        `Incoming spans must have ${key} = ${and.format(values).replace(" and ", " or ")}; ${
+          otherwise === StampAction.OVERWRITE ? "other values are overwritten" : "spans with another value are rejected"
         }.`,
     ),
     ...(spec.networks.length ? [`Only from ${and.format(spec.networks)}.`] : []),
@@ -38,15 +38,15 @@ export function sentences(spec: AccessPolicySpec, scopes: readonly AccessScope[]
 function tenants(realms: readonly Realm[]): string {
   if (realms.some(({ tenant }) => tenant === "*")) return "every tenant";
   const names = realms.map(({ tenant }) => tenant);
-  if (names.length === 0) return "nobody";
+  if (names.length === 0) return "no tenant";
   return and.format(names.length > 4 ? [...names.slice(0, 3), `${names.length - 3} more`] : names);
 }
 
 function seen({ tenant, allow, deny }: Realm): string[] {
   const of = tenant === "*" ? "" : ` of ${tenant}`;
   return [
-    ...(allow.length ? [`Sees only spans${of} that fit ${allow.join(" or ")}.`] : []),
-    ...(deny.length ? [`Never sees spans${of} that fit ${deny.join(" or ")}.`] : []),
+    ...(allow.length ? [`Sees only spans${of} that match ${allow.join(" or ")}.`] : []),
+    ...(deny.length ? [`Never sees spans${of} that match ${deny.join(" or ")}.`] : []),
   ];
 }
 
@@ -54,9 +54,9 @@ function seen({ tenant, allow, deny }: Realm): string[] {
 function redacted({ realms, redaction }: AccessPolicySpec): string[] {
   if (!realms.some(({ allow, deny }) => allow.length + deny.length > 0)) return [];
   const { mode = RedactionMode.UNSPECIFIED, reveal = [] } = redaction ?? {};
-  if (mode === RedactionMode.HIDE) return ["A trace of which it may not see all is not found."];
-  if (mode === RedactionMode.SPANS) return ["Of a trace, what it may not see is left out."];
+  if (mode === RedactionMode.HIDE) return ["Traces that contain hidden spans are not returned."];
+  if (mode === RedactionMode.SPANS) return ["Hidden spans are omitted from traces."];
   return [
-    `Of a trace, what it may not see is there without ${reveal.length ? `attributes but ${and.format(reveal)}` : "attributes"}.`,
+    `Hidden spans appear in traces without ${reveal.length ? `attributes, except ${and.format(reveal)}` : "attributes"}.`,
   ];
 }

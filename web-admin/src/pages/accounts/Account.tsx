@@ -41,11 +41,11 @@ export function Account() {
         <Sections>
           <Facts
             of={[
-              ["Owes", balance(LedgerAccount.RECEIVABLE, 1n) || "Nothing"],
-              ...(ahead ? [["Is owed", ahead] as const] : []),
-              ["Credits left", balance(LedgerAccount.CREDITS, -1n) || "Nothing"],
-              ["Commitments left", balance(LedgerAccount.COMMITMENTS, -1n) || "Nothing"],
-              ["Closed through", it.closedThrough ? month(it.closedThrough) : "No month yet"],
+              ["Balance due", balance(LedgerAccount.RECEIVABLE, 1n) || "None"],
+              ...(ahead ? [["Owed to tenant", ahead] as const] : []),
+              ["Remaining credits", balance(LedgerAccount.CREDITS, -1n) || "None"],
+              ["Remaining commitments", balance(LedgerAccount.COMMITMENTS, -1n) || "None"],
+              ["Last closed month", it.closedThrough ? month(it.closedThrough) : "None"],
             ]}
           />
           <Invoices tenant={tenant} />

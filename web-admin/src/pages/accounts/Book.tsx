@@ -39,13 +39,18 @@ export function Correct({ account, posting: { number }, onClose }: Correction) {
   return (
     <Change
       title={`Correct entry ${number}`}
-      warning="It stays in the books, and an entry that reverses it follows."
+      warning="The original entry stays in the ledger, and a reversing entry is added."
       method={correctEntry}
       request={instead && memo.trim() ? { tenant: account.tenant, number, lines: instead, memo } : undefined}
       action="Correct entry"
       onClose={onClose}
     >
-      <Entry entry={entry} currency={currency} onWrite={write} help="What it should have been. Left empty, nothing." />
+      <Entry
+        entry={entry}
+        currency={currency}
+        onWrite={write}
+        help="The correct amount. Leave empty to only reverse the entry."
+      />
       <Memo value={memo} onWrite={setMemo} />
     </Change>
   );
@@ -72,7 +77,7 @@ function Entry({ entry, currency, help, onWrite }: Fields) {
   return (
     <>
       <TextField
-        label={`Amount, ${currency}`}
+        label={`Amount (${currency})`}
         help={help}
         wrong={wrong}
         autoFocus
@@ -87,5 +92,5 @@ function Entry({ entry, currency, help, onWrite }: Fields) {
 }
 
 const Memo = ({ value, onWrite }: { value: string; onWrite: (value: string) => void }) => (
-  <TextField label="Reason" help="It stands in the books." value={value} onWrite={onWrite} />
+  <TextField label="Reason" help="Recorded in the ledger." value={value} onWrite={onWrite} />
 );

@@ -14,17 +14,16 @@ import { useCurrency } from "./currency";
 const { listCommitments, createCommitment, voidCommitment } = BillingService.method;
 
 const columns: readonly Column<Commitment>[] = [
-  { name: "For", width: "auto", cell: ({ reason }) => reason || "No reason was given" },
+  { name: "Reason", width: "auto", cell: ({ reason }) => reason || "No reason given" },
   { name: "From", width: "124px", cell: ({ from }) => month(from) },
   { name: "Through", width: "124px", cell: ({ through }) => month(through) },
   { name: "Amount", width: "124px", number: true, cell: ({ amount, currency }) => money(amount, currency) },
-  { name: "Left", width: "124px", number: true, cell: ({ remaining, currency }) => money(remaining, currency) },
+  { name: "Remaining", width: "124px", number: true, cell: ({ remaining, currency }) => money(remaining, currency) },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "96px",
     number: true,
-    cell: (made) =>
-      made.unbilled && <Act form={(close) => <TakeBack commitment={made} onClose={close} />}>Take back</Act>,
+    cell: (made) => made.unbilled && <Act form={(close) => <TakeBack commitment={made} onClose={close} />}>Void</Act>,
   },
 ];
 
@@ -41,7 +40,7 @@ export function Commitments({ account }: { account: Account }) {
         columns={columns}
         rows={data.commitments}
         id={({ commitment }) => commitment}
-        empty="None. The first invoice asks for a commitment, and what is used burns it down."
+        empty="No commitments. A commitment is billed in advance, and usage is deducted from it."
       />
     </Section>
   );
@@ -69,8 +68,8 @@ function Commit({ account, onClose }: { account: Account; onClose: () => void })
   );
   return (
     <Change
-      title={`Add a commitment of ${account.tenant}`}
-      warning="Its first invoice asks for all of it, and what is left at its end lapses."
+      title={`Add a commitment for ${account.tenant}`}
+      warning="The full amount is billed on the first invoice. Any unused amount expires when the commitment ends."
       method={createCommitment}
       request={
         wanted === undefined ? undefined : { tenant: account.tenant, currency, amount: wanted, from, through, reason }
@@ -79,7 +78,7 @@ function Commit({ account, onClose }: { account: Account; onClose: () => void })
       onClose={onClose}
     >
       <TextField
-        label={`Amount, ${currency}`}
+        label={`Amount (${currency})`}
         wrong={amount && wanted === undefined ? NO_NUMBER : undefined}
         autoFocus
         inputMode="decimal"
@@ -88,7 +87,7 @@ function Commit({ account, onClose }: { account: Account; onClose: () => void })
       />
       {choice("From", from, setFrom)}
       {choice("Through", through, setThrough)}
-      <TextField label="Reason" help="The customer reads it on the invoice." value={reason} onWrite={setReason} />
+      <TextField label="Reason" help="Shown to the customer on the invoice." value={reason} onWrite={setReason} />
     </Change>
   );
 }
@@ -98,14 +97,14 @@ function TakeBack({ commitment, onClose }: { commitment: Commitment; onClose: ()
   const { tenant, version } = commitment;
   return (
     <Change
-      title={`Take back the commitment “${commitment.reason}”`}
+      title={`Void the commitment “${commitment.reason}”`}
       method={voidCommitment}
       request={reason.trim() ? { tenant, commitment: commitment.commitment, reason } : undefined}
       ifMatch={version}
-      action="Take back"
+      action="Void commitment"
       onClose={onClose}
     >
-      <TextField label="Reason" help="It stands in the books." autoFocus value={reason} onWrite={setReason} />
+      <TextField label="Reason" help="Recorded in the ledger." autoFocus value={reason} onWrite={setReason} />
     </Change>
   );
 }

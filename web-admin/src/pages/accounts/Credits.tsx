@@ -18,24 +18,24 @@ const { listCredits, grantCredit, voidCredit } = BillingService.method;
 const isUsedUp = ({ standing, remaining }: Credit) => standing === CreditStanding.ACTIVE && remaining === 0n;
 
 const columns: readonly Column<Credit>[] = [
-  { name: "For", width: "auto", cell: ({ grant }) => grant?.reason || "No reason was given" },
+  { name: "Reason", width: "auto", cell: ({ grant }) => grant?.reason || "No reason given" },
   { name: "Granted", width: "104px", cell: ({ grantedAt }) => asDay(grantedAt) },
-  { name: "Ends", width: "104px", cell: ({ grant }) => (grant?.expires ? asDay(grant.expires) : "Never") },
+  { name: "Expires", width: "104px", cell: ({ grant }) => (grant?.expires ? asDay(grant.expires) : "Never") },
   { name: "State", width: "104px", cell: (credit) => (isUsedUp(credit) ? "Used up" : words[credit.standing]) },
   { name: "Amount", width: "112px", number: true, cell: ({ grant }) => grant && money(grant.amount, grant.currency) },
   {
-    name: "Left",
+    name: "Remaining",
     width: "112px",
     number: true,
     cell: ({ grant, remaining }) => grant && money(remaining, grant.currency),
   },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "96px",
     number: true,
     cell: (credit) =>
       credit.standing === CreditStanding.ACTIVE &&
-      !isUsedUp(credit) && <Act form={(close) => <TakeBack credit={credit} onClose={close} />}>Take back</Act>,
+      !isUsedUp(credit) && <Act form={(close) => <TakeBack credit={credit} onClose={close} />}>Void</Act>,
   },
 ];
 
@@ -52,7 +52,7 @@ export function Credits({ account }: { account: Account }) {
         columns={columns}
         rows={data.credits}
         id={({ credit }) => credit}
-        empty="None. A credit pays for usage before money does."
+        empty="No credits. Credits are deducted from usage charges on invoices."
       />
     </Section>
   );
@@ -82,18 +82,24 @@ function Grant({ account, onClose }: { account: Account; onClose: () => void }) 
       onClose={onClose}
     >
       <TextField
-        label={`Amount, ${currency}`}
+        label={`Amount (${currency})`}
         wrong={amount && wanted === undefined ? NO_NUMBER : undefined}
         autoFocus
         inputMode="decimal"
         value={amount}
         onWrite={setAmount}
       />
-      <TextField label="Reason" help="The customer reads it on the invoice." value={reason} onWrite={setReason} />
-      <TextField label="Ends on" help="Left empty, it does not end." type="date" value={end} onWrite={setEnd} />
+      <TextField label="Reason" help="Shown to the customer on the invoice." value={reason} onWrite={setReason} />
+      <TextField
+        label="Expires on"
+        help="Leave empty for a credit that never expires."
+        type="date"
+        value={end}
+        onWrite={setEnd}
+      />
       <label>
-        <input type="checkbox" checked={prepaid} onChange={(event) => setPrepaid(event.target.checked)} /> It was paid
-        for, and is no gift
+        <input type="checkbox" checked={prepaid} onChange={(event) => setPrepaid(event.target.checked)} /> Prepaid: the
+        customer paid for this credit
       </label>
     </Change>
   );
@@ -103,14 +109,14 @@ function TakeBack({ credit, onClose }: { credit: Credit; onClose: () => void }) 
   const [reason, setReason] = useState("");
   return (
     <Change
-      title={`Take back what is left of “${credit.grant?.reason}”`}
+      title={`Void the remaining credit “${credit.grant?.reason}”`}
       method={voidCredit}
       request={reason.trim() ? { tenant: credit.tenant, credit: credit.credit, reason } : undefined}
       ifMatch={credit.version}
-      action="Take back"
+      action="Void credit"
       onClose={onClose}
     >
-      <TextField label="Reason" help="It stands in the books." autoFocus value={reason} onWrite={setReason} />
+      <TextField label="Reason" help="Recorded in the ledger." autoFocus value={reason} onWrite={setReason} />
     </Change>
   );
 }

@@ -34,7 +34,7 @@ export function Invoices({ tenant }: { tenant: string }) {
         columns={columns}
         rows={rows}
         id={({ invoice }) => invoice}
-        empty="None yet. The first comes three days after the first month with terms."
+        empty="No invoices yet. The first is drafted three days after the end of the first month with billing terms."
       />
     </Section>
   );

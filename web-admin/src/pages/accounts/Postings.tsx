@@ -20,24 +20,24 @@ const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16)
 export function Postings({ account }: { account: Account }) {
   const isPast = useContext(Then) !== undefined;
   const { data } = useQuery(LedgerService.method.listPostings, { tenant: account.tenant }, { enabled: !isPast });
-  if (isPast) return <OnlyNow what="The list of postings" />;
+  if (isPast) return <OnlyNow what="ledger postings" />;
   if (!data) return null;
   const columns: readonly Column<Posting>[] = [
     { name: "No.", width: "48px", cell: ({ number }) => String(number) },
     {
-      name: "Booked",
+      name: "Date",
       width: "128px",
       cell: ({ at, hash }) => (
         <>
           {asDay(at)}
-          <small title="Its place in the chain of hashes">
+          <small title="Hash of this entry in the ledger's hash chain">
             <Id short>{hex(hash)}</Id>
           </small>
         </>
       ),
     },
     {
-      name: "What",
+      name: "Description",
       width: "auto",
       cell: (posting) => {
         const entry = entryOf(posting);
@@ -55,7 +55,7 @@ export function Postings({ account }: { account: Account }) {
     { name: "Debit", width: "116px", number: true, cell: (posting) => <Sides posting={posting} of="debit" /> },
     { name: "Credit", width: "116px", number: true, cell: (posting) => <Sides posting={posting} of="credit" /> },
     {
-      name: "(Change)",
+      name: "(Actions)",
       width: "80px",
       number: true,
       cell: (posting) =>
@@ -74,7 +74,7 @@ export function Postings({ account }: { account: Account }) {
         columns={columns}
         rows={data.postings.toReversed()}
         id={({ number }) => String(number)}
-        empty="Nothing was booked yet."
+        empty="No postings yet."
       />
     </Section>
   );

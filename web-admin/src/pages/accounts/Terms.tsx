@@ -23,7 +23,7 @@ export function Terms({ account }: { account: Account }) {
     { name: "From", width: "140px", cell: ({ from }) => month(from) },
     { name: "Rate card", width: "160px", cell: ({ terms }) => terms?.card },
     {
-      name: "Own prices",
+      name: "Custom prices",
       width: "auto",
       cell: ({ terms }) => Object.keys(terms?.overrides ?? {}).join(", ") || "None",
     },
@@ -31,7 +31,8 @@ export function Terms({ account }: { account: Account }) {
       name: "Minimum",
       width: "120px",
       number: true,
-      cell: ({ terms }) => (terms?.minimum === undefined ? "The card's" : money(terms.minimum, currency(terms.card))),
+      cell: ({ terms }) =>
+        terms?.minimum === undefined ? "From rate card" : money(terms.minimum, currency(terms.card)),
     },
     { name: "Tax", width: "72px", number: true, cell: ({ terms }) => rate(terms?.taxPpm ?? 0) },
   ];
@@ -47,7 +48,7 @@ export function Terms({ account }: { account: Account }) {
         columns={columns}
         rows={account.terms.toReversed()}
         id={({ from }) => from}
-        empty="None are agreed: what is used is counted, and nothing is billed."
+        empty="No billing terms. Usage is recorded but not billed."
       />
     </Section>
   );
@@ -85,7 +86,7 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
   const ready = least !== undefined && ppm !== undefined && own !== undefined;
   return (
     <Change
-      title={`Set terms of ${tenant}`}
+      title={`Set billing terms for ${tenant}`}
       method={setTerms}
       request={
         ready
@@ -105,10 +106,13 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
       }
       ifMatch={version}
       action="Set terms"
-      also={({ toBill }) => toBill.length > 0 && <p>These months get an invoice: {toBill.map(month).join(", ")}.</p>}
+      also={({ toBill }) => toBill.length > 0 && <p>These months will be invoiced: {toBill.map(month).join(", ")}.</p>}
       onClose={onClose}
     >
-      <Field label="From" help="They hold until later terms begin. Drafts of those months are made anew.">
+      <Field
+        label="From"
+        help="The terms apply until later terms start. Draft invoices for those months are recreated."
+      >
         <select autoFocus value={from} onChange={(event) => setFrom(event.target.value)}>
           {around(period).map((one) => (
             <option key={one} value={one}>
@@ -127,21 +131,21 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
         </select>
       </Field>
       <TextField
-        label={`Minimum a month, ${currency}`}
-        help="Left empty, that of the card."
+        label={`Monthly minimum (${currency})`}
+        help="Leave empty to use the rate card's minimum."
         wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={minimum}
         onWrite={(minimum) => touch({ ...touched, minimum })}
       />
       <TextField
-        label="Tax, %"
+        label="Tax (%)"
         wrong={ppm === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={tax}
         onWrite={(tax) => touch({ ...touched, tax })}
       />
-      <p>Prices of its own stand before those of the card.</p>
+      <p>Custom prices override the prices on the rate card.</p>
       <PriceEditor currency={currency} prices={prices} onWrite={(prices) => touch({ ...touched, prices })} />
     </Change>
   );

@@ -14,7 +14,7 @@ import { OnlyNow } from "../OnlyNow";
 export function Used({ tenant }: { tenant: string }) {
   const isPast = useContext(Then) !== undefined;
   const { data } = useQuery(LedgerService.method.getUsage, { tenant }, { enabled: !isPast });
-  if (isPast) return <OnlyNow what="What was used" />;
+  if (isPast) return <OnlyNow what="usage" />;
   if (!data) return null;
   const used = dimensions(data.usage.flatMap(({ quantities }) => Object.keys(quantities)));
   const columns: readonly Column<Usage>[] = [
@@ -33,7 +33,7 @@ export function Used({ tenant }: { tenant: string }) {
         columns={columns}
         rows={data.usage.toReversed()}
         id={({ period }) => period}
-        empty="Nothing was counted yet. Nodes report once an hour."
+        empty="No usage recorded yet. Nodes report usage once an hour."
       />
     </Section>
   );

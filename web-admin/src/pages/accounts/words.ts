@@ -19,21 +19,21 @@ export const accounts: Record<LedgerAccount, string> = {
 export const causes: Record<EntryCause, string> = {
   [EntryCause.UNSPECIFIED]: "Unknown",
   [EntryCause.CREDIT_GRANTED]: "Credit granted",
-  [EntryCause.CREDIT_VOIDED]: "Credit taken back",
+  [EntryCause.CREDIT_VOIDED]: "Credit voided",
   [EntryCause.CREDIT_EXPIRED]: "Credit expired",
-  [EntryCause.COMMITMENT_MADE]: "Commitment made",
-  [EntryCause.COMMITMENT_LAPSED]: "Commitment lapsed",
+  [EntryCause.COMMITMENT_MADE]: "Commitment created",
+  [EntryCause.COMMITMENT_LAPSED]: "Commitment expired",
   [EntryCause.INVOICE_FINALISED]: "Invoice finalised",
-  [EntryCause.INVOICE_VOIDED]: "Invoice taken back",
+  [EntryCause.INVOICE_VOIDED]: "Invoice voided",
   [EntryCause.INVOICE_PAID]: "Invoice paid",
   [EntryCause.INVOICE_WRITTEN_OFF]: "Invoice written off",
-  [EntryCause.ADJUSTED]: "Adjusted by hand",
-  [EntryCause.REVERSED]: "Entry taken back",
+  [EntryCause.ADJUSTED]: "Manual adjustment",
+  [EntryCause.REVERSED]: "Entry reversed",
 };
 
 export const credits: Record<CreditStanding, string> = {
   [CreditStanding.UNSPECIFIED]: "Unknown",
-  [CreditStanding.ACTIVE]: "Can be used",
-  [CreditStanding.VOIDED]: "Taken back",
+  [CreditStanding.ACTIVE]: "Active",
+  [CreditStanding.VOIDED]: "Voided",
   [CreditStanding.EXPIRED]: "Expired",
 };

@@ -22,7 +22,7 @@ export function Attention() {
       </header>
       {error && <Refusal error={error} />}
       {data && data.needs.length > 0 && (
-        <ul className={css.needs} aria-label="What needs you">
+        <ul className={css.needs} aria-label="Items that need attention">
           {data.needs.map((need) => (
             <Row key={`${need.what} ${need.subject?.name}`} need={need} />
           ))}
@@ -30,7 +30,7 @@ export function Attention() {
       )}
       {data?.needs.length === 0 && (
         <p className={css.good}>
-          <b>Nothing needs you.</b>
+          <b>Nothing needs attention.</b>
           <Link to="/traces" className={css.go}>
             Search traces
           </Link>

@@ -25,7 +25,7 @@ export function Next({ need: { subject, why } }: { need: Need }) {
     case Resource.RING:
       return isPurpose(name) ? (
         <Go to="/ring/$purpose" params={{ purpose: name }}>
-          Its partitions
+          View partitions
         </Go>
       ) : null;
     case Resource.JOB:
@@ -49,7 +49,7 @@ export function Next({ need: { subject, why } }: { need: Need }) {
     case Resource.POLICY_SET:
       return tenant ? (
         <Go to="/tenants/$tenant/sampling" params={{ tenant }}>
-          Its policies
+          View policies
         </Go>
       ) : (
         <Go to="/sampling">Policies</Go>
@@ -68,7 +68,7 @@ export function Next({ need: { subject, why } }: { need: Need }) {
           Open invoice
         </Go>
       ) : (
-        <Go to="/invoices">Drafts</Go>
+        <Go to="/invoices">Draft invoices</Go>
       );
     default:
       return null;

@@ -13,30 +13,30 @@ export const MemberActs = ({ member: { node, role } }: { member: ClusterMember }
       <Act
         form={(close) => (
           <Sure
-            title={`Let node ${node} lead`}
+            title={`Transfer leadership to node ${node}`}
             method={transferLeader}
             request={{ node }}
-            action="Hand over"
+            action="Transfer leadership"
             onClose={close}
           >
-            Changes wait for about a second.
+            The control plane pauses changes for about one second.
           </Sure>
         )}
       >
-        Let it lead
+        Make leader
       </Act>
     )}
     {role === ClusterRole.LEARNER && (
       <Act
         form={(close) => (
           <Sure
-            title={`Let node ${node} vote`}
+            title={`Promote node ${node} to voter`}
             method={promoteMember}
             request={{ node }}
             action="Promote member"
             onClose={close}
           >
-            It counts for the majority from then on.
+            The node will count towards the quorum.
           </Sure>
         )}
       >
@@ -52,7 +52,7 @@ export const MemberActs = ({ member: { node, role } }: { member: ClusterMember }
           action="Remove member"
           onClose={close}
         >
-          It does not come back by itself. Stop its process afterwards.
+          The node will not rejoin automatically. Stop its process after you remove it.
         </Sure>
       )}
     >
@@ -73,7 +73,7 @@ export function AddMember({ onClose }: { onClose: () => void }) {
     >
       <TextField
         label="Address"
-        help="Where the other nodes reach it, as control-4:9096. One that is started with control.join comes by itself."
+        help="The address where other nodes reach the new member, such as control-4:9096. A node started with `control.join` joins automatically."
         autoFocus
         value={address}
         spellCheck={false}

@@ -25,7 +25,7 @@ export function Move({
     ifMatch: version,
     onClose,
     children: (
-      <Field label="To" help="It takes the place of the owner in its zone.">
+      <Field label="New owner" help="This node replaces the current owner in its zone.">
         <select autoFocus value={node} onChange={(event) => choose(event.target.value)}>
           <option value="">Choose a node</option>
           {able
@@ -48,7 +48,7 @@ export function Move({
 
 export const Keep = ({ partition: { ring, partition, seats, version }, onClose }: Props) => (
   <Change
-    title={`Leave partition ${partition} with its owner`}
+    title={`Cancel the handover of partition ${partition}`}
     method={cancelHandover}
     request={{ ring, partition, zone: seats.find(({ heir }) => heir)?.zone ?? "" }}
     ifMatch={version}
@@ -71,7 +71,7 @@ export const Activate = ({ partition: { ring, partition, version }, onClose }: P
 export const Deactivate = ({ partition: { ring, partition, version }, onClose }: Props) => (
   <Change
     title={`Deactivate partition ${partition}`}
-    warning="It takes no more writes, and stays readable."
+    warning="The partition stops accepting writes and remains readable."
     method={deactivatePartition}
     request={{ ring, partition }}
     ifMatch={version}
@@ -86,7 +86,7 @@ export function Remove({ partition: { ring, partition, version }, onClose }: Pro
   return (
     <Change
       title={`Remove partition ${partition}`}
-      {...(abandon && { warning: "What of it is not in the object store yet is lost." })}
+      {...(abandon && { warning: "Data in this partition that is not yet in object storage will be lost." })}
       method={removePartition}
       request={{ ring, partition, abandon }}
       ifMatch={version}
@@ -94,8 +94,8 @@ export function Remove({ partition: { ring, partition, version }, onClose }: Pro
       onClose={onClose}
     >
       <TextField
-        label={`Type ${partition} to give up what is not stored yet`}
-        help="Left empty, only a partition without anything goes."
+        label={`Type ${partition} to discard data that is not yet stored`}
+        help="If you leave this blank, the partition is removed only if it is empty."
         value={typed}
         inputMode="numeric"
         onWrite={type}

@@ -8,14 +8,14 @@ import type { Purpose } from "./purposes";
 import { purposes } from "./words";
 
 const numbers = [
-  ["partitions", "Partitions", "Left empty, as many as the zone with the most nodes has nodes."],
-  ["perNode", "For each node", "Only where the number of partitions is left empty."],
-  ["minOwners", "Owners before writes", "Each in a zone of its own."],
+  ["partitions", "Partitions", "Leave empty to derive the number from the node count of the largest zone."],
+  ["perNode", "Per node", "Partitions per node. Used only if the number of partitions is empty."],
+  ["minOwners", "Minimum owners", "Owners, each in a different zone, that a partition needs before it accepts writes."],
 ] as const;
 const spans = [
-  ["minWaitMilliseconds", "How long they have been there by then", "10 s"],
-  ["lookbackMilliseconds", "Readable after writes end", "1 h"],
-  ["reassignAfterMilliseconds", "A lost owner is replaced after", "2 m"],
+  ["minWaitMilliseconds", "Minimum owner age before writes", "10 s"],
+  ["lookbackMilliseconds", "Keep readable after deactivation for", "1 h"],
+  ["reassignAfterMilliseconds", "Replace a lost owner after", "2 m"],
 ] as const;
 type Name = (typeof numbers)[number][0] | (typeof spans)[number][0];
 
@@ -43,20 +43,24 @@ export function EditRing({
   const wrong = Object.values(read).some((value) => value === undefined);
   return (
     <Change
-      title={`${purposes[purpose].name}: the ring`}
+      title={`${purposes[purpose].name} ring`}
       method={RingService.method.updateRing}
       request={wrong ? undefined : { ring: purposes[purpose].ring, spec: read }}
       ifMatch={opened}
-      action={ring ? "Change ring" : "Create ring"}
+      action={ring ? "Save ring" : "Create ring"}
       onClose={onClose}
     >
-      {[...numbers, ...spans.map(([name, label, usual]) => [name, label, `Left empty, it is ${usual}.`] as const)].map(
+      {[...numbers, ...spans.map(([name, label, usual]) => [name, label, `The default is ${usual}.`] as const)].map(
         ([name, label, help]) => (
           <TextField
             key={name}
             label={label}
             help={help}
-            wrong={name in read && read[name] === undefined ? "This is neither a number nor a time." : undefined}
+            wrong={
+              name in read && read[name] === undefined
+                ? "Enter a whole number for a count, or a value such as 10s for a duration."
+                : undefined
+            }
             value={said[name]}
             onWrite={(text) => say({ ...said, [name]: text })}
           />
@@ -89,13 +93,13 @@ export function AddPartitions({ ring: { ring }, onClose }: { ring: Ring; onClose
   return (
     <Change
       title="Add partitions"
-      warning="The control plane takes away again what the ring does not want. Edit the ring to keep more of them."
+      warning="The control plane removes partitions above the ring's target count. To keep them, edit the ring and raise the count."
       method={RingService.method.addPartitions}
       request={count ? { ring, which: { case: "count", value: count } } : undefined}
       action="Add partitions"
       onClose={onClose}
     >
-      <TextField label="How many" autoFocus inputMode="numeric" value={typed} onWrite={type} />
+      <TextField label="Number of partitions" autoFocus inputMode="numeric" value={typed} onWrite={type} />
     </Change>
   );
 }

@@ -22,9 +22,9 @@ import { work } from "./work";
 const { POISONED, LEASED, WAITING, DONE, CANCELLED } = JobState;
 const choices = [
   ["all", "All"],
-  ["failed", "Given up"],
+  ["failed", "Failed"],
   ["open", "Open"],
-  ["over", "Over"],
+  ["over", "Finished"],
 ] as const;
 const wanted = { all: [], failed: [POISONED], open: [LEASED, WAITING], over: [DONE, CANCELLED] };
 
@@ -58,7 +58,7 @@ export function Jobs() {
             columns={columns}
             rows={jobs.slice(0, SHOWN)}
             id={({ job }) => job}
-            empty={<b>{state === "failed" ? "No job was given up." : "Nothing is to be done."}</b>}
+            empty={<b>{state === "failed" ? "No failed jobs." : "No jobs."}</b>}
           />
         </Sections>
       )}
@@ -75,7 +75,7 @@ const urgentFirst = (a: Job, b: Job) => order.indexOf(a.state) - order.indexOf(b
 
 const columns: readonly Column<Job>[] = [
   {
-    name: "What",
+    name: "Job",
     width: "auto",
     cell: ({ payload, error }) => (
       <>
@@ -119,7 +119,7 @@ const columns: readonly Column<Job>[] = [
     ),
   },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "1px",
     number: true,
     cell: (job) => (
@@ -140,8 +140,8 @@ type Failed = { job: Pick<Job, "job" | "tenant" | "error"> & { version?: bigint 
 
 export const Retry = ({ job: { job, tenant, error, version }, onClose }: Failed) => (
   <Change
-    title={`Try a job of ${tenant} again`}
-    warning={error && <Prose>{`The last attempt said: ${error}`}</Prose>}
+    title={`Retry a job for ${tenant}`}
+    warning={error && <Prose>{`The last attempt failed: ${error}`}</Prose>}
     method={JobService.method.retryJob}
     request={{ job }}
     ifMatch={version}
@@ -152,7 +152,7 @@ export const Retry = ({ job: { job, tenant, error, version }, onClose }: Failed)
 
 const Cancel = ({ job: { job, tenant, version }, onClose }: Props) => (
   <Change
-    title={`Cancel a job of ${tenant}`}
+    title={`Cancel a job for ${tenant}`}
     method={JobService.method.cancelJob}
     request={{ job }}
     ifMatch={version}

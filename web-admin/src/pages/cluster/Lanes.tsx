@@ -30,16 +30,16 @@ export function Lanes() {
       {error && <Refusal error={error} />}
       {overKafka && (
         <p>
-          Over Kafka each partition is a lane:{" "}
+          With Kafka, each partition is a lane. See{" "}
           <Link to="/ring/$purpose" params={{ purpose: "ingest" }} className={css.link}>
-            the ring
+            Partitions
           </Link>{" "}
-          shows who answers for it.
+          for their owners.
         </p>
       )}
       {!overKafka && nodes.pages && leases.pages && past && (
         <Sections>
-          <Section title="Who answers for spans that are in no block yet">
+          <Section title="Owners of recent spans that are not yet in a block">
             <Plain
               label="Lanes"
               columns={ofLanes}
@@ -49,10 +49,10 @@ export function Lanes() {
                 past,
               )}
               id={({ id }) => id}
-              empty="This process is alone and answers for all of them. With cluster.enabled, each of many has a lane."
+              empty="No lanes to show. This single process handles all recent spans. With cluster.enabled, each process has its own lane."
             />
             <p className={page.faint}>
-              A process that dies is missed here when it counts as lost, by default after 30 s.
+              A failed process appears here after it is marked as lost, by default after 30 s.
             </p>
           </Section>
           <Section title="Latest takeovers">
@@ -61,7 +61,7 @@ export function Lanes() {
               columns={ofTakeovers}
               rows={past}
               id={({ id }) => id}
-              empty="None. When a process is lost, another reads its journal from the bucket and brings it into blocks."
+              empty="No takeovers. When a process is lost, another process reads its journal from the bucket and writes the spans to blocks."
             />
           </Section>
         </Sections>
@@ -82,11 +82,11 @@ const ofLanes: readonly Column<Lane>[] = [
     name: "State",
     width: "180px",
     cell: ({ writer, by }) => {
-      if (!by) return <State tone="bad">Nobody answers</State>;
-      return by === writer ? <State>Written</State> : <State tone="warn">Taken over</State>;
+      if (!by) return <State tone="bad">No owner</State>;
+      return by === writer ? <State>Active</State> : <State tone="warn">Taken over</State>;
     },
   },
-  { name: "Answered for by", width: "auto", cell: ({ by }) => by && link(by) },
+  { name: "Owner", width: "auto", cell: ({ by }) => by && link(by) },
   { name: "Zone", width: "auto", cell: ({ zone }) => zone },
   { name: "Since", width: "200px", number: true, cell: ({ since }) => asMoment(since) },
 ];
@@ -97,11 +97,11 @@ const ofTakeovers: readonly Column<Takeover>[] = [
     name: "State",
     width: "180px",
     cell: ({ end }) => {
-      if (!end) return <State tone="warn">Under way</State>;
-      return end.isLost ? <State tone="warn">Left to another</State> : <State>Ended</State>;
+      if (!end) return <State tone="warn">Running</State>;
+      return end.isLost ? <State tone="warn">Interrupted</State> : <State>Completed</State>;
     },
   },
   { name: "Taken over by", width: "auto", cell: ({ by }) => link(by) },
-  { name: "Took", width: "auto", cell: ({ from, end }) => end && duration(Number(end.at - from)) },
-  { name: "Began", width: "200px", number: true, cell: ({ from }) => asMoment(from) },
+  { name: "Duration", width: "auto", cell: ({ from, end }) => end && duration(Number(end.at - from)) },
+  { name: "Start", width: "200px", number: true, cell: ({ from }) => asMoment(from) },
 ];

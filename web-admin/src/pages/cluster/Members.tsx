@@ -32,7 +32,7 @@ export function Members() {
       </header>
       {isPast && (
         <Sections>
-          <OnlyNow what="Who votes and who leads" />
+          <OnlyNow what="the leader and members" />
         </Sections>
       )}
       {error && <Refusal error={error} />}
@@ -45,14 +45,14 @@ export function Members() {
                 "Leader",
                 it.leader === undefined ? (
                   <State key="none" tone="bad">
-                    Nobody leads: nothing can be changed
+                    No leader: changes are not possible
                   </State>
                 ) : (
                   `Node ${it.leader}`
                 ),
               ],
-              ["Elections", count(it.term)],
-              ["Can bear the loss of", loss(it)],
+              ["Raft term", count(it.term)],
+              ["Failure tolerance", loss(it)],
             ]}
           />
           <Plain label="Members" columns={columns(it)} rows={it.members} id={({ node }) => String(node)} empty="" />
@@ -66,14 +66,14 @@ export function Members() {
 function loss({ members }: Cluster): string {
   const voters = members.filter(({ role }) => role === ClusterRole.LEADER || role === ClusterRole.VOTER);
   const bears = voters.filter(({ answers }) => answers).length - (Math.floor(voters.length / 2) + 1);
-  return bears > 0 ? several(bears, "more voter") : "No voter";
+  return several(Math.max(0, bears), "node");
 }
 
 const roles = {
   [ClusterRole.UNSPECIFIED]: "Unknown",
-  [ClusterRole.LEADER]: "Leads",
-  [ClusterRole.VOTER]: "Votes",
-  [ClusterRole.LEARNER]: "Learns",
+  [ClusterRole.LEADER]: "Leader",
+  [ClusterRole.VOTER]: "Voter",
+  [ClusterRole.LEARNER]: "Learner",
 };
 
 function columns({ members }: Cluster): readonly Column<ClusterMember>[] {
@@ -83,19 +83,19 @@ function columns({ members }: Cluster): readonly Column<ClusterMember>[] {
     { name: "Address", width: "auto", cell: ({ address }) => address },
     { name: "Role", width: "96px", cell: ({ role }) => roles[role] },
     {
-      name: "How far",
+      name: "Replication",
       width: "240px",
       cell: ({ answers, revision }) =>
         !answers ? (
-          <State tone="bad">Does not answer</State>
+          <State tone="bad">Unreachable</State>
         ) : revision === newest ? (
           `Revision ${count(revision)}`
         ) : (
-          <State tone="warn">{count(newest - revision)} behind</State>
+          <State tone="warn">{several(newest - revision, "revision")} behind</State>
         ),
     },
     {
-      name: "(Change)",
+      name: "(Actions)",
       width: "1px",
       number: true,
       cell: (member) => <MemberActs member={member} />,

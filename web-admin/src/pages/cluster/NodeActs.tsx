@@ -15,7 +15,7 @@ export function NodeActs({ node, state, version }: { node: string; state: NodeSt
         form={(close) => (
           <Change
             title={`Drain ${node}`}
-            warning="It gives away what it has and takes nothing new, also after a restart."
+            warning="The node hands over its work and accepts no new work, even after a restart."
             method={drainNode}
             action="Drain node"
             onClose={close}

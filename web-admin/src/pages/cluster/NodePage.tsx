@@ -50,7 +50,7 @@ export function NodePage() {
             <Owned key={ring} ring={ring} node={node} />
           ))}
           {leases && leases.length > 0 && (
-            <Section title="Alone does">
+            <Section title="Leases">
               <Plain label="Leases" columns={leased} rows={leases} id={({ lease }) => lease} empty="" />
             </Section>
           )}
@@ -61,6 +61,6 @@ export function NodePage() {
 }
 
 const leased: readonly Column<Lease>[] = [
-  { name: "What", width: "auto", cell: ({ lease }) => lease },
+  { name: "Lease", width: "auto", cell: ({ lease }) => lease },
   { name: "Since", width: "200px", number: true, cell: ({ grantedAt }) => asMoment(grantedAt) },
 ];

@@ -62,11 +62,12 @@ export function Nodes() {
             empty={
               all.length ? (
                 <>
-                  <b>No node fits.</b> Clear the filter to see all of them.
+                  <b>No nodes match.</b> Clear the filter to see all nodes.
                 </>
               ) : (
                 <>
-                  <b>No nodes yet.</b> A process joins by itself once its configuration has a <code>control.node</code>.
+                  <b>No nodes yet.</b> A process joins automatically when <code>control.node</code> is set in its
+                  configuration.
                 </>
               )
             }

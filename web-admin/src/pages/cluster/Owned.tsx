@@ -25,12 +25,12 @@ export function Owned({ ring, node }: { ring: Partition["ring"]; node: string })
     },
     { name: "State", width: "160px", cell: ({ state }) => partitionStates[state] },
     {
-      name: "Its part",
+      name: "Role",
       width: "auto",
       cell: ({ seats }) => {
         const seat = seats.find(({ owner, heir }) => owner?.node === node || heir?.node === node);
-        if (seat?.heir?.node === node) return `Takes it over from ${seat.owner?.node ?? "nobody"}`;
-        return seat?.heir ? `Hands it over to ${seat.heir.node}` : "Owner";
+        if (seat?.heir?.node === node) return seat.owner ? `Taking over from ${seat.owner.node}` : "Taking over";
+        return seat?.heir ? `Handing over to ${seat.heir.node}` : "Owner";
       },
     },
   ];

@@ -58,19 +58,19 @@ export function Ring() {
       {rings.data && !it && (
         <Sections>
           <Empty>
-            <b>Nothing is partitioned for this.</b> A ring shares the work among several nodes.
+            <b>This ring has not been created.</b> A ring divides work into partitions and assigns them to nodes.
           </Empty>
         </Sections>
       )}
       {it && (
         <Sections>
-          <Facts of={[...facts(it), ...(plan.data ? [["Due next", due(plan.data.steps)] as const] : [])]} />
+          <Facts of={[...facts(it), ...(plan.data ? [["Planned changes", due(plan.data.steps)] as const] : [])]} />
           <Plain
             label="Partitions"
             columns={columns(partitions, known, purposes[purpose])}
             rows={partitions}
             id={({ partition }) => String(partition)}
-            empty="None yet. They are made as soon as nodes join that can own them."
+            empty="No partitions yet. They are created when nodes that can own them join."
           />
         </Sections>
       )}
@@ -84,7 +84,7 @@ const choices = (Object.keys(purposes) as Purpose[]).map((one) => [one, purposes
 const due = (steps: PlannedStep[]) =>
   steps.length
     ? steps.flatMap(({ sentences }) => sentences).map((sentence) => <div key={sentence}>{sentence}</div>)
-    : "Nothing";
+    : "None";
 
 function facts({ active, pending, inactive, spec }: RingStatus): (readonly [string, string])[] {
   const span = (milliseconds: bigint | undefined, otherwise: string) =>
@@ -92,14 +92,14 @@ function facts({ active, pending, inactive, spec }: RingStatus): (readonly [stri
   return [
     ["Active", count(active)],
     ["Waiting for owners", count(pending)],
-    ["Reads only", count(inactive)],
+    ["Read-only", count(inactive)],
     [
-      "Wanted",
+      "Target count",
       spec?.partitions === undefined
-        ? `${count(spec?.perNode || 1)} for each node of the largest zone`
+        ? `${count(spec?.perNode || 1)} per node in the largest zone`
         : count(spec.partitions),
     ],
-    ["Owners before writes", count(spec?.minOwners || 1)],
-    ["A lost owner is replaced after", span(spec?.reassignAfterMilliseconds, "2 m")],
+    ["Minimum owners", count(spec?.minOwners || 1)],
+    ["Replace a lost owner after", span(spec?.reassignAfterMilliseconds, "2 m")],
   ];
 }

@@ -36,10 +36,10 @@ export function columns(
           const seat = seats.find(({ zone }) => zone === name);
           return (
             <>
-              {seat?.owner ? <Holder of={seat.owner} nodes={nodes} /> : <span className={page.faint}>Nobody</span>}
+              {seat?.owner ? <Holder of={seat.owner} nodes={nodes} /> : <span className={page.faint}>No owner</span>}
               {seat?.heir && (
                 <small>
-                  to <Holder of={seat.heir} nodes={nodes} />, once it is ready
+                  moves to <Holder of={seat.heir} nodes={nodes} /> when that node is ready
                 </small>
               )}
             </>
@@ -48,7 +48,7 @@ export function columns(
       }),
     ),
     {
-      name: "(Change)",
+      name: "(Actions)",
       width: "1px",
       number: true,
       cell: (it) => (
@@ -78,5 +78,5 @@ function Holder({ of: { node }, nodes }: { of: PartitionHolder; nodes: Nodes }) 
       {node}
     </Link>
   );
-  return isGone(nodes.get(node)) ? <State tone="bad">{link} is gone</State> : link;
+  return isGone(nodes.get(node)) ? <State tone="bad">{link} is unavailable</State> : link;
 }

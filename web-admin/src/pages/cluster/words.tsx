@@ -24,16 +24,16 @@ export const nodeStates = {
 
 export const partitionStates = {
   [PartitionState.UNSPECIFIED]: <State>Unknown</State>,
-  [PartitionState.PENDING]: <State tone="warn">Waits for owners</State>,
+  [PartitionState.PENDING]: <State tone="warn">Waiting for owners</State>,
   [PartitionState.ACTIVE]: <State>Active</State>,
-  [PartitionState.INACTIVE]: <State>Reads only</State>,
+  [PartitionState.INACTIVE]: <State>Read-only</State>,
 };
 
 export const jobStates = {
   [JobState.UNSPECIFIED]: <State>Unknown</State>,
   [JobState.WAITING]: <State>Waiting</State>,
-  [JobState.LEASED]: <State>Under way</State>,
+  [JobState.LEASED]: <State>Running</State>,
   [JobState.DONE]: <State>Done</State>,
-  [JobState.POISONED]: <State tone="bad">Given up</State>,
+  [JobState.POISONED]: <State tone="bad">Failed</State>,
   [JobState.CANCELLED]: <State>Cancelled</State>,
 };

@@ -6,22 +6,22 @@ export function work({ kind }: JobPayload): string {
   const { case: name, value: it } = kind;
   switch (name) {
     case undefined:
-      return "Something that this console does not know";
+      return "Unknown job type";
     case "compaction":
-      return `Merge ${several(it.blocks.length, "block")}${it.bytes ? ` of ${bytes(Number(it.bytes))}` : ""}`;
+      return `Compact ${several(it.blocks.length, "block")}${it.bytes ? ` of ${bytes(Number(it.bytes))}` : ""}`;
     case "retention":
-      return "Delete what is older than the tenant keeps";
+      return "Delete data past retention";
     case "redaction": {
-      const which = it.query ? `traces that ${it.query} finds` : several(it.traceIds.length, "trace");
-      return it.dryRun ? `Count ${which}` : `Take out ${which}`;
+      const which = it.query ? `traces that match ${it.query}` : several(it.traceIds.length, "trace");
+      return it.dryRun ? `Count ${which}` : `Remove ${which}`;
     }
     case "tenantPurge":
-      return "Delete everything of the tenant";
+      return "Delete all of the tenant's data";
     case "conversion":
-      return `Write ${several(it.blocks.length, "block")} anew as ${it.format}`;
+      return `Convert ${several(it.blocks.length, "block")} to ${it.format}`;
     case "index":
-      return "Write the index of the tenant's blocks";
+      return "Write the tenant's block index";
     case "decisionRetention":
-      return "Delete decisions about traces that are older than the tenant keeps";
+      return "Delete sampling decisions past retention";
   }
 }

@@ -52,7 +52,7 @@ export function Explain() {
           <Answer fate={fate} id={id} tenant={tenant} />
           {fate.trace && <What trace={fate.trace} />}
           {fate.policies && fate.policies.length > 0 && (
-            <Section title="What policies do with traces like it today">
+            <Section title="How the current policies treat similar traces">
               <Policies of={fate.policies} by={fate.policy?.id} tenant={tenant} />
             </Section>
           )}
@@ -69,23 +69,25 @@ function Answer({ fate, id, tenant }: Props) {
   const whose = useWhose(tenant);
   const missing = gaps(fate.trace);
   return (
-    <section className={css.answer} aria-label="What became of it">
+    <section className={css.answer} aria-label="Sampling decision">
       <div role="status">
         <h2>{became(fate)}</h2>
       </div>
       {outcome === "waiting" ? (
-        <p>Its spans are safe. It is decided once the rest of it had time to come, and this page says how.</p>
+        <p>
+          The spans are stored. Takt waits for the rest of the trace before it decides. This page updates automatically.
+        </p>
       ) : (
         outcome !== "refused" && (
           <p>
-            {outcome === "kept" && decidedAt === undefined && "No policy had a say. "}
+            {outcome === "kept" && decidedAt === undefined && "No sampling policy applied. "}
             {likely(fate)}{" "}
             {decidedAt !== undefined && (
               <>
-                That was decided on {asMoment(seconds(decidedAt))}
+                The decision was made on {asMoment(seconds(decidedAt))}
                 {!!version && whose && (
                   <>
-                    , by{" "}
+                    , using{" "}
                     <Link to="/tenants/$tenant/sampling" params={{ tenant: whose }} search={{ at: version }}>
                       the policies of revision {count(version)}
                     </Link>
@@ -102,14 +104,14 @@ function Answer({ fate, id, tenant }: Props) {
           {refusal(fate)}{" "}
           {whose && (
             <Link to="/tenants/$tenant" params={{ tenant: whose }}>
-              See what else was refused
+              See all rejections for this tenant
             </Link>
           )}
         </p>
       )}
       {missing && <p>{missing}</p>}
       {keptUntil !== undefined && (
-        <p>It can be looked at and brought back until {asMoment(seconds(keptUntil))}, and is gone then.</p>
+        <p>You can view or restore this trace until {asMoment(seconds(keptUntil))}. After that it is deleted.</p>
       )}
       {outcome === "dropped" && <BringBack id={id} tenant={tenant} />}
     </section>
@@ -125,14 +127,14 @@ function BringBack({ id, tenant }: Omit<Props, "fate">) {
   return (
     <>
       <Button main disabled={isPending} onClick={() => mutate()}>
-        Bring it back
+        Restore trace
       </Button>
       {error && (
         <p role="alert">
           <Prose>{error.message}</Prose>
         </p>
       )}
-      {data?.traces === 0 && <p role="alert">It is gone by now.</p>}
+      {data?.traces === 0 && <p role="alert">This trace has been deleted and cannot be restored.</p>}
     </>
   );
 }
@@ -142,8 +144,8 @@ function What({ trace }: { trace: NonNullable<Fate["trace"]> }) {
   return (
     <Facts
       of={[
-        ["Began", asMoment(BigInt(startTimeUnixNano ?? 0))],
-        ["Took", millis(durationMs)],
+        ["Start", asMoment(BigInt(startTimeUnixNano ?? 0))],
+        ["Duration", millis(durationMs)],
         ["Spans", count(spanCount)],
         ["Errors", errorCount ? <State tone="bad">{count(errorCount)}</State> : 0],
       ]}

@@ -20,23 +20,23 @@ export function ExplainAny() {
         if (isId) void navigate({ to: "/explain/$trace", params: { trace: wanted }, search });
       }}
     >
-      <h1>Why was it dropped?</h1>
+      <h1>Why was a trace dropped?</h1>
       <TextField
-        label="Trace id"
-        help="As it stands in logs and exemplars, in up to 32 hexadecimal digits."
-        wrong={wanted && !isId ? "A trace id has up to 32 hexadecimal digits." : undefined}
+        label="Trace ID"
+        help="Up to 32 hexadecimal digits, as shown in logs and exemplars."
+        wrong={wanted && !isId ? "A trace ID has up to 32 hexadecimal digits." : undefined}
         autoFocus
         value={text}
         spellCheck={false}
         onWrite={type}
       />
       <Button main type="submit" disabled={!isId}>
-        Look it up
+        Look up trace
       </Button>
       <p>
-        Without an id,{" "}
+        If you have no ID,{" "}
         <Link to="/traces" search={{ ...search, q: "{ } with (dropped=true)" }} className={css.link}>
-          search what was dropped
+          search dropped traces
         </Link>
         .
       </p>

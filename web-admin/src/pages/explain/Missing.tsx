@@ -25,7 +25,9 @@ export function Missing({ id, tenant, remarks = [], onLook, onLeave }: Props) {
   const isKnown = fate !== undefined && fate.outcome !== "unknown";
   return (
     <div className={css.missing}>
-      <h1>{doubts.length ? `Trace ${id} was not found, and the answer is not whole` : `There is no trace ${id}`}</h1>
+      <h1>
+        {doubts.length ? `Trace ${id} was not found, but the search was incomplete` : `Trace ${id} was not found`}
+      </h1>
       {doubts.map((doubt) => (
         <p key={doubt} role="alert">
           {capital(doubt)}
@@ -39,11 +41,11 @@ export function Missing({ id, tenant, remarks = [], onLook, onLeave }: Props) {
         </p>
       ) : (
         <>
-          <p>{doubts.length ? "If that is not why, one of these may be." : "One of these may be why."}</p>
+          <p>{doubts.length ? "Other possible causes:" : "Possible causes:"}</p>
           <Reasons tenant={tenant} onLeave={onLeave} />
         </>
       )}
-      <Button onClick={onLook}>Look again</Button>
+      <Button onClick={onLook}>Search again</Button>
     </div>
   );
 }
@@ -62,32 +64,32 @@ function Reasons({ tenant, onLeave }: Pick<Props, "tenant" | "onLeave">) {
     );
   const reasons: [what: string, then: ReactNode][] = [
     [
-      "It never came",
+      "The trace never arrived",
       <>
-        Its SDK or Collector did not sample it, or sends elsewhere.{" "}
+        The SDK or Collector did not sample it, or sent it elsewhere.{" "}
         <Link to="/traces" search={{ tenant }}>
-          See what came
+          See received traces
         </Link>
         .
       </>,
     ],
     [
-      "It was refused",
-      <>Spans above a limit are not taken. {page("", "The tenant's page")} counts them, with the reasons.</>,
+      "The trace was rejected",
+      <>Takt rejects spans that exceed a limit. {page("", "The tenant's page")} shows the counts and reasons.</>,
     ],
     [
-      "It was dropped some time ago",
+      "The trace was dropped and has expired",
       <>
-        The {page("/sampling", "sampling policies")} did not keep it. What they drop stays for a day, unless{" "}
-        {page("/limits", RETENTION, RETENTION)} says otherwise.
+        The {page("/sampling", "sampling policies")} did not keep it. Dropped traces are stored for one day, unless{" "}
+        {page("/limits", RETENTION, RETENTION)} sets another period.
       </>,
     ],
-    ["It is older than what is kept", <Kept key="kept" tenant={tenant} />],
+    ["The trace is older than the retention period", <Kept key="kept" tenant={tenant} />],
   ];
   if (tenant)
     reasons.push([
-      "It is another tenant's",
-      <OfTenant key="of" says="Looked for among traces of" tenant={tenant} onLeave={onLeave} />,
+      "The trace belongs to another tenant",
+      <OfTenant key="of" says="Searched in tenant" tenant={tenant} onLeave={onLeave} />,
     ]);
   return (
     <dl>

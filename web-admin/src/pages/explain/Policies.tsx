@@ -34,16 +34,16 @@ export function Policies({ of, by, tenant }: Props) {
           ) : (
             <b className={css.name}>{name}</b>
           )}
-          {id === by && <small>Decided about this one</small>}
+          {id === by && <small>Decided this trace</small>}
         </>
       ),
     },
-    { name: "What it does", width: "auto", cell: ({ id }) => known.has(id) && sentence(known.get(id)?.rule) },
+    { name: "Rule", width: "auto", cell: ({ id }) => known.has(id) && sentence(known.get(id)?.rule) },
     {
-      name: "Traces like it",
+      name: "Similar traces",
       width: "28%",
       cell: (says) => <span className={says.effect === "pass" ? css.faint : undefined}>{does(says)}</span>,
     },
   ];
-  return <Plain label="Policies of today" columns={columns} rows={of} id={({ id }) => String(id)} empty="" />;
+  return <Plain label="Current policies" columns={columns} rows={of} id={({ id }) => String(id)} empty="" />;
 }

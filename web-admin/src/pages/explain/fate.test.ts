@@ -5,22 +5,22 @@ test("what became of a trace is said with who decided it", () => {
   const errors = { id: 1, name: "errors" };
   expect(became({ outcome: "kept", policy: errors })).toBe("Kept by “errors”");
   expect(became({ outcome: "dropped", policy: errors })).toBe("Dropped by “errors”");
-  expect(became({ outcome: "dropped" })).toBe("Dropped, as no policy keeps it");
+  expect(became({ outcome: "dropped" })).toBe("Dropped because no policy kept it");
   expect(became({ outcome: "kept" })).toBe("Kept");
-  expect(became({ outcome: "kept", restored: true })).toBe("Dropped, and brought back");
+  expect(became({ outcome: "kept", restored: true })).toBe("Dropped, then restored");
 });
 
 test("a trace that was kept by chance stands for others", () => {
   expect(likely({ outcome: "kept", share: 0.4 })).toBe(
-    "40 % of the traces like it are kept, and each stands for 2.5 of them.",
+    "40 % of similar traces are kept, and each represents 2.5 of them.",
   );
-  expect(likely({ outcome: "kept", share: 0.0001 })).toContain("stands for 10,000");
+  expect(likely({ outcome: "kept", share: 0.0001 })).toContain("represents 10,000");
   expect(likely({ outcome: "dropped", share: 0.4 })).toBe(
-    "40 % of the traces like it are kept; this is one of the others.",
+    "40 % of similar traces are kept; this trace was not selected.",
   );
-  expect(likely({ outcome: "kept", share: 0.4, restored: true })).toContain("one of the others");
-  expect(likely({ outcome: "dropped", share: 0 })).toBe("No trace like it is kept.");
-  expect(likely({ outcome: "kept", share: 1 })).toBe("Every trace like it is kept.");
+  expect(likely({ outcome: "kept", share: 0.4, restored: true })).toContain("was not selected");
+  expect(likely({ outcome: "dropped", share: 0 })).toBe("No similar traces are kept.");
+  expect(likely({ outcome: "kept", share: 1 })).toBe("All similar traces are kept.");
   expect(likely({ outcome: "kept" })).toBeUndefined();
 });
 
@@ -28,28 +28,28 @@ test("what has no effect is not said to have one", () => {
   expect(does({ effect: "keep", share: 0.125 })).toBe("Keeps 12.5 % of them");
   expect(does({ effect: "drop", share: 1 })).toBe("Drops all of them");
   expect(does({ effect: "keep", share: 1, isShadow: true })).toBe("Would keep all of them");
-  expect(does({ effect: "pass", share: 1 })).toBe("Has no say");
+  expect(does({ effect: "pass", share: 1 })).toBe("Does not apply");
 });
 
 test("a policy that adapts promises no share", () => {
-  expect(does({ effect: "adapt" })).toBe("Keeps them or not, by what else comes");
-  expect(does({ effect: "adapt", isShadow: true })).toBe("Would keep them or not, by what else comes");
+  expect(does({ effect: "adapt" })).toBe("Keeps some of them, depending on traffic");
+  expect(does({ effect: "adapt", isShadow: true })).toBe("Would keep some of them, depending on traffic");
 });
 
 test("a late span brings a trace back, by a policy that may be gone", () => {
   const fate = { outcome: "kept", restored: true, revived: true, share: 0, policy: { id: 3 } } as const;
-  expect(became(fate)).toBe("Dropped, and brought back by “policy 3”");
-  expect(likely(fate)).toContain("came late");
+  expect(became(fate)).toBe("Dropped, then restored by “policy 3”");
+  expect(likely(fate)).toContain("late span");
 });
 
 test("what is missing of a trace is said, and nothing of a whole one", () => {
   const refused = { at: 60, reason: "rate_limited" };
   expect(refusal({ outcome: "refused", refused })).toBe(
-    "Its spans were refused on 01 Jan 1970, 00:01:00 UTC: rate limited.",
+    "The trace's spans were rejected on 01 Jan 1970, 00:01:00 UTC: rate limited.",
   );
   expect(refusal({ outcome: "kept", refused })).toMatch(/^Some of/);
   expect(gaps({ lateSpans: 0, missingParents: 0, hasRoot: true })).toBe("");
   expect(gaps({ lateSpans: 1, missingParents: 2, hasRoot: false })).toBe(
-    "1 span came after it was decided. Its root span has not come. The parents of 2 spans never came.",
+    "1 span arrived after the decision. The root span has not arrived. The parents of 2 spans never arrived.",
   );
 });

@@ -13,19 +13,19 @@ export function became({
   restored,
   revived,
 }: Pick<Fate, "outcome" | "policy" | "restored" | "revived">): string {
-  if (revived && policy) return `Dropped, and brought back by “${called(policy)}”`;
-  if (restored) return "Dropped, and brought back";
+  if (revived && policy) return `Dropped, then restored by “${called(policy)}”`;
+  if (restored) return "Dropped, then restored";
   switch (outcome) {
     case "kept":
       return policy ? `Kept by “${called(policy)}”` : "Kept";
     case "dropped":
-      return policy ? `Dropped by “${called(policy)}”` : "Dropped, as no policy keeps it";
+      return policy ? `Dropped by “${called(policy)}”` : "Dropped because no policy kept it";
     case "waiting":
       return "Not decided yet";
     case "refused":
-      return "Refused";
+      return "Rejected";
     case "unknown":
-      return "Not here";
+      return "Not found";
   }
 }
 
@@ -39,37 +39,37 @@ export function likely({
   restored,
   revived,
 }: Pick<Fate, "outcome" | "share" | "restored" | "revived">): string | undefined {
-  if (revived) return "A span that came late made it one to keep.";
+  if (revived) return "A late span caused a policy to keep this trace.";
   if (share === undefined) return undefined;
-  if (share >= 1) return "Every trace like it is kept.";
-  if (share <= 0) return "No trace like it is kept.";
-  const all = `${part(share)} of the traces like it are kept`;
+  if (share >= 1) return "All similar traces are kept.";
+  if (share <= 0) return "No similar traces are kept.";
+  const all = `${part(share)} of similar traces are kept`;
   return outcome === "kept" && !restored
-    ? `${all}, and each stands for ${standsFor(share)} of them.`
-    : `${all}; this is one of the others.`;
+    ? `${all}, and each represents ${standsFor(share)} of them.`
+    : `${all}; this trace was not selected.`;
 }
 
 /** What a policy does with traces like one. */
 export function does({ effect, share = 1, isShadow }: Omit<Says, "id" | "name">): string {
-  if (effect === "pass") return "Has no say";
-  if (effect === "adapt") return `${isShadow ? "Would keep" : "Keeps"} them or not, by what else comes`;
+  if (effect === "pass") return "Does not apply";
+  if (effect === "adapt") return `${isShadow ? "Would keep" : "Keeps"} some of them, depending on traffic`;
   const verb = isShadow ? `Would ${effect}` : effect === "keep" ? "Keeps" : "Drops";
   return `${verb} ${share < 1 ? part(share) : "all"} of them`;
 }
 
 /** When and why spans of it were not taken, if any were not. */
 export function refusal({ outcome, refused }: Pick<Fate, "outcome" | "refused">): string | undefined {
-  const which = outcome === "refused" ? "Its spans" : "Some of its spans";
-  return refused && `${which} were refused on ${asMoment(seconds(refused.at))}: ${spaced(refused.reason)}.`;
+  const which = outcome === "refused" ? "The trace's spans" : "Some of the trace's spans";
+  return refused && `${which} were rejected on ${asMoment(seconds(refused.at))}: ${spaced(refused.reason)}.`;
 }
 
 /** What policies could not see of a trace. */
 export const gaps = ({ lateSpans, missingParents, hasRoot }: Partial<NonNullable<Fate["trace"]>> = {}): string =>
   [
-    lateSpans && `${several(lateSpans, "span")} came after it was decided.`,
-    hasRoot === false && "Its root span has not come.",
+    lateSpans && `${several(lateSpans, "span")} arrived after the decision.`,
+    hasRoot === false && "The root span has not arrived.",
     missingParents &&
-      `The ${missingParents === 1 ? "parent" : "parents"} of ${several(missingParents, "span")} never came.`,
+      `The ${missingParents === 1 ? "parent" : "parents"} of ${several(missingParents, "span")} never arrived.`,
   ]
     .filter(Boolean)
     .join(" ");

@@ -36,11 +36,11 @@ export function Between({ from, to, tenant, resources }: Props) {
     },
   });
   if (error) return <Refusal error={error} />;
-  if (!data) return <p className={page.faint}>Comparing.</p>;
+  if (!data) return <p className={page.faint}>Comparing…</p>;
   return (
     <>
-      {data.length > MOST && <p role="status">The first {count(MOST)} things are here; there are more.</p>}
-      <Plain label="Differences" columns={columns} rows={data.slice(0, MOST)} id={idOf} empty="Nothing is different." />
+      {data.length > MOST && <p role="status">Showing only the first {count(MOST)} differences.</p>}
+      <Plain label="Differences" columns={columns} rows={data.slice(0, MOST)} id={idOf} empty="No differences." />
     </>
   );
 }
@@ -49,7 +49,7 @@ const idOf = ({ subject }: DiffResponse) => `${subject?.resource} ${subject?.ten
 
 const columns: readonly Column<DiffResponse>[] = [
   {
-    name: "Thing",
+    name: "Resource",
     width: "320px",
     cell: ({ subject }) =>
       subject && (
@@ -60,10 +60,10 @@ const columns: readonly Column<DiffResponse>[] = [
       ),
   },
   {
-    name: "What is different",
+    name: "Changes",
     width: "auto",
     cell: ({ before, after }) => {
-      if (!after) return "Gone";
+      if (!after) return "Deleted";
       const fields = between(before, after).map((one) => (
         <div key={one.name}>
           <span className={css.field}>{one.name}: </span>

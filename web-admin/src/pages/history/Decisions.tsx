@@ -37,7 +37,7 @@ export function Decisions({ label, about, act, empty }: Props) {
     },
   );
   const columns = useMemo(
-    () => (act ? [...facts, { name: "(Act)", width: "1px", number: true, cell: act }] : facts),
+    () => (act ? [...facts, { name: "(Actions)", width: "1px", number: true, cell: act }] : facts),
     [act],
   );
   if (error) return <Refusal error={error} />;
@@ -54,7 +54,7 @@ export function Decisions({ label, about, act, empty }: Props) {
       {hasNextPage && (
         <p className={css.older}>
           <Button disabled={isFetchingNextPage} onClick={() => void fetchNextPage()}>
-            Show older ones
+            Show older changes
           </Button>
         </p>
       )}
@@ -64,7 +64,7 @@ export function Decisions({ label, about, act, empty }: Props) {
 
 const facts: readonly Column<AuditEntry>[] = [
   {
-    name: "When, UTC",
+    name: "Time (UTC)",
     width: "168px",
     cell: ({ at }) => (
       <time className={css.when} dateTime={new Date(Number(at / 1_000_000n)).toISOString()}>
@@ -73,7 +73,7 @@ const facts: readonly Column<AuditEntry>[] = [
     ),
   },
   {
-    name: "Who",
+    name: "Changed by",
     width: "14%",
     cell: ({ principal, address }) => (
       <>
@@ -83,7 +83,7 @@ const facts: readonly Column<AuditEntry>[] = [
     ),
   },
   {
-    name: "What",
+    name: "Change",
     width: "auto",
     cell: ({ sentences }) => sentences.map((sentence) => <div key={sentence}>{sentence}</div>),
   },
@@ -96,7 +96,7 @@ const facts: readonly Column<AuditEntry>[] = [
         to="."
         search={(was) => ({ ...was, at: Number(revision) })}
         className={css.then}
-        title="Everything as it was then"
+        title="View the console at this revision"
       >
         {count(revision)}
       </Link>

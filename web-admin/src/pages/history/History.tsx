@@ -10,12 +10,12 @@ import css from "./History.module.css";
 import { abouts } from "./kinds";
 
 const choices = [
-  ["all", "Decisions"],
+  ["all", "All changes"],
   ["tenants", "Tenants"],
   ["access", "Access"],
-  ["money", "Money"],
+  ["money", "Billing"],
   ["cluster", "Cluster"],
-  ["reports", "Reports of nodes"],
+  ["reports", "Node reports"],
 ] as const;
 
 /** Who decided what and when; and what is different between two revisions. */
@@ -27,7 +27,7 @@ export function History() {
   const compare = ({ revision }: AuditEntry) => (
     <span className={page.offer}>
       <Button
-        title="How things stood before it, and how they stand now"
+        title="Compare the state before this change with the current state"
         onClick={() => navigate({ search: (was) => ({ ...was, from: Number(revision) - 1 }) })}
       >
         Compare
@@ -41,9 +41,9 @@ export function History() {
         <Revisions key={`${from} ${to}`} from={from} to={to} />
       </header>
       <div className={page.bar}>
-        <Choice label="About" of={choices} value={about} onChoose={(about) => look({ about, from, to })} />
+        <Choice label="Category" of={choices} value={about} onChoose={(about) => look({ about, from, to })} />
         <Search
-          label="Id of a tenant"
+          label="Tenant ID"
           width={200}
           defaultValue={tenant}
           onKeyDown={(event) => {
@@ -56,10 +56,10 @@ export function History() {
         <div>
           {from === undefined ? (
             <Decisions
-              label="Decisions"
+              label="Changes"
               about={{ tenant, resources: abouts[about] }}
               act={compare}
-              empty="Nothing was decided that is still kept."
+              empty="The retained history has no matching changes."
             />
           ) : (
             <Between from={from} to={to} tenant={tenant} resources={abouts[about]} />
@@ -97,11 +97,11 @@ function Revisions({ from, to }: { from: number | undefined; to: number | undefi
       }}
     >
       {field("From revision", first, setFirst)} to {field("To revision", last, setLast)}
-      <Button type="submit" disabled={!first} title={first ? undefined : "Say from which revision"}>
+      <Button type="submit" disabled={!first} title={first ? undefined : "Enter the revision to compare from"}>
         Compare
       </Button>
       {from !== undefined && (
-        <Button onClick={() => navigate({ search: ({ from: _, to: __, ...was }) => was })}>Back to decisions</Button>
+        <Button onClick={() => navigate({ search: ({ from: _, to: __, ...was }) => was })}>Back to history</Button>
       )}
     </form>
   );

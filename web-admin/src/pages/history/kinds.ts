@@ -3,12 +3,12 @@ import type { About } from "./abouts";
 
 /** What a thing of the control plane is called. */
 export const kinds: Record<Resource, string> = {
-  [Resource.UNSPECIFIED]: "Thing",
+  [Resource.UNSPECIFIED]: "Resource",
   [Resource.TENANT]: "Tenant",
   [Resource.OVERRIDES]: "Limits",
   [Resource.PARTITION]: "Partition",
   [Resource.POLICY_SET]: "Sampling policies",
-  [Resource.SEGMENT]: "Segment of decisions",
+  [Resource.SEGMENT]: "Sampling decision segment",
   [Resource.ACCESS_POLICY]: "Access policy",
   [Resource.TOKEN]: "Token",
   [Resource.OIDC_ISSUER]: "Issuer",

@@ -74,10 +74,12 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
   return (
     <Dialog label="Finalise invoices" onClose={close} onSubmit={() => (done ? close() : void finalise())}>
       <h2>Finalise {several(rows.length, "invoice")}</h2>
-      <p className={change.warning}>They get the next numbers and never change again. Their tenants then owe {owed}.</p>
+      <p className={change.warning}>
+        Each invoice gets the next invoice number and can no longer be edited. The total due will be {owed}.
+      </p>
       {held.length > 0 && (
         <p>
-          Left out: {left.join(", ")}
+          Excluded: {left.join(", ")}
           {held.length > NAMED && ` and ${count(held.length - NAMED)} more`}.
         </p>
       )}
@@ -85,18 +87,18 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
         {made === undefined ? (
           sentence ? (
             <>
-              This will be written{rows.length > 1 && `, and the same for ${count(rows.length - 1)} more`}:
+              Planned change{rows.length > 1 && `, and the same for ${count(rows.length - 1)} more`}:
               <ul>
                 <li>{sentence}</li>
               </ul>
             </>
           ) : (
-            !plan && "Each is being tried out."
+            !plan && "Checking the invoices…"
           )
         ) : (
           <>
-            {count(made - failed.length)} of {count(rows.length)} {rows.length === 1 ? "is" : "are"} final.
-            <progress className={css.progress} max={rows.length} value={made} aria-label="Invoices worked off" />
+            {count(made - failed.length)} of {count(rows.length)} finalised.
+            <progress className={css.progress} max={rows.length} value={made} aria-label="Invoices processed" />
           </>
         )}
         {refused.length > 0 && (

@@ -25,9 +25,9 @@ import type { Tab } from "./tabs";
 
 const titles: readonly (readonly [Tab, string])[] = [
   ["draft", "Drafts"],
-  ["due", "To be paid"],
+  ["due", "Unpaid"],
   ["paid", "Paid"],
-  ["over", "Taken back"],
+  ["over", "Voided"],
 ];
 const { listInvoices } = BillingService.method;
 const to = ({ invoice: { tenant, invoice } }: InvoiceRow) =>
@@ -57,7 +57,7 @@ export function Invoices() {
   const held = shown?.filter(({ invoice }) => isHeld(invoice)) ?? [];
   // The server has counted those, too, that are still to come.
   const counted = more && !q ? pages?.[0] : undefined;
-  const lacks = (rows = 0) => (more ? "The list is not whole yet" : rows ? undefined : "The list has none");
+  const lacks = (rows = 0) => (more ? "The list is still loading" : rows ? undefined : "No invoices to include");
   const save = () =>
     saveAs(
       `invoices-${month || "all"}-${tab}.csv`,
@@ -154,29 +154,30 @@ function Fits({ q, month, names }: { q: string; month: string; names: ReadonlyMa
   });
   return (
     <>
-      <b>No invoice fits here.</b> {elsewhere.length > 0 ? elsewhere : "Look at another month, or clear the filter."}
+      <b>No invoices match in this tab.</b>{" "}
+      {elsewhere.length > 0 ? elsewhere : "Choose another month or clear the filter."}
     </>
   );
 }
 const empty: Record<Tab, React.ReactNode> = {
   draft: (
     <>
-      <b>No drafts.</b> Three days after its end a month closes, and its drafts are here.
+      <b>No drafts.</b> Drafts appear here three days after a month ends.
     </>
   ),
   due: (
     <>
-      <b>Nobody owes anything.</b> Invoices wait here for their payment once they are final.
+      <b>No unpaid invoices.</b> Finalised invoices appear here until they are paid.
     </>
   ),
   paid: (
     <>
-      <b>Nothing is paid yet.</b> Open an invoice that is to be paid, and book its payment.
+      <b>No paid invoices yet.</b> Open an unpaid invoice to record its payment.
     </>
   ),
   over: (
     <>
-      <b>No invoice was taken back or written off.</b>
+      <b>No voided or written-off invoices.</b>
     </>
   ),
 };

@@ -25,8 +25,8 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
         <div>
           <h2>{name}</h2>
           <p>
-            {invoice.number ? `Invoice No. ${invoice.number}` : "Draft of an invoice"} for {month(invoice.period)}
-            {invoice.standing === InvoiceStanding.VOID && ", taken back"}
+            {invoice.number ? `Invoice No. ${invoice.number}` : "Draft invoice"} for {month(invoice.period)}
+            {invoice.standing === InvoiceStanding.VOID && ", voided"}
           </p>
         </div>
         {invoice.finalisedAt > 0n && <p>{asDay(invoice.finalisedAt)}</p>}
@@ -68,7 +68,7 @@ export function Sheet({ invoice, name, before, reasons }: Props) {
           </tr>
         </tfoot>
       </table>
-      {invoice.lines.length === 0 && <p>Nothing was used, and nothing is owed.</p>}
+      {invoice.lines.length === 0 && <p>No usage and no charges in this period.</p>}
     </article>
   );
 }
@@ -96,7 +96,7 @@ function Line(props: {
         {usage && (
           <>
             {price(line.unitPrice)}
-            <small>for {billed(line.unit, line.unit, line.dimension)}</small>
+            <small>per {billed(line.unit, line.unit, line.dimension)}</small>
           </>
         )}
       </td>

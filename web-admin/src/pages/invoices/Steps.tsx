@@ -18,10 +18,10 @@ export function Steps({ invoice, name }: Props) {
   const owed = money(invoice.total, invoice.currency);
   const correct = (
     <Act
-      title="Tax, minimum, rate card and prices of its own"
+      title="Edit the tax, minimum, rate card and custom prices"
       form={(close) => <Correct invoice={invoice} onClose={close} />}
     >
-      Correct terms
+      Edit terms
     </Act>
   );
   switch (invoice.standing) {
@@ -29,32 +29,35 @@ export function Steps({ invoice, name }: Props) {
       return (
         <Step
           title="Finalise"
-          says={`It gets the next number and never changes again. ${name} then owes ${owed}. Three days after it was drafted, this happens by itself.`}
+          says={`The invoice gets the next number and can no longer be edited. ${name} will owe ${owed}. Takt finalises a draft automatically after three days.`}
         >
           <Act main form={(close) => <Finalise invoice={invoice} onClose={close} />}>
             Finalise invoice
           </Act>
           {correct}
-          <Draft invoice={invoice} says="Draft again" />
+          <Draft invoice={invoice} says="Recreate draft" />
         </Step>
       );
     case InvoiceStanding.FINAL:
       return (
-        <Step title="Book the payment" says={`${name} owes ${owed}. Once it is paid, the invoice is settled for good.`}>
+        <Step
+          title="Record the payment"
+          says={`${name} owes ${owed}. Recording the payment settles the invoice permanently.`}
+        >
           <Act main form={(close) => <Pay invoice={invoice} onClose={close} />}>
-            Book payment
+            Record payment
           </Act>
-          <Act form={(close) => <TakeBack invoice={invoice} onClose={close} />}>Take back</Act>
+          <Act form={(close) => <TakeBack invoice={invoice} onClose={close} />}>Void</Act>
           <Act form={(close) => <WriteOff invoice={invoice} onClose={close} />}>Write off</Act>
         </Step>
       );
     case InvoiceStanding.VOID:
       return (
         <Step
-          title="Draft anew"
-          says={`Taken back: ${invoice.reference || "no reason was given"}. ${month(invoice.period)} can have another invoice, with the prices, terms and credits of now.`}
+          title="Create new draft"
+          says={`Voided: ${invoice.reference || "no reason given"}. You can create a new invoice for ${month(invoice.period)} with the current prices, terms and credits.`}
         >
-          <Draft invoice={invoice} says="Draft anew" />
+          <Draft invoice={invoice} says="Create new draft" />
           {correct}
         </Step>
       );
@@ -64,7 +67,7 @@ export function Steps({ invoice, name }: Props) {
       return (
         <Step
           title="Settled"
-          says="It does not change any more. What was wrong with it is put right by a credit or an adjustment."
+          says="This invoice can no longer be changed. To correct it, grant a credit or post an adjustment."
         >
           <Link className={css.link} to="/accounts/$tenant" params={{ tenant: invoice.tenant }}>
             Open the account
@@ -88,7 +91,7 @@ const named = ({ tenant, invoice }: Invoice) => ({ tenant, invoice });
 const Finalise = ({ invoice, onClose }: Form) => (
   <Change
     title="Finalise the invoice"
-    warning="It never changes again."
+    warning="A finalised invoice cannot be edited."
     method={finaliseInvoice}
     request={named(invoice)}
     ifMatch={invoice.version}
@@ -107,7 +110,7 @@ function Draft({ invoice, says }: { invoice: Invoice; says: string }) {
   const { tenant, period } = invoice;
   const form = (close: () => void) => (
     <Change
-      title={`Draft the invoice for ${month(period)} ${says === "Draft anew" ? "anew" : "again"}`}
+      title={`Draft the invoice for ${month(period)}`}
       method={draftInvoice}
       request={{ tenant, period }}
       action={says}
@@ -118,7 +121,7 @@ function Draft({ invoice, says }: { invoice: Invoice; says: string }) {
     />
   );
   return (
-    <Act main={says === "Draft anew"} title="With the prices, terms and credits of now" form={form}>
+    <Act main={says === "Create new draft"} title="Uses the current prices, terms and credits" form={form}>
       {says}
     </Act>
   );
@@ -128,20 +131,14 @@ function Pay({ invoice, onClose }: Form) {
   const [reference, type] = useState("");
   return (
     <Change
-      title="Book a payment"
+      title="Record a payment"
       method={payInvoice}
       request={reference.trim() ? { ...named(invoice), reference } : undefined}
       ifMatch={invoice.version}
-      action="Book payment"
+      action="Record payment"
       onClose={onClose}
     >
-      <TextField
-        label="Reference"
-        help="As it stands on the bank statement."
-        autoFocus
-        value={reference}
-        onWrite={type}
-      />
+      <TextField label="Reference" help="As shown on the bank statement." autoFocus value={reference} onWrite={type} />
     </Change>
   );
 }
@@ -150,15 +147,15 @@ function TakeBack({ invoice, onClose }: Form) {
   const [reason, type] = useState("");
   return (
     <Change
-      title={`Take invoice No. ${invoice.number} back`}
-      warning="Its number is not given out again. The credits that it used come back."
+      title={`Void invoice No. ${invoice.number}`}
+      warning="The invoice number is not reused. Credits applied to the invoice become available again."
       method={voidInvoice}
       request={reason.trim() ? { ...named(invoice), reason } : undefined}
       ifMatch={invoice.version}
-      action="Take back"
+      action="Void invoice"
       onClose={onClose}
     >
-      <TextField label="Reason" help="It stands in the books." autoFocus value={reason} onWrite={type} />
+      <TextField label="Reason" help="Recorded in the ledger." autoFocus value={reason} onWrite={type} />
     </Change>
   );
 }
@@ -167,15 +164,15 @@ function WriteOff({ invoice, onClose }: Form) {
   const [reason, type] = useState("");
   return (
     <Change
-      title={`Write invoice No. ${invoice.number} off`}
-      warning={`${money(invoice.total, invoice.currency)} will never be paid.`}
+      title={`Write off invoice No. ${invoice.number}`}
+      warning={`${money(invoice.total, invoice.currency)} will be recorded as uncollectable.`}
       method={writeOffInvoice}
       request={reason.trim() ? { ...named(invoice), reason } : undefined}
       ifMatch={invoice.version}
       action="Write off"
       onClose={onClose}
     >
-      <TextField label="Reason" help="It stands in the books." autoFocus value={reason} onWrite={type} />
+      <TextField label="Reason" help="Recorded in the ledger." autoFocus value={reason} onWrite={type} />
     </Change>
   );
 }

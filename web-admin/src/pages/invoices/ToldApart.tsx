@@ -18,7 +18,7 @@ export function ToldApart({ invoice, before }: { invoice: Invoice; before: Invoi
   if (rows.length === 0) return null;
   const labels = new Set(invoice.lines.flatMap(({ parts }) => parts.flatMap(({ labels }) => Object.keys(labels))));
   const columns: Column<Whose>[] = [
-    { name: [...labels].join(", ") || "whose", width: "auto", cell: ({ name }) => name },
+    { name: [...labels].join(", ") || "Label", width: "auto", cell: ({ name }) => name },
     { name: invoice.currency, width: "120px", number: true, cell: ({ now }) => sum(now, invoice.currency) },
   ];
   if (before)
@@ -30,9 +30,9 @@ export function ToldApart({ invoice, before }: { invoice: Invoice; before: Invoi
     });
   return (
     <section className={css.apart}>
-      <h2>Whose usage it is</h2>
+      <h2>Usage by label</h2>
       <Plain
-        label="Whose usage it is"
+        label="Usage by label"
         columns={columns}
         rows={all ? rows : rows.slice(0, FEW)}
         id={({ name }) => name}

@@ -13,7 +13,7 @@ export function Why({ now, before }: { now: Invoice; before: Invoice }) {
     <section className={css.why}>
       <h2>
         {more === 0n
-          ? `As much as in ${last}`
+          ? `Same as in ${last}`
           : `${money(more < 0n ? -more : more, now.currency)} ${more < 0n ? "less" : "more"} than in ${last}`}
       </h2>
       {parts.length > 0 && (

@@ -41,7 +41,7 @@ const total: Column<InvoiceRow> = {
   cell: ({ invoice }) => money(invoice.total, invoice.currency),
 };
 const before: Column<InvoiceRow> = {
-  name: "Month before",
+  name: "Previous month",
   order: ["before", ({ before }) => before?.total],
   width: "136px",
   number: true,
@@ -72,16 +72,16 @@ const standing: Column<InvoiceRow> = {
   cell: ({ invoice }) => <Standing of={invoice} />,
 };
 const taken: Column<InvoiceRow> = {
-  name: "In",
-  hint: "Finalised with the others. Space or x on its row leaves one out",
-  width: "16px",
+  name: "Include",
+  hint: "Selected drafts are finalised together. Press Space or x on a row to include or exclude it",
+  width: "48px",
   cell: ({ invoice }) => <Taken invoice={invoice} />,
 };
 
 /** What the list says of invoices that stand alike. */
 export const columns: Record<Tab, readonly Column<InvoiceRow>[]> = {
   draft: [taken, tenant, period, before, change, total],
-  due: [number, tenant, period, day("Final since", "finalisedAt"), total],
+  due: [number, tenant, period, day("Finalised", "finalisedAt"), total],
   paid: [number, tenant, period, reference, day("Paid", "settledAt"), total],
   over: [number, tenant, period, standing, reference, total],
 };
@@ -100,7 +100,7 @@ function Taken({ invoice }: { invoice: Invoice }) {
     <span
       role="checkbox"
       aria-checked={!isHeld(invoice)}
-      aria-label="Finalise with the others"
+      aria-label="Include when finalising"
       className={css.taken}
       onClick={() => turn(invoice)}
     />

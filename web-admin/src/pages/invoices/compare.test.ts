@@ -27,7 +27,7 @@ test("the labels of usage say whose the difference is", () => {
   const [why] = differences(bill([ingest(190n, ["core", 70n], ["web", 110n], ["__missing__", 10n])]), before);
   expect(why?.whose).toEqual([
     { name: "web", now: 110n, before: 30n },
-    { name: "Nobody's in particular", now: 10n, before: 0n },
+    { name: "Unattributed", now: 10n, before: 0n },
   ]);
   const [unknown] = differences(bill([ingest(190n, ["core", 190n])]), bill([ingest(100n)]));
   expect(unknown?.whose).toEqual([]);

@@ -1,16 +1,20 @@
 import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
 import { plain } from "../../format/money";
 import { date } from "../../format/time";
 import { words } from "./standing";
 
 const HEAD = "number,tenant,name,month,currency,total,standing,rate card,drafted,final,settled,reference,invoice";
 
+/** Other programs match on these values, so they stay fixed where the console's labels differ. */
+const states = { ...words, [InvoiceStanding.FINAL]: "To be paid", [InvoiceStanding.VOID]: "Taken back" };
+
 /** Invoices as a table for other programs: amounts as plain numbers, days as in ISO 8601. */
 export function csv(invoices: Invoice[], names: ReadonlyMap<string, string>): string {
   const rows = invoices.map((it) =>
     [
       it.number ? String(it.number) : "",
-      ...[it.tenant, names.get(it.tenant) ?? "", it.period, it.currency, plain(it.total), words[it.standing], it.card],
+      ...[it.tenant, names.get(it.tenant) ?? "", it.period, it.currency, plain(it.total), states[it.standing], it.card],
       ...[day(it.draftedAt), day(it.finalisedAt), day(it.settledAt), it.reference, it.invoice],
     ]
       .map(cell)

@@ -4,9 +4,9 @@ import { capital } from "../../format/text";
 const said: Record<InvoiceLineKind, string> = {
   [InvoiceLineKind.UNSPECIFIED]: "Other",
   [InvoiceLineKind.USAGE]: "Usage",
-  [InvoiceLineKind.MINIMUM]: "Up to the minimum",
+  [InvoiceLineKind.MINIMUM]: "Minimum charge top-up",
   [InvoiceLineKind.CREDIT]: "Credit",
-  [InvoiceLineKind.COMMITMENT]: "Paid ahead",
+  [InvoiceLineKind.COMMITMENT]: "Prepaid commitment",
   [InvoiceLineKind.TAX]: "Tax",
   [InvoiceLineKind.PURCHASE]: "Commitment",
 };

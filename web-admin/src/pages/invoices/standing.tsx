@@ -6,9 +6,9 @@ import type { Tab } from "./tabs";
 export const words: Record<InvoiceStanding, string> = {
   [InvoiceStanding.UNSPECIFIED]: "Unknown",
   [InvoiceStanding.DRAFT]: "Draft",
-  [InvoiceStanding.FINAL]: "To be paid",
+  [InvoiceStanding.FINAL]: "Unpaid",
   [InvoiceStanding.PAID]: "Paid",
-  [InvoiceStanding.VOID]: "Taken back",
+  [InvoiceStanding.VOID]: "Voided",
   [InvoiceStanding.WRITTEN_OFF]: "Written off",
 };
 

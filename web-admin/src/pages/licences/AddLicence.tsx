@@ -16,9 +16,9 @@ export function AddLicence({ licences, onClose }: { licences: Licence[]; onClose
       action="Add licence"
       onClose={onClose}
     >
-      <Envelope help="All of the text that came with it." value={envelope} onPaste={paste} />
+      <Envelope help="Paste the complete licence text." value={envelope} onPaste={paste} />
       {licences.length > 0 && (
-        <Field label="In place of">
+        <Field label="Replaces">
           <select value={replaces} onChange={(event) => replace(event.target.value)}>
             <option value="">None</option>
             {licences.map(({ licence, claims }) => (
@@ -38,13 +38,13 @@ export function AddRevocations({ onClose }: { onClose: () => void }) {
   return (
     <Change
       title="Add revocations"
-      warning="Licences and keys on the list do not count any more."
+      warning="The licences and keys on this list will no longer be valid."
       method={addRevocations}
       request={envelope.trim() ? { envelope: envelope.trim() } : undefined}
       action="Add revocations"
       onClose={onClose}
     >
-      <Envelope help="The signed list, as whoever issues the licences sent it." value={envelope} onPaste={paste} />
+      <Envelope help="Paste the signed revocation list from the licence issuer." value={envelope} onPaste={paste} />
     </Change>
   );
 }
@@ -54,14 +54,14 @@ export function RemoveLicence({ licence: { licence, version }, onClose }: { lice
   return (
     <Change
       title={`Remove ${licence}`}
-      warning="What it alone allowed is gone with it."
+      warning="Features and limits that only this licence grants will no longer apply."
       method={removeLicence}
       request={reason.trim() ? { licence, reason } : undefined}
       ifMatch={version}
       action="Remove licence"
       onClose={onClose}
     >
-      <TextField label="Reason" help="It stands in the history." autoFocus value={reason} onWrite={type} />
+      <TextField label="Reason" help="Recorded in the history." autoFocus value={reason} onWrite={type} />
     </Change>
   );
 }

@@ -42,13 +42,13 @@ const columns: readonly Column<Licence>[] = [
     ),
   },
   {
-    name: "Allows",
+    name: "Grants",
     width: "22%",
     cell: ({ claims }) =>
       claims && [claims.edition, ...claims.features, limits(claims.limits)].filter(Boolean).join(", "),
   },
-  { name: "Begins", width: "112px", cell: ({ claims }) => claims && asDay(claims.notBefore) },
-  { name: "Ends", width: "112px", cell: ({ claims }) => claims && asDay(claims.expires) },
+  { name: "Starts", width: "112px", cell: ({ claims }) => claims && asDay(claims.notBefore) },
+  { name: "Expires", width: "112px", cell: ({ claims }) => claims && asDay(claims.expires) },
   {
     name: "State",
     width: "200px",
@@ -58,7 +58,7 @@ const columns: readonly Column<Licence>[] = [
     },
   },
   {
-    name: "(Change)",
+    name: "(Actions)",
     width: "80px",
     number: true,
     cell: (licence) => (
@@ -87,7 +87,7 @@ export function Licences() {
       {error && <Refusal error={error} />}
       {data && (
         <Sections>
-          {isPast && <OnlyNow what="What licences allow together" />}
+          {isPast && <OnlyNow what="the combined licence status" />}
           {status &&
             (data.licences.length ? (
               <Together status={status} />
@@ -98,13 +98,13 @@ export function Licences() {
             ))}
           {status && status.state !== LicenceState.UNLICENSED && <Allowed status={status} />}
           {(isPast || data.licences.length > 0) && (
-            <Section title="What each allows">
+            <Section title="Installed licences">
               <Plain
                 label="Licences"
                 columns={columns}
                 rows={data.licences}
                 id={({ licence }) => licence}
-                empty="There was none."
+                empty="No licences at this revision."
               />
             </Section>
           )}
@@ -135,7 +135,7 @@ const Allowed = ({ status }: { status: GetLicenceStatusResponse }) => (
     of={[
       ["Editions", status.editions.filter(Boolean).join(", ") || "None"],
       ["Features", status.features.join(", ") || "None beyond the edition"],
-      ["At most", limits(status.limits) || "No limit"],
+      ["Limits", limits(status.limits) || "Unlimited"],
       ["Support until", status.supportUntil ? asDay(status.supportUntil) : "None"],
     ]}
   />

@@ -3,24 +3,25 @@ import { LicenceStanding } from "../../api/gen/takt/control/log/v1/licences_pb";
 
 /** What all licences together come to. */
 export const states: Record<LicenceState, string> = {
-  [LicenceState.UNSPECIFIED]: "Nothing is known of licences.",
-  [LicenceState.UNLICENSED]: "There is no licence, and nothing is restricted.",
-  [LicenceState.VALID]: "A licence is valid.",
-  [LicenceState.EXPIRING]: "The best licence ends within 30 days. Add the next one before.",
-  [LicenceState.GRACE]: "The best licence is over, and everything still works. Add the next one.",
-  [LicenceState.DEGRADED]: "All licences are over: no new tenants or policies. Ingest and queries go on.",
+  [LicenceState.UNSPECIFIED]: "The licence status is unknown.",
+  [LicenceState.UNLICENSED]: "No licence is installed, and nothing is restricted.",
+  [LicenceState.VALID]: "A valid licence is installed.",
+  [LicenceState.EXPIRING]: "Your licence expires within 30 days. Add a new licence before then.",
+  [LicenceState.GRACE]: "Your licence has expired. Everything works during the grace period. Add a new licence.",
+  [LicenceState.DEGRADED]:
+    "All licences have expired. You cannot create tenants or policies. Ingestion and queries continue.",
 };
 
 /** How one licence stands, with a colour where somebody should look. */
 export const standings: Record<LicenceStanding, readonly [text: string, tone?: "warn" | "bad"]> = {
   [LicenceStanding.UNSPECIFIED]: ["Unknown"],
-  [LicenceStanding.PENDING]: ["Has not begun"],
+  [LicenceStanding.PENDING]: ["Not yet valid"],
   [LicenceStanding.VALID]: ["Valid"],
-  [LicenceStanding.EXPIRING_30]: ["Ends within 30 days", "warn"],
-  [LicenceStanding.EXPIRING_14]: ["Ends within 14 days", "warn"],
-  [LicenceStanding.EXPIRING_7]: ["Ends within 7 days", "warn"],
-  [LicenceStanding.EXPIRING_1]: ["Ends within a day", "bad"],
-  [LicenceStanding.GRACE]: ["Over, still counts", "bad"],
-  [LicenceStanding.DEGRADED]: ["Over", "bad"],
+  [LicenceStanding.EXPIRING_30]: ["Expires within 30 days", "warn"],
+  [LicenceStanding.EXPIRING_14]: ["Expires within 14 days", "warn"],
+  [LicenceStanding.EXPIRING_7]: ["Expires within 7 days", "warn"],
+  [LicenceStanding.EXPIRING_1]: ["Expires within a day", "bad"],
+  [LicenceStanding.GRACE]: ["Expired, in grace period", "bad"],
+  [LicenceStanding.DEGRADED]: ["Expired", "bad"],
   [LicenceStanding.REVOKED]: ["Revoked", "bad"],
 };

@@ -52,14 +52,14 @@ function One({ currency, price, onWrite, onRemove }: One) {
       <legend className="unseen">{name}</legend>
       <div className={css.line}>
         <input
-          aria-label="Name of the price"
+          aria-label="Price name"
           placeholder="Name"
           className={css.sku}
           value={sku}
           onChange={(event) => put({ sku: event.target.value.trim() })}
         />
         <select
-          aria-label={`What ${name} counts`}
+          aria-label={`Usage metric of ${name}`}
           value={price.dimension}
           onChange={(event) => put({ dimension: event.target.value })}
         >
@@ -72,7 +72,7 @@ function One({ currency, price, onWrite, onRemove }: One) {
         <Bare icon="close" label={`Remove ${name}`} onClick={onRemove} />
       </div>
       <div className={css.line}>
-        {currency} for
+        {currency} per
         <select
           aria-label={`Unit of ${name}`}
           value={String(unit)}
@@ -89,15 +89,15 @@ function One({ currency, price, onWrite, onRemove }: One) {
           value={scheme}
           onChange={(event) => put({ scheme: Number(event.target.value) })}
         >
-          <option value={PriceScheme.GRADUATED}>each part, by its tier</option>
-          <option value={PriceScheme.VOLUME}>all, by the tier of the whole</option>
+          <option value={PriceScheme.GRADUATED}>graduated tiers</option>
+          <option value={PriceScheme.VOLUME}>volume tiers</option>
         </select>
       </div>
       <ol>
         <li className={css.line}>
           <span>free</span>
           <input
-            aria-label={`Free part of ${name}`}
+            aria-label={`Free allowance of ${name}`}
             inputMode="decimal"
             placeholder="0"
             value={included}
@@ -109,12 +109,12 @@ function One({ currency, price, onWrite, onRemove }: One) {
           const last = at === tiers.length - 1;
           return (
             <li key={at} className={css.line}>
-              <span>{!last ? "up to" : at > 0 ? "beyond" : "all"}</span>
+              <span>{!last ? "up to" : at > 0 ? "above" : "all"}</span>
               {last ? (
                 <i />
               ) : (
                 <input
-                  aria-label={`Bound of tier ${at + 1} of ${name}`}
+                  aria-label={`Upper limit of tier ${at + 1} of ${name}`}
                   inputMode="decimal"
                   value={upTo}
                   onChange={(event) => tier(at, { upTo: event.target.value })}

@@ -5,7 +5,7 @@ export const OTHERS = "__overflow__";
 
 /** A value of a label, as people read it. */
 export const nameOf = (value: string) =>
-  value === NOBODY ? "Nobody's in particular" : value === OTHERS ? "Others, too many to tell apart" : value;
+  value === NOBODY ? "Unattributed" : value === OTHERS ? "Other (too many label values)" : value;
 
 /** Several labels as one name; those that say nothing are left out. */
 export function namesOf(labels: Record<string, string>): string {

@@ -25,11 +25,11 @@ type Row = readonly [sku: string, price: Price];
 
 const columns: readonly Column<Row>[] = [
   { name: "Price", width: "120px", cell: ([sku]) => <b className={css.sku}>{sku}</b> },
-  { name: "Counts", width: "200px", cell: ([, price]) => dimension(price.dimension) },
-  { name: "For each", width: "96px", cell: ([, { unit, dimension }]) => billed(unit, unit, dimension) },
-  { name: "Costs", width: "auto", cell: ([, price]) => tiers(price) },
+  { name: "Usage metric", width: "200px", cell: ([, price]) => dimension(price.dimension) },
+  { name: "Unit", width: "96px", cell: ([, { unit, dimension }]) => billed(unit, unit, dimension) },
+  { name: "Unit price", width: "auto", cell: ([, price]) => tiers(price) },
   {
-    name: "Free a month",
+    name: "Free per month",
     width: "104px",
     number: true,
     cell: ([, { included, unit, dimension }]) => included > 0n && billed(included, unit, dimension),
@@ -55,8 +55,8 @@ export function RateCards() {
           ))}
           {data.cards.length === 0 && (
             <Empty>
-              <b>No rate cards yet.</b> Create one, and set terms on it for a tenant: from then on its months have
-              invoices.
+              <b>No rate cards yet.</b> To invoice a tenant each month, create a rate card and select it in the tenant's
+              billing terms.
             </Empty>
           )}
         </Sections>
@@ -72,7 +72,7 @@ function Card({ card, users }: { card: RateCard; users: number }) {
   const act = (
     <span className={page.acts}>
       <Link className={css.link} to="/rate-cards/$card" params={{ card: card.card }}>
-        Last month’s bills on it
+        Preview on last month’s usage
       </Link>
       <Act form={(close) => <SetPrices like={card} onClose={close} />}>Copy</Act>
       {users === 0 && <Act form={(close) => <Delete card={card} onClose={close} />}>Delete</Act>}
@@ -81,7 +81,7 @@ function Card({ card, users }: { card: RateCard; users: number }) {
   );
   return (
     <Section title={`${card.card}, ${card.currency}`} act={act}>
-      <p className={css.note}>Holds for {users ? several(users, "tenant") : "nobody"}.</p>
+      <p className={css.note}>Used by {several(users, "tenant")}.</p>
       {[...(now ? [now] : []), ...coming].map((one) => (
         <Prices key={one.from} of={one} currency={card.currency} />
       ))}
@@ -101,14 +101,14 @@ const Prices = ({ of: { from, list }, currency }: { of: DatedPrices; currency: s
   <div className={css.prices}>
     <h3>
       From {month(from)}
-      {!!list?.minimum && `, at least ${money(list.minimum, currency)} a month`}
+      {!!list?.minimum && `, minimum ${money(list.minimum, currency)} per month`}
     </h3>
     <Plain
       label={`Prices from ${month(from)}`}
       columns={columns}
       rows={Object.entries(list?.prices ?? {}).sort(([a], [b]) => (a < b ? -1 : 1))}
       id={([sku]) => sku}
-      empty="Nothing costs anything."
+      empty="No prices are set."
     />
   </div>
 );

@@ -22,7 +22,7 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
   const list = least === undefined ? undefined : read(prices, least);
   return (
     <Change
-      title={card ? `Set prices of ${card.card}` : like ? `Create a rate card like ${like.card}` : "Create a rate card"}
+      title={card ? `Set prices for ${card.card}` : like ? `Copy rate card ${like.card}` : "Create a rate card"}
       method={BillingService.method.updateRateCard}
       request={name && currency && list ? { card: name, currency, from, list } : undefined}
       ifMatch={card?.version}
@@ -33,7 +33,7 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
         <>
           <TextField
             label="Name"
-            help="Tenants do not see it."
+            help="Not shown to tenants."
             autoFocus
             spellCheck={false}
             value={name}
@@ -41,14 +41,17 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
           />
           <TextField
             label="Currency"
-            help="Three letters, as in ISO 4217. It never changes."
+            help="A three-letter ISO 4217 code, such as EUR. Cannot be changed later."
             value={currency}
             maxLength={3}
             onWrite={(text) => setCurrency(text.toUpperCase())}
           />
         </>
       )}
-      <Field label="From" help="Months before it keep their prices. Drafts from then on are made anew.">
+      <Field
+        label="From"
+        help="Earlier months keep their prices. Draft invoices from this month onwards are recreated."
+      >
         <select value={from} onChange={(event) => setFrom(event.target.value)}>
           {around(now).map((one) => (
             <option key={one} value={one}>
@@ -58,7 +61,7 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
         </select>
       </Field>
       <TextField
-        label={`Minimum a month, ${currency}`}
+        label={`Monthly minimum (${currency})`}
         wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         placeholder="0.00"

@@ -26,10 +26,10 @@ const columns: readonly Column<Row>[] = [
     width: "minmax(180px, 3fr)",
     cell: ({ name, invoice }) => <TenantName id={invoice.tenant} name={name} />,
   },
-  { name: "Pays by", width: "140px", cell: ({ invoice }) => invoice.card },
+  { name: "Rate card", width: "140px", cell: ({ invoice }) => invoice.card },
   { name: "Billed", width: "136px", number: true, cell: ({ invoice, was }) => money(was, invoice.currency) },
   {
-    name: "By this card",
+    name: "With this card",
     width: "136px",
     number: true,
     cell: ({ invoice, tried }) => tried && ("why" in tried ? tried.why : money(tried.amount, invoice.currency)),
@@ -76,15 +76,15 @@ export function Tried() {
       <header className={page.head}>
         <h1>
           <Crumb to="/rate-cards">Rate cards</Crumb>
-          {month(last)} by {card}
+          {month(last)} priced with {card}
         </h1>
       </header>
       <div className={page.bar}>
         <span className={page.faint}>
-          What usage came to, without credits, tax and prices of their own. Nothing is written.
+          Usage charges without credits, tax or custom prices. This preview changes nothing.
         </span>
         {isPast ? (
-          <OnlyNow what="What this card makes of it" />
+          <OnlyNow what="the price preview" />
         ) : (
           <span role="status">{!!rows?.length && currency && <Sum rows={rows} currency={currency} />}</span>
         )}
@@ -93,7 +93,7 @@ export function Tried() {
         {error && <Refusal error={error} />}
         {rows && (
           <Table
-            label="Bills"
+            label="Invoices"
             columns={isPast ? untried : columns}
             rows={rows}
             id={({ invoice }) => invoice.invoice}
@@ -102,9 +102,9 @@ export function Tried() {
             empty={
               <>
                 <b>
-                  Nobody was billed in {currency} for {month(last)}.
+                  No invoices in {currency} for {month(last)}.
                 </b>{" "}
-                A card is tried on bills in its own currency.
+                The preview uses only invoices in the rate card's currency.
               </>
             }
           />
@@ -116,9 +116,9 @@ export function Tried() {
 
 function Sum({ rows, currency }: { rows: Row[]; currency: string }) {
   const done = rows.filter(({ tried }) => tried !== undefined);
-  if (done.length < rows.length) return `${count(done.length)} of ${count(rows.length)} are tried`;
+  if (done.length < rows.length) return `${count(done.length)} of ${count(rows.length)} calculated`;
   const known = done.flatMap(({ was, tried }) => (tried && "amount" in tried ? [[was, tried.amount] as const] : []));
-  if (known.length === 0) return "None could be tried";
+  if (known.length === 0) return "No invoice could be calculated";
   const [was, now] = known.reduce(([was, now], one) => [was + one[0], now + one[1]] as const, [0n, 0n] as const);
-  return `${money(was, currency)} would be ${money(now, currency)}${known.length < rows.length ? `, ${count(rows.length - known.length)} could not be tried` : ""}`;
+  return `${money(was, currency)} would be ${money(now, currency)}${known.length < rows.length ? `, ${count(rows.length - known.length)} could not be calculated` : ""}`;
 }

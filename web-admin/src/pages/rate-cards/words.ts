@@ -8,5 +8,5 @@ export function tiers({ tiers, unit, dimension, scheme }: Price): string {
     const bound = upTo === undefined ? "" : ` up to ${billed(upTo, unit, dimension)}`;
     return `${upTo === undefined && at > 0 ? "then " : ""}${written(unitPrice)}${bound}`;
   });
-  return `${parts.join(", ")}${tiers.length > 1 && scheme === PriceScheme.VOLUME ? ", for all of it" : ""}`;
+  return `${parts.join(", ")}${tiers.length > 1 && scheme === PriceScheme.VOLUME ? ", applied to the whole volume" : ""}`;
 }

@@ -18,7 +18,7 @@ const moment = (unix: number) => (
 
 const columns: readonly Column<Anomaly>[] = [
   {
-    name: "Where",
+    name: "Service",
     width: "18%",
     cell: ({ service, operation }) => (
       <>
@@ -27,14 +27,14 @@ const columns: readonly Column<Anomaly>[] = [
       </>
     ),
   },
-  { name: "What", width: "auto", cell: ({ why }) => <Prose>{capital(why)}</Prose> },
+  { name: "Anomaly", width: "auto", cell: ({ why }) => <Prose>{capital(why)}</Prose> },
   { name: "Kept by", width: "14%", cell: ({ policy }) => policy.name },
-  { name: "Since, UTC", width: "128px", number: true, cell: ({ since }) => moment(since) },
+  { name: "Start (UTC)", width: "128px", number: true, cell: ({ since }) => moment(since) },
   {
-    name: "Until",
+    name: "End",
     width: "112px",
     number: true,
-    cell: ({ until }) => (until * 1000 > Date.now() ? <State tone="warn">It goes on</State> : moment(until)),
+    cell: ({ until }) => (until * 1000 > Date.now() ? <State tone="warn">Ongoing</State> : moment(until)),
   },
 ];
 
@@ -48,7 +48,7 @@ export function Anomalies({ tenant }: { tenant: string }) {
   });
   if (!data?.anomalies?.length) return null;
   return (
-    <Section title="What is unusual">
+    <Section title="Anomalies">
       <Plain label="Anomalies" columns={columns} rows={data.anomalies} id={(one) => JSON.stringify(one)} empty="" />
     </Section>
   );

@@ -19,10 +19,10 @@ export function Budget({ tenant, spec, onChange }: Props) {
   };
   return (
     <TextField
-      label={currency ? `Budget a month, ${currency}` : "Budget a month"}
-      help="What the traces that it keeps may cost; beyond that it keeps a fair sample. A trial leaves a new budget out."
+      label={currency ? `Monthly budget (${currency})` : "Monthly budget"}
+      help="Maximum cost of the traces that this policy keeps. Above it, the policy keeps a representative sample. Backtests ignore an unsaved budget."
       wrong={text.trim() && (micro(text) ?? -1n) < 0n ? NO_NUMBER : undefined}
-      placeholder="No bound"
+      placeholder="Unlimited"
       inputMode="decimal"
       value={text}
       onWrite={write}

@@ -45,7 +45,7 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
         value={json.rule as JsonObject}
         onChange={(rule) => say({ ...json, rule })}
       />
-      {boundless && <p>Say how long the traces take: above what, up to what, or both.</p>}
+      {boundless && <p>Enter a minimum duration, a maximum duration, or both.</p>}
       {spec?.rule?.rule.case && (
         <>
           <p>{sentence(spec.rule)}.</p>
@@ -59,11 +59,11 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
           checked={json.shadow === true}
           onChange={(event) => say({ ...json, shadow: event.target.checked })}
         />{" "}
-        Only count what it would do
+        Shadow mode: count the decisions without applying them
       </label>
       <TextField
         label="Owner"
-        help="The person or team to ask."
+        help="The person or team responsible for this policy."
         value={text("owner")}
         onWrite={(text) => say({ ...json, owner: text })}
       />
@@ -77,11 +77,11 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
   const also = ({ findings }: { findings: PolicyFinding[] }) => <Findings of={findings} />;
   return policy ? (
     <Change
-      title={`Change ${policy.spec?.name} of ${tenant}`}
+      title={`Edit policy ${policy.spec?.name} of ${tenant}`}
       method={updatePolicy}
       request={spec && { tenant, policy: String(policy.id), spec }}
       ifMatch={opened}
-      action="Change policy"
+      action="Save policy"
       also={also}
       onClose={onClose}
     >
@@ -115,7 +115,7 @@ function read(json: JsonObject): PolicySpec | undefined {
 export const Findings = ({ of }: { of: PolicyFinding[] }) =>
   of.map(({ code, policy, becauseOf, message }) => (
     <p key={`${code} ${policy} ${becauseOf}`}>
-      {policy || "All of them"}: {message}
+      {policy || "All policies"}: {message}
       {becauseOf && ` (${becauseOf})`}.
     </p>
   ));

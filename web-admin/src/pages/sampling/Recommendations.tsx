@@ -22,7 +22,7 @@ export function Recommendations({ set }: { set: PolicySet }) {
   const rows = data?.recommendations.filter((one) => all || !one.dismissed) ?? [];
   const columns: Column<Recommendation>[] = [
     {
-      name: "What to do",
+      name: "Recommendation",
       width: "auto",
       cell: (one) => (
         <>
@@ -50,7 +50,7 @@ export function Recommendations({ set }: { set: PolicySet }) {
       }),
     ),
     {
-      name: "(Act)",
+      name: "(Actions)",
       width: "1px",
       number: true,
       cell: (one) => (
@@ -70,7 +70,7 @@ export function Recommendations({ set }: { set: PolicySet }) {
       ),
     },
   ];
-  const seen = data?.seen?.traces ? `${several(data.seen.traces, "trace")} of the last day` : "the last day's traces";
+  const seen = data?.seen?.traces ? `${several(data.seen.traces, "trace")} from the last day` : "the last day's traces";
   return (
     <Section
       title="Recommendations"
@@ -84,13 +84,13 @@ export function Recommendations({ set }: { set: PolicySet }) {
     >
       <p className={page.faint}>
         {error ? (
-          <Prose>{`None are shown: ${ConnectError.from(error).rawMessage}`}</Prose>
+          <Prose>{`Could not load recommendations: ${ConnectError.from(error).rawMessage}`}</Prose>
         ) : !data ? (
-          `Looking at ${seen}`
+          `Analysing ${seen}…`
         ) : rows.length ? (
-          `With what would have been kept of ${seen}. A pattern is a way in which operations call each other.`
+          `The columns show how much would have been kept of ${seen}. A pattern is a distinct structure of calls between operations.`
         ) : (
-          `None, by ${seen}.`
+          `No recommendations, based on ${seen}.`
         )}
       </p>
       {rows.length > 0 && <Plain label="Recommendations" columns={columns} rows={rows} id={({ id }) => id} empty="" />}

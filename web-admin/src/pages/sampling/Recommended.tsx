@@ -13,7 +13,7 @@ export function Apply({ set: { tenant, version }, it, onClose }: Props) {
   return (
     <Change
       title={`Apply a recommendation to ${tenant}`}
-      warning={others?.length === 0 && "From then on, what no policy keeps is dropped."}
+      warning={others?.length === 0 && "After this change, traces that no policy keeps are dropped."}
       method={PolicyService.method.applyRecommendation}
       request={{ tenant, recommendation: it.id }}
       ifMatch={version}
@@ -36,7 +36,7 @@ export function Apply({ set: { tenant, version }, it, onClose }: Props) {
 export const Dismiss = ({ set: { tenant }, it, onDone, onClose }: Props & { onDone: () => void }) => (
   <Change
     title={`Dismiss a recommendation for ${tenant}`}
-    warning="Those of its kind are left out from now on, for everybody. It can still be applied."
+    warning="Recommendations of this type will be hidden for all users of this tenant. You can still apply it later."
     method={PolicyService.method.dismissRecommendation}
     request={{ tenant, recommendation: it.id }}
     action="Dismiss recommendation"

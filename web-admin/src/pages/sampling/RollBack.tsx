@@ -18,7 +18,7 @@ export function RollBack({ tenant, revision, onClose }: { tenant: string; revisi
   const policies = data?.set?.policies.map(({ spec }) => ({ ...(spec && { spec }) }));
   return (
     <Change
-      title={`Policies of ${tenant} as of revision ${count(revision)}`}
+      title={`Roll back the policies of ${tenant} to revision ${count(revision)}`}
       method={PolicyService.method.replacePolicySet}
       request={now && policies && { tenant, policies }}
       ifMatch={now?.version}

@@ -54,7 +54,7 @@ function OneOf({ oneof, of, value, onChange }: Of<JsonObject> & { oneof: DescOne
     <>
       <Field label={types ? "Type" : words(oneof.name)} help={!types && said?.description}>
         <select value={chosen?.name ?? ""} onChange={(event) => choose(event.target.value)}>
-          <option value="">Choose</option>
+          <option value="">Select…</option>
           {oneof.fields.map(({ name }) => (
             <option key={name} value={name}>
               {words(name)}
@@ -128,7 +128,7 @@ function Value({ field, said, value, onChange }: ValueProps) {
     return (
       <Field label={label} help={help}>
         <select value={String(value ?? "")} onChange={(event) => onChange(event.target.value || undefined)}>
-          <option value="">Not said</option>
+          <option value="">Not set</option>
           {values.map((name) => (
             <option key={name} value={name}>
               {choice(name, values)}

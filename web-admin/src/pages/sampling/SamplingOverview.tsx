@@ -43,13 +43,13 @@ export function SamplingOverview() {
       <header className={page.head}>
         <h1>Sampling</h1>
         <span className={page.faint} role="status">
-          {rows.length > 0 && `${several(rows.length, "tenant")} with policies. Every trace of the others is kept.`}
+          {rows.length > 0 && `${several(rows.length, "tenant")} with policies. Other tenants keep all traces.`}
         </span>
       </header>
       {isPast && (
         <div className={page.bar}>
-          <OnlyNow what="What was kept and what is odd" />
-          <span className={page.faint}>The page of a tenant has the findings of then.</span>
+          <OnlyNow what="kept traces and warnings" />
+          <span className={page.faint}>Open a tenant to see its warnings at this revision.</span>
         </div>
       )}
       <div ref={scroller} className={page.body}>
@@ -64,7 +64,7 @@ export function SamplingOverview() {
             scroller={scroller}
             empty={
               <>
-                <b>Every trace is kept.</b> Policies that say otherwise are added on the page of a tenant.
+                <b>All traces are kept.</b> To sample traces, add a policy on a tenant's Sampling tab.
               </>
             }
           />
@@ -91,14 +91,14 @@ const columns: readonly Column<Row>[] = [
     cell: ({ set }) => count(set.policies.filter(({ spec }) => !spec?.shadow).length),
   },
   {
-    name: "Only counted",
+    name: "Shadow",
     width: "88px",
     number: true,
     cell: ({ set }) => set.policies.filter(({ spec }) => spec?.shadow).length || null,
   },
   { name: "Traces kept", width: "148px", number: true, cell: ({ set }) => <Kept tenant={set.tenant} /> },
   {
-    name: "Odd about them",
+    name: "Warnings",
     width: "minmax(180px, 3fr)",
     cell: (row) => {
       const { findings } = row;
@@ -109,7 +109,7 @@ const columns: readonly Column<Row>[] = [
           {first.policy
             ? `${[first.policy, first.becauseOf].filter(Boolean).join(", because of ")}: ${first.message}`
             : capital(first.message)}
-          {findings.length > 1 && ` (1 of ${findings.length} findings)`}
+          {findings.length > 1 && ` (1 of ${findings.length} warnings)`}
         </State>
       );
     },
@@ -130,7 +130,7 @@ function Kept({ tenant }: { tenant: string }) {
     );
   return (
     <span className={page.faint} title={error?.message}>
-      {error ? "Not known" : data && "None came"}
+      {error ? "Unknown" : data && "No traces"}
     </span>
   );
 }

@@ -41,7 +41,7 @@ export function Scalar({ field, label, help, value, onChange }: Props) {
   return (
     <Field
       label={label}
-      help={`${explain(unit, help)}${field.fieldKind === "map" ? " A line for each, as name=value." : many ? " A line for each." : ""}`}
+      help={`${explain(unit, help)}${field.fieldKind === "map" ? " Enter one name=value pair per line." : many ? " Enter one per line." : ""}`}
     >
       {many ? (
         <textarea rows={2} spellCheck={false} value={typed} onChange={(event) => change(event.target.value)} />

@@ -38,7 +38,7 @@ type Props = {
 };
 
 /** What policies would have kept of the last hours, before anybody relies on them. */
-export function Trial({ label = "Try it on the last", tenant, specs, isChange = true, children }: Props) {
+export function Trial({ label = "Backtest on the last", tenant, specs, isChange = true, children }: Props) {
   const [last, choose] = useState("");
   const hasTraces = useHasTraces(tenant);
   const policies = specs?.map((spec) => ({ tenant, spec }));
@@ -60,12 +60,12 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
   });
   if (!hasTraces) return null;
   return (
-    <section className={css.trial} aria-label="Trial" aria-busy={isFetching}>
+    <section className={css.trial} aria-label="Backtest" aria-busy={isFetching}>
       <header>
         <span>{label}</span>
-        <Choice label="How far back" of={LAST} value={last} onChoose={choose} />
+        <Choice label="Time range" of={LAST} value={last} onChoose={choose} />
       </header>
-      {last === "" && !isChange && <p>Choose a time to see what they would have kept of it.</p>}
+      {last === "" && !isChange && <p>Choose a time range to see what the policies would have kept.</p>}
       {error ? (
         <p role="alert">
           <Prose>{error.message}</Prose>
@@ -75,7 +75,7 @@ export function Trial({ label = "Try it on the last", tenant, specs, isChange = 
           {children}
         </Outcome>
       ) : (
-        isFetching && <p>Looking at the traces of that time</p>
+        isFetching && <p>Running the backtest…</p>
       )}
     </section>
   );
@@ -90,11 +90,11 @@ function Outcome({ simulated, seconds, tenant, isChange, children }: OutcomeProp
   const sent = useAnswer(LedgerService.method.getUsage, { tenant }, { retry: false }).data?.usage.at(-1)?.quantities;
   const now = usePriced(tenant, used(simulated, simulated.now.bytes, seconds, sent));
   const tried = usePriced(tenant, used(simulated, simulated.kept.bytes, seconds, sent));
-  if (simulated.seen.traces === 0) return <p>No trace came in that time.</p>;
+  if (simulated.seen.traces === 0) return <p>No traces arrived in this time range.</p>;
   const { says, bad } = failing(simulated);
   const unpriced = now.error ?? tried.error;
   const costs = {
-    what: "Cost a month",
+    what: "Cost per month",
     now: now.bill ? cost(now.bill) : "",
     tried: tried.bill ? cost(tried.bill) : "",
   };
@@ -103,9 +103,9 @@ function Outcome({ simulated, seconds, tenant, isChange, children }: OutcomeProp
     <div className={css.outcome} ref={show}>
       <div>
         <Plain
-          label="What is kept"
+          label="Backtest results"
           columns={[
-            { name: "(What)", width: "40%", cell: ({ what }) => what },
+            { name: "(Measure)", width: "40%", cell: ({ what }) => what },
             { name: "Now", width: "30%", number: true, cell: ({ now }) => now },
             ...(isChange
               ? [{ name: "After", width: "30%", number: true, cell: ({ tried }: { tried: string }) => <b>{tried}</b> }]
@@ -118,9 +118,7 @@ function Outcome({ simulated, seconds, tenant, isChange, children }: OutcomeProp
         <p>{bad ? <State tone="bad">{says}</State> : says}</p>
         {gone.length > 0 ? (
           <div>
-            <State tone="warn">
-              {several(gone.length, "kind")} of trace {gone.length === 1 ? "vanishes" : "vanish"}
-            </State>
+            <State tone="warn">{several(gone.length, "kind")} of trace would be dropped entirely</State>
             <ul>
               {gone.slice(0, SHOWN).map(({ name, traces }) => (
                 <li key={name}>

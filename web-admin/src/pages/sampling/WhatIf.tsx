@@ -12,17 +12,17 @@ export function WhatIf({ tenant, policies }: { tenant: string; policies: Policy[
   const counts = ({ id, spec }: Policy) => turned.includes(id) === Boolean(spec?.shadow);
   const chosen = policies.filter(counts);
   return (
-    <Trial label="Of the last" tenant={tenant} specs={chosen.flatMap(inEffect)} isChange={turned.length > 0}>
+    <Trial label="Backtest on the last" tenant={tenant} specs={chosen.flatMap(inEffect)} isChange={turned.length > 0}>
       {({ policies: each = [] }) => {
         const kept = new Map(each.map((one) => [one.name, one]));
         const number = (policy: Policy, of: "kept" | "alone") =>
           counts(policy) && count(kept.get(policy.spec?.name ?? "")?.[of] ?? 0);
         return (
           <Plain
-            label="Each by itself"
+            label="Results per policy"
             columns={[
               {
-                name: "Tried with",
+                name: "Included policies",
                 width: "auto",
                 cell: (policy) => (
                   <label className={css.tick}>
@@ -42,7 +42,7 @@ export function WhatIf({ tenant, policies }: { tenant: string; policies: Policy[
                 ),
               },
               { name: "Traces kept", width: "120px", number: true, cell: (policy) => number(policy, "kept") },
-              { name: "By no other", width: "120px", number: true, cell: (policy) => number(policy, "alone") },
+              { name: "Only by this policy", width: "120px", number: true, cell: (policy) => number(policy, "alone") },
             ]}
             rows={policies}
             id={({ id }) => String(id)}

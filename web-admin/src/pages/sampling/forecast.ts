@@ -2,9 +2,9 @@ import { part } from "../../format/quantity";
 
 export const MEASURES = [
   ["traces", "Traces kept"],
-  ["bytes", "By size"],
-  ["errors", "Errors"],
-  ["patterns", "Patterns"],
+  ["bytes", "Bytes kept"],
+  ["errors", "Errors kept"],
+  ["patterns", "Patterns kept"],
 ] as const;
 
 /** Which part of what was `seen` would be kept, and which is now if that is another; nothing where none was seen. */

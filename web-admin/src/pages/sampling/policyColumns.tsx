@@ -29,7 +29,7 @@ export const policyColumns = (
     ),
   },
   {
-    name: "What it does",
+    name: "Rule",
     width: "auto",
     cell: ({ spec }) => (
       <>
@@ -49,7 +49,7 @@ export const policyColumns = (
   ...(day ? [decisions(day)] : []),
   { name: "Changed", width: "96px", cell: ({ changedAt }) => <span className={css.faint}>{asDay(changedAt)}</span> },
   {
-    name: "(Act)",
+    name: "(Actions)",
     width: "1px",
     number: true,
     cell: (policy) => (
@@ -74,7 +74,7 @@ const decisions = (day: Told): Column<Policy> => ({
   number: true,
   cell: ({ id }) => {
     const all = decided(day, id);
-    if (all.length === 0) return <span className={css.faint}>Decided none</span>;
+    if (all.length === 0) return <span className={css.faint}>No decisions</span>;
     return all.map(({ says, share }) => (
       <div key={says}>
         {says} <span className={css.faint}>({share})</span>
@@ -87,7 +87,7 @@ function DeletePolicy({ policy: { tenant, id, version, spec }, onClose }: { poli
   const others = useOthers(tenant, id);
   return (
     <Change
-      title={`Delete ${spec?.name} of ${tenant}`}
+      title={`Delete policy ${spec?.name} of ${tenant}`}
       method={PolicyService.method.deletePolicy}
       request={{ tenant, policy: String(id) }}
       ifMatch={version}

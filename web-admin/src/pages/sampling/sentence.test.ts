@@ -25,10 +25,10 @@ test("a policy is a sentence", () => {
 
 test("the share of anomalies is said as a bound, and only where there is one", () => {
   const anomaly = { extra_spans_per_second: "200" };
-  const plain = "Keep 200 more spans a second while something is unusual";
+  const plain = "Keep 200 more spans per second during an anomaly";
   expect(said({ anomaly })).toBe(plain);
   expect(said({ anomaly: { ...anomaly, max_share: 30_000_000 } })).toBe(
-    `${plain}, but in the long run at most 3 % of all traces`,
+    `${plain}, limited over time to 3 % of all traces`,
   );
 });
 
@@ -50,11 +50,11 @@ test("when a policy holds is said in days", () => {
       { from_minute: 1320, to_minute: 1800 },
     ],
   });
-  expect(notes(spec)).toBe("Only counted, without effect, Mon, Tue 22:00 to 24:00, Mon 22:00 to Tue 06:00 UTC");
+  expect(notes(spec)).toBe("Shadow mode (counted, not applied), Mon, Tue 22:00 to 24:00, Mon 22:00 to Tue 06:00 UTC");
 });
 
 test("a budget in money is said with the bytes that it buys", () => {
   const spec = fromJson(PolicySpecSchema, { max_amount_per_month: "50000000", max_bytes_per_second: "93000" });
-  expect(notes(spec, "EUR")).toBe("Costs at most EUR 50.00 a month, which buys 93 kB a second");
-  expect(notes(spec)).toMatch(/^Costs at most 50.00 a month/);
+  expect(notes(spec, "EUR")).toBe("Costs at most EUR 50.00 per month, which allows 93 kB per second");
+  expect(notes(spec)).toMatch(/^Costs at most 50.00 per month/);
 });

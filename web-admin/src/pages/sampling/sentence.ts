@@ -14,20 +14,22 @@ import { asDay } from "../../format/time";
 /** What a policy does, as people say it: `Keep 50 % of traces longer than 2 s`. */
 export function sentence(rule: PolicyRule | undefined): string {
   if (rule?.rule.case === "drop") return `Drop ${traces(rule.rule.value.policies)}`;
-  return rule ? `Keep ${traces([rule])}` : "Nothing";
+  return rule ? `Keep ${traces([rule])}` : "No rule";
 }
 
 /** What else is said of a policy: when it holds, and how far. */
 export function notes(spec: PolicySpec, currency?: string): string {
   const { shadow, maxAmountPerMonth, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
   const all = [
-    ...(shadow ? ["only counted, without effect"] : []),
-    ...(maxSpansPerSecond !== undefined ? [`at most ${count(maxSpansPerSecond)} spans a second`] : []),
+    ...(shadow ? ["shadow mode (counted, not applied)"] : []),
+    ...(maxSpansPerSecond !== undefined ? [`at most ${count(maxSpansPerSecond)} spans per second`] : []),
     ...(maxAmountPerMonth !== undefined
-      ? [`costs at most ${currency ? `${currency} ` : ""}${price(maxAmountPerMonth)} a month`]
+      ? [`costs at most ${currency ? `${currency} ` : ""}${price(maxAmountPerMonth)} per month`]
       : []),
     ...(maxBytesPerSecond !== undefined
-      ? [`${maxAmountPerMonth === undefined ? "at most" : "which buys"} ${bytes(Number(maxBytesPerSecond))} a second`]
+      ? [
+          `${maxAmountPerMonth === undefined ? "at most" : "which allows"} ${bytes(Number(maxBytesPerSecond))} per second`,
+        ]
       : []),
     ...(startsAt !== undefined ? [`from ${asDay(startsAt)}`] : []),
     ...(expiresAt !== undefined ? [`until ${asDay(expiresAt)}`] : []),
@@ -82,13 +84,13 @@ function said({ rule }: PolicyRule): Said {
     case "spanCount":
       return { which: `of ${between(it.minSpans, it.maxSpans)} spans` };
     case "rateLimiting":
-      return { amount: `up to ${count(it.spansPerSecond)} spans a second` };
+      return { amount: `up to ${count(it.spansPerSecond)} spans per second` };
     case "bytesLimiting":
-      return { amount: `up to ${bytes(Number(it.bytesPerSecond))} a second` };
+      return { amount: `up to ${bytes(Number(it.bytesPerSecond))} per second` };
     case "ottlCondition":
       return { which: `where ${or([...it.span, ...it.spanEvent])}` };
     case "traceql":
-      return { which: `that ${it.query} finds` };
+      return { which: `that match ${it.query}` };
     case "and":
       return { which: `that are ${traces(it.policies)}` };
     case "not":
@@ -97,28 +99,28 @@ function said({ rule }: PolicyRule): Said {
       return { which: `other than ${traces(it.policies)}` };
     case "composite":
       return {
-        amount: `up to ${count(it.spansPerSecond)} spans a second, shared by ${it.parts.map(({ name }) => name).join(", ")},`,
+        amount: `up to ${count(it.spansPerSecond)} spans per second, shared by ${it.parts.map(({ name }) => name).join(", ")},`,
       };
     case "firstMatch":
-      return { which: `as the first case says that fits: ${it.cases.map(({ name }) => name).join(", ")}` };
+      return { which: `selected by the first matching case: ${it.cases.map(({ name }) => name).join(", ")}` };
     case "diversity":
       return {
         amount: `${several(it.perWindow, "trace")} of each pattern every ${asSpan(it.windowNs)}`,
         isWhole: true,
       };
     case "volumetric":
-      return { amount: `${percent(it.share)} of the volume, more of small groups,` };
+      return { amount: `${percent(it.share)} of the volume, favouring small groups,` };
     case "adaptive":
       return { amount: `${rate(it)}, more where ${it.keys.join(", ")} is rare,` };
     case "anomaly": {
-      const bound = it.maxShare ? `, but in the long run at most ${percent(it.maxShare)} of all traces` : "";
+      const bound = it.maxShare ? `, limited over time to ${percent(it.maxShare)} of all traces` : "";
       return {
-        amount: `${count(it.extraSpansPerSecond)} more spans a second while something is unusual${bound}`,
+        amount: `${count(it.extraSpansPerSecond)} more spans per second during an anomaly${bound}`,
         isWhole: true,
       };
     }
     case "extension":
-      return { which: `that ${it.name} asks for` };
+      return { which: `selected by the extension ${it.name}` };
   }
 }
 
@@ -140,7 +142,7 @@ function rate({ algorithm: { case: kind, value: it } }: AdaptiveRule): string {
     case "percentage":
       return percent(it.share);
     default:
-      return `${count(it.spansPerSecond)} spans a second`;
+      return `${count(it.spansPerSecond)} spans per second`;
   }
 }
 

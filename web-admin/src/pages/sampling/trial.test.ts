@@ -22,13 +22,13 @@ const simulated: Simulated = {
 test("an hour is told as what it comes to in a month of thirty days", () => {
   expect(compared(simulated, 3_600)).toEqual([
     { what: "Traces kept", now: "40 %", tried: "30 %" },
-    { what: "Spans a month", now: "28,800,000", tried: "21,600,000" },
-    { what: "Size a month", now: "36 GB", tried: "28.8 GB" },
+    { what: "Spans per month", now: "28,800,000", tried: "21,600,000" },
+    { what: "Size per month", now: "36 GB", tried: "28.8 GB" },
   ]);
 });
 
 test("errors that would be lost are counted", () => {
-  expect(failing(simulated)).toEqual({ says: "No error is lost: 120 traces had one.", bad: false });
+  expect(failing(simulated)).toEqual({ says: "All traces with errors are kept (120 traces).", bad: false });
   expect(failing({ ...simulated, errors: { traces: 120, kept: 108 } })).toEqual({
     says: "12 of 120 traces with an error are dropped",
     bad: true,
@@ -39,14 +39,14 @@ test("errors that would be lost are counted", () => {
 test("kinds of which nothing is kept are named", () => {
   expect(vanishing(simulated)).toEqual([
     { name: "shop GET /health", traces: 500 },
-    { name: "without a root", traces: 4 },
+    { name: "no root span", traces: 4 },
   ]);
 });
 
 test("numbers that are a guess say so", () => {
   expect(remarks(simulated)).toHaveLength(1);
   expect(remarks({ ...simulated, share: 0.1 })).toContain(
-    "10 % of the traces were looked at, and the numbers scaled up. A short incident may be missed.",
+    "10 % of the traces were analysed and the results scaled up. A short incident may be missed.",
   );
 });
 
@@ -61,9 +61,9 @@ test("all that is received is priced, and what is kept of it", () => {
   const { USAGE, MINIMUM, TAX } = InvoiceLineKind;
   const lines = [USAGE, USAGE, MINIMUM, TAX].map((kind) => ({ kind, amount: 1_250_000n }));
   expect(cost(create(InvoiceSchema, { currency: "EUR", lines }))).toBe("EUR 2.50");
-  expect(costRemark({ code: Code.PermissionDenied, rawMessage: "" })).toContain("you may not read");
+  expect(costRemark({ code: Code.PermissionDenied, rawMessage: "" })).toContain("do not have permission");
 });
 
 test("patterns that would be lost are counted", () => {
-  expect(patternsKept(simulated)).toBe("31 of 40 patterns of calls are kept.");
+  expect(patternsKept(simulated)).toBe("31 of 40 call patterns are kept.");
 });

@@ -14,8 +14,8 @@ export function compared({ seen, now, kept }: Simulated, seconds: number): Row[]
   const share = (traces: number) => part(traces / seen.traces);
   return [
     { what: "Traces kept", now: share(now.traces), tried: share(kept.traces) },
-    { what: "Spans a month", now: count(monthly(now.spans)), tried: count(monthly(kept.spans)) },
-    { what: "Size a month", now: bytes(monthly(now.bytes)), tried: bytes(monthly(kept.bytes)) },
+    { what: "Spans per month", now: count(monthly(now.spans)), tried: count(monthly(kept.spans)) },
+    { what: "Size per month", now: bytes(monthly(now.bytes)), tried: bytes(monthly(kept.bytes)) },
   ];
 }
 
@@ -41,22 +41,24 @@ export const cost = ({ lines, currency }: Invoice) =>
 
 /** What the cost is of, or why there is none. */
 export function costRemark(error: Pick<ConnectError, "code" | "rawMessage"> | null): string {
-  if (!error) return "The cost is that of spans received and kept, without storage, queries, minimum, credits and tax.";
-  if (error.code === Code.PermissionDenied) return "No cost is shown: you may not read this tenant's prices.";
-  if (error.code === Code.FailedPrecondition) return "No cost is shown: no prices are agreed with this tenant.";
+  if (!error)
+    return "The cost covers received and kept spans. It excludes storage, queries, the minimum charge, credits and tax.";
+  if (error.code === Code.PermissionDenied)
+    return "No cost is shown: you do not have permission to read this tenant's prices.";
+  if (error.code === Code.FailedPrecondition) return "No cost is shown: this tenant has no billing terms.";
   return `No cost is shown: ${error.rawMessage}.`;
 }
 
 /** How many of the ways in which operations call each other would still be seen. */
 export const patternsKept = ({ patterns: { seen, kept } }: Simulated) =>
   kept >= seen
-    ? "Every pattern of calls is kept."
-    : `${count(kept)} of ${several(seen, "pattern")} of calls ${kept === 1 ? "is" : "are"} kept.`;
+    ? "All call patterns are kept."
+    : `${count(kept)} of ${several(seen, "call pattern")} ${kept === 1 ? "is" : "are"} kept.`;
 
 /** Whether traces with an error are lost; `bad` if so. */
 export function failing({ errors: { traces, kept } }: Simulated): { says: string; bad: boolean } {
-  if (traces === 0) return { says: "No trace had an error in that time.", bad: false };
-  if (kept >= traces) return { says: `No error is lost: ${several(traces, "trace")} had one.`, bad: false };
+  if (traces === 0) return { says: "No traces had errors in this time range.", bad: false };
+  if (kept >= traces) return { says: `All traces with errors are kept (${several(traces, "trace")}).`, bad: false };
   return { says: `${count(traces - kept)} of ${several(traces, "trace")} with an error are dropped`, bad: true };
 }
 
@@ -67,15 +69,15 @@ export const vanishing = ({ kinds = [] }: Simulated): Kind[] =>
   kinds
     .filter(({ kept }) => kept === 0)
     .map(({ rootServiceName = "", rootTraceName = "", traces }) => ({
-      name: `${rootServiceName} ${rootTraceName}`.trim() || "without a root",
+      name: `${rootServiceName} ${rootTraceName}`.trim() || "no root span",
       traces,
     }));
 
 /** What to know about the numbers. */
 export const remarks = ({ share, kinds = [] }: Simulated): string[] => [
-  "A month is reckoned as if all of it were like this time.",
+  "Monthly figures are extrapolated from this time range.",
   ...(share < 1
-    ? [`${part(share)} of the traces were looked at, and the numbers scaled up. A short incident may be missed.`]
+    ? [`${part(share)} of the traces were analysed and the results scaled up. A short incident may be missed.`]
     : []),
-  ...(kinds.length >= 100 ? ["Of kinds, the 100 with most traces were looked at."] : []),
+  ...(kinds.length >= 100 ? ["Only the 100 most common kinds of trace were analysed."] : []),
 ];

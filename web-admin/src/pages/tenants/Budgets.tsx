@@ -11,18 +11,22 @@ const BYTES = "received_bytes";
 
 function against({ of, budget }: Budget, value: bigint) {
   const text = of === BYTES ? measure(value, of) : money(value, of);
-  return value > budget ? <State tone="warn">{text}, over</State> : text;
+  return value > budget ? <State tone="warn">{text}, over budget</State> : text;
 }
 
 const columns: readonly Column<Budget>[] = [
-  { name: "For", width: "auto", cell: ({ of }) => (of === BYTES ? "Spans received" : "Cost before credits and tax") },
+  {
+    name: "Measure",
+    width: "auto",
+    cell: ({ of }) => (of === BYTES ? "Bytes received" : "Cost before credits and tax"),
+  },
   { name: "Budget", width: "160px", number: true, cell: (one) => against(one, one.budget) },
   { name: "So far", width: "180px", number: true, cell: (one) => against(one, one.used) },
   {
     name: "Forecast",
     width: "180px",
     number: true,
-    cell: (one) => (one.forecast === undefined ? "After three days" : against(one, one.forecast)),
+    cell: (one) => (one.forecast === undefined ? "Available from day 4" : against(one, one.forecast)),
   },
 ];
 
@@ -31,13 +35,13 @@ export function Budgets({ tenant }: { tenant: string }) {
   const { data } = useQuery(LedgerService.method.getUsage, { tenant });
   if (!data) return null;
   return (
-    <Section title="Budgets of this month">
+    <Section title="Budgets for this month">
       <Plain
         label="Budgets"
         columns={columns}
         rows={data.budgets}
         id={({ of }) => of}
-        empty="None. With the limit budget.amount or budget.received_bytes, the month has a forecast here."
+        empty="No budgets. Set the limit budget.amount or budget.received_bytes to see a forecast for the month."
       />
     </Section>
   );

@@ -23,8 +23,8 @@ export function CreateTenant({ id = "", onClose }: { id?: string | undefined; on
       onClose={onClose}
     >
       <TextField
-        label="Id"
-        help="What senders put into X-Scope-OrgID. It never changes and is not given out again."
+        label="ID"
+        help="The value that clients send in the X-Scope-OrgID header. It cannot be changed or reused."
         autoFocus
         value={tenant}
         spellCheck={false}

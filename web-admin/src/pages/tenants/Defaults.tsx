@@ -17,7 +17,7 @@ export function Defaults() {
     <div className={page.page}>
       <header className={page.head}>
         <h1>Default limits</h1>
-        <span className={page.faint}>A tenant inherits what is not set for it.</span>
+        <span className={page.faint}>These limits apply unless a tenant overrides them.</span>
         <Act form={(close) => <RollBack onClose={close} />}>Roll back</Act>
       </header>
       <div className={page.scroll}>

@@ -10,26 +10,26 @@ export function Delete({ tenant: { tenant, version }, onClose }: Props) {
   return (
     <Change
       title={`Delete ${tenant}`}
-      warning="Its spans are deleted, and its limits and sampling policies are cleared. Its id is not given out again."
+      warning="The tenant's spans, limits and sampling policies will be deleted. Its ID cannot be reused."
       method={TenantService.method.deleteTenant}
       request={typed === tenant ? { tenant } : undefined}
       ifMatch={version}
       action="Delete tenant"
       onClose={onClose}
     >
-      <TextField label={`Type ${tenant} to go on`} autoFocus value={typed} spellCheck={false} onWrite={type} />
+      <TextField label={`Type ${tenant} to confirm`} autoFocus value={typed} spellCheck={false} onWrite={type} />
     </Change>
   );
 }
 
 export const Undelete = ({ tenant: { tenant, version }, onClose }: Props) => (
   <Change
-    title={`Take back the deletion of ${tenant}`}
-    warning="What went with it does not come back: limits, sampling policies, a suspension."
+    title={`Restore tenant ${tenant}`}
+    warning="The tenant's limits, sampling policies and any suspension are not restored."
     method={TenantService.method.undeleteTenant}
     request={{ tenant }}
     ifMatch={version}
-    action="Take back deletion"
+    action="Restore tenant"
     onClose={onClose}
   />
 );

@@ -13,14 +13,14 @@ export function Deletion({ tenant }: { tenant: Tenant }) {
     <section className={css.next}>
       <h2>{gone ? "Deleted" : "Being deleted"}</h2>
       <p>
-        {gone ? "Nothing of it is left but its id." : `Since ${asMoment(deletedAt)}.`}{" "}
+        {gone ? "All of the tenant's data is deleted. Its ID stays reserved." : `Since ${asMoment(deletedAt)}.`}{" "}
         {blocksPurged > 0n
           ? `Deleted so far: ${several(blocksPurged, "block")} with ${bytes(Number(bytesPurged))}.`
-          : !gone && "No block is gone yet."}
+          : !gone && "No blocks have been deleted yet."}
       </p>
       {lastFailure && <p role="alert">{lastFailure}</p>}
       {!gone && blocksPurged === 0n && (
-        <Act form={(close) => <Undelete tenant={tenant} onClose={close} />}>Take back deletion</Act>
+        <Act form={(close) => <Undelete tenant={tenant} onClose={close} />}>Restore tenant</Act>
       )}
     </section>
   );

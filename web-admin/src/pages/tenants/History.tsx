@@ -22,7 +22,7 @@ const choices = [
   ["all", "All"],
   ["limits", "Limits"],
   ["sampling", "Sampling"],
-  ["money", "Money"],
+  ["money", "Billing"],
 ] as const;
 
 const ways = {
@@ -41,19 +41,19 @@ export function History() {
     (({ revision }: AuditEntry) => (
       <span className={page.offer}>
         <Act needs={way.needs} form={(close) => <way.Form tenant={tenant} revision={revision} onClose={close} />}>
-          Back to these {way.what}
+          Roll back to these {way.what}
         </Act>
       </span>
     ));
   const look = (next: keyof typeof kinds): HistorySearch => (next === "all" ? {} : { about: next });
   return (
     <div className={css.page}>
-      <Choice label="About" of={choices} value={about} onChoose={(next) => navigate({ search: look(next) })} />
+      <Choice label="Category" of={choices} value={about} onChoose={(next) => navigate({ search: look(next) })} />
       <Decisions
-        label={`Decisions about ${tenant}`}
+        label={`Changes to ${tenant}`}
         about={{ tenant, resources: kinds[about] }}
         {...(back && { act: back })}
-        empty="Nothing was decided that is still kept."
+        empty="The retained history has no matching changes."
       />
     </div>
   );

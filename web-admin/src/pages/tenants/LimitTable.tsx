@@ -11,7 +11,7 @@ import { ChangeLimit } from "./ChangeLimit";
 import css from "./Limits.module.css";
 import { type LimitRow, rows } from "./limits";
 
-const names = ["Built in", "All tenants", "This tenant", "Set by tenant"];
+const names = ["Built-in", "All tenants", "This tenant", "Set by tenant"];
 
 type Props = {
   /** Above what is built in, lowest first. */
@@ -49,7 +49,7 @@ export function LimitTable({ layers, layer, whose, search: { q = "", only }, onS
           }
         />
         <Choice
-          label="Which"
+          label="Show"
           of={[
             ["all", "All"],
             ["set", "Changed"],
@@ -57,7 +57,7 @@ export function LimitTable({ layers, layer, whose, search: { q = "", only }, onS
           value={only ?? "all"}
           onChoose={(next) => onSearch({ ...(q && { q }), ...(next === "set" && { only: "set" }) })}
         />
-        <p className={css.hint}>The rightmost value holds.</p>
+        <p className={css.hint}>The rightmost value applies.</p>
         <span className={css.more}>{children}</span>
       </div>
       {Object.entries(layer.ignored).map(([name, why]) => (
@@ -66,7 +66,7 @@ export function LimitTable({ layers, layer, whose, search: { q = "", only }, onS
         </p>
       ))}
       {shown.length === 0 ? (
-        <p className={css.none}>{q ? "No limit is called that." : "Nothing is changed. What is built in holds."}</p>
+        <p className={css.none}>{q ? "No limits match." : "No limits have been changed. The built-in values apply."}</p>
       ) : (
         <table className={css.table}>
           <thead>
@@ -110,7 +110,7 @@ function Row({ row: { field, values, from }, children }: { row: LimitRow; childr
           {name.join(".")}
         </code>
         <small title={field.doc}>
-          <Prose>{field.actedOn ? field.doc : `Nothing acts on it yet. ${field.doc}`}</Prose>
+          <Prose>{field.actedOn ? field.doc : `Not implemented: this limit has no effect. ${field.doc}`}</Prose>
         </small>
       </th>
       {values.map((value, layer) => (
@@ -118,7 +118,7 @@ function Row({ row: { field, values, from }, children }: { row: LimitRow; childr
           {value === undefined ? null : layer === from ? (
             <strong className={`${css.holds} ${layer > 0 ? css.set : ""}`}>
               {limit(value, field)}
-              <span className="unseen"> holds</span>
+              <span className="unseen"> (in effect)</span>
             </strong>
           ) : (
             limit(value, field)

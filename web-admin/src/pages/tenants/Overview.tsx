@@ -37,7 +37,7 @@ export function Overview() {
         <Facts tenant={it} />
         {!gone && (
           <section className={css.end}>
-            <p>A deleted tenant may neither write nor read, and its spans are deleted.</p>
+            <p>Deleting a tenant blocks its reads and writes and deletes its spans.</p>
             <Act form={(close) => <Delete tenant={it} onClose={close} />}>Delete tenant</Act>
           </section>
         )}
@@ -50,14 +50,19 @@ const Facts = ({ tenant }: { tenant: Tenant }) => (
   <dl className={css.facts}>
     <dt>Created</dt>
     <dd>{asMoment(tenant.createdAt)}</dd>
-    <dt>Blocks</dt>
+    <dt>Block format</dt>
     <dd>{formats[tenant.blockFormat as keyof typeof formats]}</dd>
     <dt>Cell</dt>
     <dd>{tenant.cell || "Any"}</dd>
     <dt>Labels</dt>
     <dd className={css.labels}>
       {Object.entries(tenant.labels).map(([key, value]) => (
-        <Link key={key} to="/tenants" search={{ q: writeLabels({ [key]: value }) }} title="Others with this label">
+        <Link
+          key={key}
+          to="/tenants"
+          search={{ q: writeLabels({ [key]: value }) }}
+          title="Show tenants with this label"
+        >
           <Label>
             {key}: {value}
           </Label>
@@ -71,8 +76,8 @@ const Facts = ({ tenant }: { tenant: Tenant }) => (
 const RETENTION = "compaction.block_retention";
 const shown = [
   ["ingestion.rate_limit_bytes", "Rate limit"],
-  ["ingestion.burst_size_bytes", "Burst"],
-  ["ingestion.rate_limit_spans", "Rate limit in spans"],
+  ["ingestion.burst_size_bytes", "Burst size"],
+  ["ingestion.rate_limit_spans", "Span rate limit"],
   [RETENTION, "Traces are kept"],
 ] as const;
 
@@ -87,7 +92,7 @@ function Allowed({ tenant }: { tenant: string }) {
   if (error)
     return (
       <p className={page.faint}>
-        Its limits are not shown: <Prose>{error.rawMessage}</Prose>
+        Could not load the limits: <Prose>{error.rawMessage}</Prose>
       </p>
     );
   const holds = new Map(data?.effective.map((one) => [one.name, one.value]));
@@ -106,7 +111,7 @@ function Allowed({ tenant }: { tenant: string }) {
       })}
       {then === undefined && hasTraces && (
         <div>
-          <dt>Refused in the last hour</dt>
+          <dt>Rejected in the last hour</dt>
           <dd>
             <Refused tenant={tenant} />
           </dd>

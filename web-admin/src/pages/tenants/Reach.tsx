@@ -22,8 +22,8 @@ export function Reach({ limit }: { limit: string }) {
   return (
     all.length > 0 && (
       <p>
-        It reaches {count(reached)} of {several(all.length, "tenant")}.
-        {reached < all.length && " The others have a value of their own."}
+        This change affects {count(reached)} of {several(all.length, "tenant")}.
+        {reached < all.length && " The others override this limit."}
       </p>
     )
   );

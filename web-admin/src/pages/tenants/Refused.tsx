@@ -16,7 +16,7 @@ export function Refused({ tenant }: { tenant: string }) {
   });
   if (error) return <span title={error.message}>Not known</span>;
   if (!data) return null;
-  if (!data.refusals?.length) return "Nothing";
+  if (!data.refusals?.length) return "None";
   return data.refusals.map(({ reason, spans, bytes: size }) => (
     <State key={reason} tone="warn">
       {capital(spaced(reason))}: {[spans && several(spans, "span"), size && bytes(size)].filter(Boolean).join(", ")}

@@ -25,7 +25,7 @@ export function RollBack({ tenant, revision, onClose }: Props) {
   const wanted = revision ?? (/^\d{1,18}$/.test(typed.trim()) ? BigInt(typed) : undefined);
   return (
     <Change
-      title={`Limits of ${tenant ?? "all tenants"} as of ${revision ? `revision ${count(revision)}` : "a revision"}`}
+      title={`Roll back the limits of ${tenant ?? "all tenants"} to ${revision ? `revision ${count(revision)}` : "a revision"}`}
       method={OverridesService.method.rollbackOverrides}
       request={data && wanted !== undefined ? { scope, toRevision: wanted } : undefined}
       ifMatch={data?.overrides?.version}
@@ -37,7 +37,7 @@ export function RollBack({ tenant, revision, onClose }: Props) {
           label="Revision"
           help={
             <span className={css.link}>
-              <Link to="/history">The history</Link> has them.
+              Find revision numbers in the <Link to="/history">history</Link>.
             </span>
           }
         >

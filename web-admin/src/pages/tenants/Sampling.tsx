@@ -46,7 +46,7 @@ export function Sampling() {
         <p>
           {policies.length
             ? "A trace is kept if any policy keeps it, unless one drops it."
-            : "Every trace is kept. From the first policy on, only those that a policy keeps."}
+            : "All traces are kept. After you add a policy, only traces that a policy keeps are stored."}
           {day && policies.length > 0 && ` Kept ${day.when}: ${keptOf(day)}.`}
         </p>
         <Act
@@ -74,12 +74,12 @@ export function Sampling() {
         />
       )}
       {policies.length > 0 && isLive && days.error && (
-        <p className={page.faint}>What they kept is not shown. {capital(days.error.message)}</p>
+        <p className={page.faint}>Could not load the sampling statistics. {capital(days.error.message)}</p>
       )}
-      {!isNow && <OnlyNow what="What is kept, unusual or recommended" />}
+      {!isNow && <OnlyNow what="statistics, anomalies and recommendations" />}
       {isLive && <Anomalies tenant={tenant} />}
       {policies.length > 0 && isLive && (
-        <Section title="What the policies keep">
+        <Section title="Effect of the policies">
           <WhatIf tenant={tenant} policies={policies} />
         </Section>
       )}

@@ -10,14 +10,20 @@ export function Suspend({ tenant: { tenant, version }, onClose }: Props) {
   return (
     <Change
       title={`Suspend ${tenant}`}
-      warning="Its spans are refused from now on. It may still read."
+      warning="Takt will reject new spans from this tenant. Queries still work."
       method={TenantService.method.suspendTenant}
       request={{ tenant, reason: reason.trim() }}
       ifMatch={version}
       action="Suspend tenant"
       onClose={onClose}
     >
-      <TextField label="Reason" help="For whoever looks it up later." autoFocus value={reason} onWrite={say} />
+      <TextField
+        label="Reason"
+        help="Shown with the tenant's state and in the history."
+        autoFocus
+        value={reason}
+        onWrite={say}
+      />
     </Change>
   );
 }

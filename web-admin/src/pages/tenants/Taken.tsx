@@ -36,15 +36,15 @@ export function Taken({ tenant }: { tenant: string }) {
     const values = samples.map(({ value }) => value ?? 0);
     return {
       times: samples.map(({ timestampMs }) => Number(timestampMs) / 1000),
-      lines: [{ name: "spans a second", colour: "--service-1", values }],
+      lines: [{ name: "spans per second", colour: "--service-1", values }],
       sum: Math.round(values.reduce((sum, value) => sum + value * STEP, 0)),
     };
   }, [data]);
   if (isOthers)
     return (
       <p className={css.none}>
-        <b>Spans are not kept apart by tenant here.</b> All of them belong to {who.onlyTenant} until{" "}
-        <code>multitenancy.enabled</code> is set.
+        <b>Multi-tenancy is disabled.</b> All spans belong to {who.onlyTenant} until <code>multitenancy.enabled</code>{" "}
+        is set.
       </p>
     );
   if (error) return <p role="alert">{error.message}</p>;
@@ -54,20 +54,21 @@ export function Taken({ tenant }: { tenant: string }) {
         <b>No spans were kept in the last hour.</b> Of {several(today.traces, "trace")} today, sampling kept{" "}
         {count(today.kept)}.{" "}
         <Link to="/tenants/$tenant/sampling" params={{ tenant }}>
-          See its policies
+          View sampling policies
         </Link>
       </p>
     );
   if (data && sum === 0)
     return (
       <p className={css.none}>
-        <b>No spans in the last hour.</b> Senders name this tenant in the header <code>X-Scope-OrgID: {tenant}</code>.
+        <b>No spans in the last hour.</b> To send spans to this tenant, set the header{" "}
+        <code>X-Scope-OrgID: {tenant}</code>.
       </p>
     );
   return (
     <Chart
       title={data ? `About ${several(Number(sum.toPrecision(3)), "span")} in the last hour` : "Spans in the last hour"}
-      note={data?.message && "Estimated from the traces that sampling kept. What was sent is counted under Usage."}
+      note={data?.message && "Estimated from the traces that sampling kept. The Usage tab shows the total received."}
       times={times}
       lines={lines}
       format={perSecond}

@@ -5,28 +5,28 @@ import { Field, TextField } from "../../ui/Dialog";
 export type Said = { displayName: string; labels: string; blockFormat: BlockFormat; cell: string };
 
 export const formats = {
-  [BlockFormat.NATIVE]: "Takt's own",
-  [BlockFormat.VPARQUET4]: "Tempo's vParquet4",
-  [BlockFormat.VPARQUET5]: "Tempo's vParquet5",
+  [BlockFormat.NATIVE]: "Takt native",
+  [BlockFormat.VPARQUET4]: "Tempo vParquet4",
+  [BlockFormat.VPARQUET5]: "Tempo vParquet5",
 } as const;
 
 export function TenantFields({ said, onSay }: { said: Said; onSay: (said: Said) => void }) {
   return (
     <>
       <TextField
-        label="Name"
-        help="For people. The id is shown without one."
+        label="Display name"
+        help="Optional. Shown in the console instead of the ID."
         value={said.displayName}
         onWrite={(text) => onSay({ ...said, displayName: text })}
       />
       <TextField
         label="Labels"
-        help={'To find it again, as in team=core env="load test".'}
+        help={'Used to filter tenants. For example team=core env="load test".'}
         value={said.labels}
         spellCheck={false}
         onWrite={(text) => onSay({ ...said, labels: text })}
       />
-      <Field label="Blocks" help="How its spans are stored from now on.">
+      <Field label="Block format" help="The storage format for new blocks.">
         <select
           value={said.blockFormat}
           onChange={(event) => onSay({ ...said, blockFormat: Number(event.target.value) as BlockFormat })}
@@ -40,7 +40,7 @@ export function TenantFields({ said, onSay }: { said: Said; onSay: (said: Said) 
       </Field>
       <TextField
         label="Cell"
-        help="Which cell of the installation serves it. Empty is any."
+        help="The cell that serves this tenant. Leave empty to allow any cell."
         value={said.cell}
         spellCheck={false}
         onWrite={(text) => onSay({ ...said, cell: text.trim() })}

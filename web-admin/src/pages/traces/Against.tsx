@@ -40,7 +40,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
   return (
     <Dialog label="Compare" onClose={onClose} onSubmit={(event?: FormEvent) => event?.preventDefault()}>
       <h2>Compare with</h2>
-      {error && <p role="alert">Nothing like it can be looked for: {error.message}</p>}
+      {error && <p role="alert">Could not search for similar traces: {error.message}</p>}
       {shown.length > 0 && (
         <ul className={css.others}>
           {shown.map((hit) => (
@@ -53,7 +53,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
           ))}
         </ul>
       )}
-      <TextField label="Trace id" autoFocus value={text} spellCheck={false} onWrite={type} />
+      <TextField label="Trace ID" autoFocus value={text} spellCheck={false} onWrite={type} />
       <footer>
         <Button onClick={onClose}>Cancel</Button>
         {/^[0-9a-f]{1,32}$/.test(wanted) ? (
@@ -61,7 +61,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
             Compare
           </Link>
         ) : (
-          <Button main disabled title="A trace id has up to 32 hexadecimal digits">
+          <Button main disabled title="A trace ID has up to 32 hexadecimal digits">
             Compare
           </Button>
         )}

@@ -29,7 +29,7 @@ export function Compare() {
     return (
       <div className={css.alone}>
         <p role="alert">{error.message}</p>
-        <OfTenant says="Looked for among traces of" tenant={tenant} onLeave={look} />
+        <OfTenant says="Searched in tenant" tenant={tenant} onLeave={look} />
       </div>
     );
   if (!data) return null;
@@ -58,9 +58,9 @@ export function Compare() {
         {side("Compared with", summary.base)}
         {side("This trace", summary.compare)}
       </div>
-      <section className={page.body} aria-label="What differs" tabIndex={0}>
-        {patchOmitted && <p className={css.alone}>Too much differs to be listed span by span.</p>}
-        {patch && rows(patch).length === 0 && <p className={css.alone}>Both did the same in the same way.</p>}
+      <section className={page.body} aria-label="Differences" tabIndex={0}>
+        {patchOmitted && <p className={css.alone}>The traces differ too much to list the differences by span.</p>}
+        {patch && rows(patch).length === 0 && <p className={css.alone}>The spans of the two traces do not differ.</p>}
         {patch && rows(patch).length > 0 && (
           <table className={css.changes}>
             <thead>
@@ -84,7 +84,7 @@ export function Compare() {
 }
 
 const took = (nanos: number | null | undefined) =>
-  nanos === undefined ? "not there" : nanos === null ? "" : duration(nanos);
+  nanos === undefined ? "missing" : nanos === null ? "" : duration(nanos);
 
 const lines = (all: string[]) => all.map((one) => <small key={one}>{one}</small>);
 

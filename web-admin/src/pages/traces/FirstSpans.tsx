@@ -54,15 +54,15 @@ export function FirstSpans({ tenant, whose }: { tenant: string | undefined; whos
   const elsewhere = isUsual ? "" : ` API=${location.origin} OTLP=${http}`;
   const whom = tenant ? ` TENANT=${tenant}` : "";
   const ways = [
-    ["A sample, to look around", "In the directory of Takt, from another terminal.", `make demo${elsewhere}${whom}`],
+    ["Sample data", "Run this command in the Takt directory, in another terminal.", `make demo${elsewhere}${whom}`],
     [
-      "A program with an OpenTelemetry SDK",
-      "In its environment. Every SDK reads it.",
+      "An application with an OpenTelemetry SDK",
+      "Set these environment variables for the application.",
       `export OTEL_EXPORTER_OTLP_ENDPOINT=${http}\nexport OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf${headers}`,
     ],
     [
       "An OpenTelemetry Collector",
-      "Another exporter in its configuration, and its name in the pipeline of traces.",
+      "Add this exporter to the Collector's configuration and to its traces pipeline.",
       `exporters:\n  otlp/takt:\n    endpoint: ${scheme}://${hostname}:${data.grpcPort}${data.tls ? "" : "\n    tls: { insecure: true }"}${collector}`,
     ],
   ] as const;
@@ -70,7 +70,7 @@ export function FirstSpans({ tenant, whose }: { tenant: string | undefined; whos
     <div className={css.first}>
       <h1>No spans yet</h1>
       {whose}
-      <p role="status">This page shows them as soon as the first one comes.</p>
+      <p role="status">This page updates when the first span arrives.</p>
       {ways.map(([name, where, text]) => (
         <section key={name}>
           <h2>{name}</h2>

@@ -22,7 +22,7 @@ export function Kept({ tenant }: { tenant: string | undefined }) {
   if (value === undefined) return null;
   return (
     <p>
-      Traces are kept {keptFor(value)}, by the{" "}
+      Traces are kept {keptFor(value)}, as set in the{" "}
       {own.data ? (
         <Link to="/tenants/$tenant/limits" params={{ tenant: whose }} search={{ q: name }}>
           limits of {whose}

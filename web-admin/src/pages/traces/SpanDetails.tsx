@@ -41,7 +41,7 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
       </p>
       {error && <p role="alert">{error.message}</p>}
       {span?.status?.message && <p className={css.wrong}>{span.status.message}</p>}
-      <Attributes name="Span" of={span?.attributes} />
+      <Attributes name="Span attributes" of={span?.attributes} />
       {span?.events?.map((event, at) => (
         <Attributes key={at} name={happened(event, began)} of={event.attributes ?? []} />
       ))}
@@ -61,9 +61,9 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
           ))}
         </>
       ) : null}
-      <Attributes name="Resource" of={resource} />
+      <Attributes name="Resource attributes" of={resource} />
       <Attributes
-        name="Span itself"
+        name="Span details"
         of={
           span && [
             { key: "id", value: { stringValue: id } },
@@ -77,8 +77,8 @@ export function SpanDetails({ trace, row, search }: { trace: Trace; row: number;
   );
 }
 
-function happened({ name = "An event", timeUnixNano }: Event, began: bigint): string {
-  return timeUnixNano ? `${name} ${later(Number(BigInt(timeUnixNano) - began), "its start")}` : name;
+function happened({ name = "Event", timeUnixNano }: Event, began: bigint): string {
+  return timeUnixNano ? `${name} ${later(Number(BigInt(timeUnixNano) - began), "the span start")}` : name;
 }
 
 const kind = (name = "") => name.replace("SPAN_KIND_", "").toLowerCase() || "unspecified";

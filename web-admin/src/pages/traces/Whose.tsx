@@ -10,14 +10,14 @@ import css from "./First.module.css";
 type Shown = { says?: string; tenant: string | undefined; onLeave: () => void };
 
 /** Whose traces a page shows, and the way to those of another; nothing where they are not told apart. */
-export const OfTenant = ({ says = "of", tenant, onLeave }: Shown) =>
+export const OfTenant = ({ says = "Tenant", tenant, onLeave }: Shown) =>
   tenant ? (
     <span className={css.whose}>
       <span title={tenant}>
         {says} {tenant}
       </span>
       <button type="button" onClick={() => onLeave()}>
-        Another tenant
+        Switch tenant
       </button>
     </span>
   ) : null;
@@ -40,7 +40,7 @@ export function Whose({ onChoose }: { onChoose: (tenant: string) => void }) {
   };
   return (
     <form className={css.first} onSubmit={choose}>
-      <h1>Whose traces?</h1>
+      <h1>Choose a tenant</h1>
       {own.length > 0 && (
         <div className={css.own}>
           {own.slice(0, MOST).map((tenant) => (
@@ -52,7 +52,7 @@ export function Whose({ onChoose }: { onChoose: (tenant: string) => void }) {
       )}
       <TextField
         label="Tenant"
-        help="Spans are kept apart by the tenant that senders name in X-Scope-OrgID."
+        help="The tenant ID that clients send in the X-Scope-OrgID header."
         autoFocus
         list="tenants"
         value={text}

@@ -7,6 +7,6 @@ export function chance({ spanSet }: Pick<Hit, "spanSet">): string | undefined {
   const said = spanSet?.attributes?.find(({ key }) => key === "sampling.probability");
   if (!said) return undefined;
   const share = said.value.doubleValue ?? 0;
-  if (share === 0) return "brought back";
+  if (share === 0) return "restored";
   return share > 0.5 ? `${part(share)} kept` : `1 in ${standsFor(share)}`;
 }

@@ -22,7 +22,7 @@ test("spans that only one of them has, and those that took longer, stand by what
     ["cart", null, null, 0],
   ]);
   expect(found[0]?.isWorse).toBe(true);
-  expect(found[3]?.attributes).toEqual(["user: a → nothing"]);
+  expect(found[3]?.attributes).toEqual(["user: a → not set"]);
 });
 
 test("what it comes to is a sentence", () => {

@@ -91,4 +91,4 @@ const place = (span: Reference, sign: string) => ({
 });
 const inWords = ({ target, before, after }: Change) =>
   `${target.type === "field" ? target.name : target.key}: ${show(before)} → ${show(after)}`;
-const show = (value: unknown) => (value === null || value === undefined ? "nothing" : String(value));
+const show = (value: unknown) => (value === null || value === undefined ? "not set" : String(value));

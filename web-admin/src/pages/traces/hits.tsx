@@ -23,7 +23,7 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
     ),
   },
   {
-    name: "Took",
+    name: "Duration",
     width: "minmax(140px, 2fr)",
     small: "64px",
     cell: (hit) => (
@@ -43,7 +43,7 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
     cell: (hit) => (stats(hit, "errorCount") ? <State tone="bad">{count(stats(hit, "errorCount"))}</State> : null),
   },
   {
-    name: "Began, UTC",
+    name: "Start (UTC)",
     width: "112px",
     small: false,
     number: true,
@@ -57,7 +57,7 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
 
 const sampled: Column<Hit> = {
   name: "Sampled",
-  hint: "How many of the traces like it are kept; nothing where all are",
+  hint: "Sample rate of similar traces. Empty if all are kept",
   width: "84px",
   small: false,
   number: true,

@@ -71,7 +71,7 @@ export function Usage() {
       <div className={page.bar}>
         {(by !== undefined || labels.length > 0) && (
           <Select
-            label="Told apart"
+            label="Group by"
             of={[
               ["", "By tenant"],
               ...[...new Set([...labels, ...(by ? [by] : [])])].map((one) => [one, `By ${one}`] as const),
@@ -81,17 +81,17 @@ export function Usage() {
           />
         )}
         <Search
-          label={ofTenants ? "Tenant" : `Any ${by}`}
+          label={ofTenants ? "Tenant" : `Filter by ${by}`}
           width={ofTenants ? 240 : 160}
           value={q}
           onChange={({ target }) => look({ q: target.value || undefined })}
         />
         {costs && labels.length === 0 && (
           <Link className={css.teach} to="/defaults" search={{ q: "cost_attribution" }}>
-            Tell costs apart by team or service
+            Break down costs by team or service
           </Link>
         )}
-        {isPast && <OnlyNow what="What was used and what it costs" />}
+        {isPast && <OnlyNow what="usage and costs" />}
         <span className={page.faint} role="status">
           {!isPast &&
             rows &&
@@ -126,11 +126,11 @@ const billed = (rows: Row[]) =>
 
 const Fits = () => (
   <>
-    <b>Nothing fits.</b> Clear the filter to see all of it.
+    <b>No results.</b> Clear the filter to see all usage.
   </>
 );
 const Uncounted = () => (
   <>
-    <b>Nothing was counted yet.</b> Nodes report once an hour what tenants use.
+    <b>No usage recorded yet.</b> Nodes report usage once an hour.
   </>
 );

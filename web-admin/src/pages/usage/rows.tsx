@@ -106,7 +106,7 @@ export function columnsBy(of: {
 
 const forecast: Column<Row> = {
   name: "Forecast before tax",
-  hint: "What usage costs if the month goes on as it has begun, before credits and tax. There is one from its fourth day on.",
+  hint: "Projected usage cost for this month, before credits and tax. Available from the fourth day of the month.",
   width: SUM,
   number: true,
   order: ["forecast", ({ now }) => now?.forecast?.[1]],
@@ -117,7 +117,7 @@ const due = ({ account }: Row) => account?.balances.filter(({ account }) => acco
 
 /** What is owed; or what was paid too much. */
 const owes: Column<Row> = {
-  name: "Owes",
+  name: "Balance due",
   width: SUM,
   order: ["owes", (row) => due(row).reduce((all, { amount }) => all + amount, 0n)],
   number: true,
@@ -128,6 +128,6 @@ const owes: Column<Row> = {
           .filter(({ amount }) => sign * amount > 0n)
           .map(({ currency, amount }) => [currency, sign * amount] as const),
       );
-    return [sum(1n), sum(-1n) && `is owed ${sum(-1n)}`].filter(Boolean).join(", ");
+    return [sum(1n), sum(-1n) && `${sum(-1n)} in credit`].filter(Boolean).join(", ");
   },
 };
