@@ -158,6 +158,7 @@ test("a sampling policy is written as the server describes it, and what is odd s
     await page.getByRole("button", { name: "Add policy" }).click();
     await form.getByLabel("Name").fill(name);
     await form.getByLabel("Type").selectOption("latency");
+    await expect(form.locator("option[value=extension]")).toHaveCount(0);
     await expect(form.getByText("Enter a minimum duration")).toBeVisible();
     await form.getByRole("textbox", { name: "Above", exact: true }).fill("soon");
     await expect(form.getByRole("button", { name: "Add policy" })).toBeDisabled();

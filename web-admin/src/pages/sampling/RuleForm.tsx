@@ -8,6 +8,7 @@ import { Prose } from "../../ui/Prose";
 import css from "./RuleForm.module.css";
 import { Scalar } from "./Scalar";
 import { choice, explain, words } from "./scalars";
+import { options } from "./types";
 
 export type Described = Pick<PolicyTypeField, "name" | "description" | "values" | "fields">;
 
@@ -55,7 +56,7 @@ function OneOf({ oneof, of, value, onChange }: Of<JsonObject> & { oneof: DescOne
       <Field label={types ? "Type" : words(oneof.name)} help={!types && said?.description}>
         <select value={chosen?.name ?? ""} onChange={(event) => choose(event.target.value)}>
           <option value="">Select…</option>
-          {oneof.fields.map(({ name }) => (
+          {options(oneof, chosen).map(({ name }) => (
             <option key={name} value={name}>
               {words(name)}
               {types && `: ${of.find((one) => one.name === name)?.description}`}

@@ -1,0 +1,20 @@
+import { fromJson } from "@bufbuild/protobuf";
+import { expect, test } from "vitest";
+import { PolicyRuleSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
+import { sentence } from "./sentence";
+import { options } from "./types";
+
+const { extension, latency } = PolicyRuleSchema.field;
+const rule = PolicyRuleSchema.oneofs[0]!;
+
+test("the form offers every policy type except extension", () => {
+  for (const chosen of [undefined, latency])
+    expect(rule.fields.filter((field) => !options(rule, chosen).includes(field))).toEqual([extension]);
+});
+
+test("an existing extension policy is still displayed", () => {
+  expect(options(rule, extension)).toContain(extension);
+  expect(sentence(fromJson(PolicyRuleSchema, { extension: { name: "mine" } }))).toBe(
+    "Keep traces selected by the extension mine",
+  );
+});
