@@ -124,3 +124,25 @@ control: { node: takt-1, ${vendor(key)}, auth: { anonymous: admin } }`);
   await expect(job).toBeHidden();
   expect(await faults(page)).toEqual([]);
 });
+
+test("a single process hides empty pages from the menu and the palette, and their URLs work", async ({
+  page,
+  start,
+}) => {
+  const takt = await start(NODE);
+  await page.goto(`${takt.console}lanes`);
+  await expect(page.getByRole("heading", { name: "Lanes", level: 1 })).toBeVisible();
+  const menu = page.getByRole("navigation", { name: "Main" });
+  const cluster = menu.getByRole("region", { name: "Cluster" }).getByRole("link");
+  await expect(cluster).toHaveText(["Nodes", "Jobs", "Control plane"]);
+
+  await page.keyboard.press("Control+k");
+  await expect(page.getByRole("option", { name: /^Nodes/ })).toBeVisible();
+  await expect(page.getByRole("option", { name: /^(Partitions|Lanes)/ })).toHaveCount(0);
+
+  await page.goto(`${takt.console}ring`);
+  await page.getByRole("button", { name: "Create ring" }).click();
+  await page.getByRole("dialog").getByLabel("Partitions").fill("2");
+  await page.getByRole("dialog").getByRole("button", { name: "Create ring" }).click();
+  await expect(menu.getByRole("link", { name: "Partitions" })).toBeVisible();
+});

@@ -1,0 +1,35 @@
+import { create } from "@bufbuild/protobuf";
+import { expect, test } from "vitest";
+import { LeaseSchema, NodeSchema, NodeState } from "../api/gen/takt/admin/v1/nodes_pb";
+import { type Deployment, menu } from "./menu";
+
+const operator = { may: ["ring:read", "node:read", "job:read"], tenants: [] };
+const node = (...roles: string[]) => create(NodeSchema, { node: "a", state: NodeState.JOINED, roles });
+const lease = (lease: string) => create(LeaseSchema, { lease, node: "a" });
+
+function cluster(deployment: Partial<Deployment>, who = operator) {
+  const groups = menu(who, { nodes: [], leases: [], hasRings: false, ...deployment });
+  return groups.find(([group]) => group === "Cluster")?.[1].map(([, name]) => name);
+}
+
+test("a single process has no entries for partitions and lanes", () => {
+  expect(cluster({})).toEqual(["Jobs"]);
+  expect(cluster({ nodes: [node("ingester", "live_store")], leases: [lease("compaction")] })).toEqual([
+    "Nodes",
+    "Jobs",
+  ]);
+});
+
+test("a cluster with journals has lanes", () => {
+  const leases = [lease("journal/a.1700000000000.0")];
+  expect(cluster({ nodes: [node("ingester", "live_store")], leases })).toEqual(["Nodes", "Lanes", "Jobs"]);
+});
+
+test("partitions appear with a ring, and with Kafka before the ring exists", () => {
+  expect(cluster({ hasRings: true })).toEqual(["Partitions", "Jobs"]);
+  expect(cluster({ nodes: [node("live_store")] })).toEqual(["Partitions", "Nodes", "Jobs"]);
+});
+
+test("an entry with content still needs its permission", () => {
+  expect(cluster({ hasRings: true }, { may: [], tenants: [] })).toBeUndefined();
+});

@@ -1,0 +1,19 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { NodeService } from "../api/gen/takt/admin/v1/nodes_pb";
+import { RingService } from "../api/gen/takt/admin/v1/ring_pb";
+import type { WhoAmIResponse } from "../api/gen/takt/admin/v1/session_pb";
+import { useWhole } from "../api/useWhole";
+import { type Menu, menu } from "./menu";
+
+/** Returns the entries of the navigation and the command palette. They update when a node joins or a ring is created. */
+export function useMenu(who: WhoAmIResponse | undefined): Menu {
+  const may = (right: string) => who?.may.includes(right) === true;
+  const nodes = useWhole(NodeService.method.listNodes, {}, may("node:read")).pages ?? [];
+  const leases = useWhole(NodeService.method.listLeases, {}, may("node:read")).pages ?? [];
+  const rings = useQuery(RingService.method.listRings, {}, { enabled: may("ring:read") }).data?.rings ?? [];
+  return menu(who, {
+    nodes: nodes.flatMap((page) => page.nodes),
+    leases: leases.flatMap((page) => page.leases),
+    hasRings: rings.length > 0,
+  });
+}
