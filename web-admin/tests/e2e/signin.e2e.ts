@@ -1,8 +1,9 @@
 import { spawn } from "node:child_process";
 import { homedir } from "node:os";
 import { createClient } from "@connectrpc/connect";
-import { AccessPolicyService, OidcIssuerService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService, OidcIssuerService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
 import { adminOf } from "./admin";
+import { faults } from "./faults";
 import { expect, freePort, type Takt, test } from "./server";
 import { sendTrace } from "./spans";
 
@@ -83,3 +84,59 @@ test("where a token is required, traces ask for it", async ({ page, start }) => 
   await page.goto((await start("auth: required")).url);
   await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
 });
+
+/** Sends one trace to a server that requires authentication. */
+async function sendWithToken({ url, otlp, token }: Takt, tenant?: string) {
+  const admin = adminOf(url, token);
+  const spec = { scopes: ["traces:write"], realms: [{ tenant: "*" }] };
+  await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "senders", spec });
+  const { secret } = await createClient(TokenService, admin).createToken({ name: "sender", policy: "senders" });
+  return sendTrace(otlp, 1, [{ name: "GET /closed" }], undefined, tenant, secret);
+}
+
+for (const tenant of [undefined, "shop"])
+  test(`the admin's first sign-in leads to traces ${tenant ? "with" : "without"} multi-tenancy`, async ({
+    page,
+    start,
+  }) => {
+    const takt = await start(`auth: required\nmultitenancy: { enabled: ${tenant !== undefined} }`);
+    const id = await sendWithToken(takt, tenant);
+    const signIn = async () => {
+      await page.getByLabel("Token", { exact: true }).fill(takt.token);
+      await page.keyboard.press("Enter");
+    };
+    await page.goto(takt.url);
+    await signIn();
+    await expect(page.getByRole("heading", { name: "Attention", level: 1 })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "Add a token to view traces" })).toBeVisible();
+    await expect(page.getByRole("alert")).toHaveCount(0);
+    expect(await faults(page)).toEqual([]);
+
+    await page.getByRole("button", { name: "Create a token for traces" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Create policy" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Create token" }).click();
+    const secret = await page.getByRole("region", { name: "New token" }).getByRole("status").textContent();
+    await page.getByRole("button", { name: "Show traces" }).click();
+    if (tenant) {
+      await page.getByLabel("Tenant", { exact: true }).fill(tenant);
+      await page.keyboard.press("Enter");
+    }
+    await expect(page.getByRole("row", { name: /GET \/closed/ })).toBeVisible();
+
+    await test.step("the admin is still signed in", async () => {
+      await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Access" }).click();
+      await expect(page.getByRole("row", { name: /trace-readers/ })).toBeVisible();
+    });
+
+    await test.step("a link to a trace keeps its URL and accepts an existing token", async () => {
+      await page.getByRole("button", { name: "Sign out" }).click();
+      await page.goto(`${takt.console}traces/${id}${tenant ? `?tenant=${tenant}` : ""}`);
+      await signIn();
+      await page.getByLabel("Existing token").fill("wrong");
+      await page.getByRole("button", { name: "Use token" }).click();
+      await expect(page.getByRole("alert")).toContainText("invalid or lacks the scope");
+      await page.getByLabel("Existing token").fill(secret ?? "");
+      await page.getByRole("button", { name: "Use token" }).click();
+      await expect(page.getByRole("treegrid", { name: "Spans" })).toContainText("GET /closed");
+    });
+  });

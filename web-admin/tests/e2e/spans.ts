@@ -33,6 +33,7 @@ export async function sendTrace(
   spans: (Made | undefined)[],
   began = Date.now() - 5_000,
   tenant?: string,
+  token?: string,
 ) {
   const nanos = (ms: number) => `${BigInt(Math.round((began + ms) * 1000)) * 1000n}`;
   const groups = new Map<string, (Made & { at: number })[]>();
@@ -62,7 +63,11 @@ export async function sendTrace(
   }));
   const answer = await fetch(`${otlp}/v1/traces`, {
     method: "POST",
-    headers: { "content-type": "application/json", ...(tenant && { "x-scope-orgid": tenant }) },
+    headers: {
+      "content-type": "application/json",
+      ...(tenant && { "x-scope-orgid": tenant }),
+      ...(token && { authorization: `Bearer ${token}` }),
+    },
     body: JSON.stringify({ resourceSpans }),
   });
   const { partialSuccess } = (await answer.json()) as { partialSuccess?: { errorMessage?: string } };

@@ -8,12 +8,17 @@ import { copy } from "../../ui/copy";
 import { Field, TextField } from "../../ui/Dialog";
 import css from "./Access.module.css";
 
-type Props = { onMade: (answer: CreateTokenResponse) => void; onClose: () => void };
+type Props = {
+  /** Initial values of the form. */
+  suggested?: { name: string; policy: string };
+  onMade: (answer: CreateTokenResponse) => void;
+  onClose: () => void;
+};
 
-export function CreateToken({ onMade, onClose }: Props) {
-  const [name, setName] = useState("");
+export function CreateToken({ suggested, onMade, onClose }: Props) {
+  const [name, setName] = useState(suggested?.name ?? "");
   const [displayName, setDisplayName] = useState("");
-  const [chosen, choose] = useState("");
+  const [chosen, choose] = useState(suggested?.policy ?? "");
   const [ends, setEnds] = useState("");
   const { pages } = useWhole(AccessPolicyService.method.listAccessPolicies, {});
   const policies = pages?.flatMap((one) => one.accessPolicies) ?? [];
@@ -62,8 +67,10 @@ export function CreateToken({ onMade, onClose }: Props) {
   );
 }
 
+type SecretProps = { made: CreateTokenResponse; closeLabel?: string; onClose: () => void };
+
 /** The one time that a secret is seen. It stays until it is put away by hand. */
-export function Secret({ made, onClose }: { made: CreateTokenResponse; onClose: () => void }) {
+export function Secret({ made, closeLabel = "Dismiss", onClose }: SecretProps) {
   const [copied, setCopied] = useState(false);
   return (
     <section className={css.secret} aria-label="New token">
@@ -75,7 +82,7 @@ export function Secret({ made, onClose }: { made: CreateTokenResponse; onClose: 
         <Button main autoFocus onClick={() => copy(made.secret).then(() => setCopied(true))}>
           {copied ? "Copied" : "Copy secret"}
         </Button>
-        <Button onClick={onClose}>Dismiss</Button>
+        <Button onClick={onClose}>{closeLabel}</Button>
       </div>
     </section>
   );

@@ -1,11 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { Link } from "@tanstack/react-router";
+import { Link, useNavigate } from "@tanstack/react-router";
 import { AttentionService, type Need } from "../../api/gen/takt/admin/v1/attention_pb";
+import { useLacksTraces } from "../../api/session";
 import { capital } from "../../format/text";
 import { asMoment } from "../../format/time";
 import page from "../../ui/Page.module.css";
 import { Prose } from "../../ui/Prose";
 import { Refusal } from "../../ui/Refusal";
+import { TraceAccess } from "../access/TraceAccess";
 import css from "./Attention.module.css";
 import { Next } from "./Next";
 
@@ -15,11 +17,14 @@ const AGAIN = 10_000;
 /** What needs a person, and nothing else. An empty page is the good news. */
 export function Attention() {
   const { data, error } = useQuery(AttentionService.method.getAttention, {}, { refetchInterval: AGAIN });
+  const lacksTraces = useLacksTraces();
+  const navigate = useNavigate();
   return (
     <div className={page.page}>
       <header className={page.head}>
         <h1>Attention</h1>
       </header>
+      {lacksTraces && <TraceAccess onDone={() => navigate({ to: "/traces" })} />}
       {error && <Refusal error={error} />}
       {data && data.needs.length > 0 && (
         <ul className={css.needs} aria-label="Items that need attention">
