@@ -91,14 +91,14 @@ test("pages are small", async ({ browser, page, start }) => {
   const { loaded } = await watch(page);
   await page.goto(`${takt.console}tenants`);
   await page.getByText("No tenants yet.").waitFor();
-  hold({ what: "first page (tenants): all that is loaded", is: loaded(), budget: 250, unit: "kB" });
+  hold({ what: "download size of the tenant list page", is: loaded(), budget: 250, unit: "kB" });
   await sendTrace(takt.otlp, 1, [{ name: "GET /" }]);
   // Somebody else's, who has none of it yet.
   const other = await browser.newPage();
   const search = await watch(other);
   await other.goto(`${takt.console}traces`);
   await other.getByRole("table", { name: "Traces" }).waitFor();
-  hold({ what: "search page, with editor and charts", is: search.loaded(), budget: 420, unit: "kB" });
+  hold({ what: "download size of the search page", is: search.loaded(), budget: 420, unit: "kB" });
 });
 
 test(
@@ -131,26 +131,26 @@ test(
     await page.goto(`${takt.console}tenants`);
     const list = (await drawn(page, ALL_TENANTS)) - opened;
     hold({
-      what: "first page, until all 10,000 tenants are there",
+      what: "rendering a list of 10,000 tenants",
       is: await worked(browser),
       budget: 500,
       unit: "ms",
     });
-    hold({ what: "the same list from a running server, by the clock", is: list, budget: 1000, unit: "ms" });
+    hold({ what: "loading that list from a server, wall clock", is: list, budget: 1000, unit: "ms" });
     await drawn(page, "nav", "Revision");
     // The call that another window makes, from the moment it is sent.
     const changed = Date.now();
     await tenants.suspendTenant({ tenant: "shop-0", reason: "over its budget" });
     const seen = (await drawn(page, ALL_TENANTS, "over its budget")) - changed;
-    hold({ what: "a change in another window, by the clock", is: seen, budget: 1000, unit: "ms" });
+    hold({ what: "showing a change in another window, wall clock", is: seen, budget: 1000, unit: "ms" });
     const frame = await scrolled(page, browser, "[role=table]", 10 * 32);
-    hold({ what: "scrolling 10,000 tenants, ten rows a frame", is: frame, budget: 16, unit: "ms a frame" });
+    hold({ what: "scrolling 10,000 tenants, ten rows per frame", is: frame, budget: 16, unit: "ms a frame" });
     const before = await worked(browser);
     const letters = "shop 10 team=team-1";
     await page.getByRole("searchbox").pressSequentially(letters);
     await drawn(page, "[role=table]:not([aria-rowcount='10001'])");
     const letter = ((await worked(browser)) - before) / letters.length;
-    hold({ what: "filtering them, for each letter", is: letter, budget: 50, unit: "ms" });
+    hold({ what: "filtering 10,000 tenants, per keystroke", is: letter, budget: 50, unit: "ms" });
   },
 );
 
@@ -167,11 +167,11 @@ overrides: { defaults: { global: { max_bytes_per_trace: 0 } } }`);
   await row.click();
   const tree = page.getByRole("treegrid", { name: "Spans" });
   const stands = await drawn(page, "[role=treegrid]", "× 99,979");
-  hold({ what: "a trace of 100,000 spans, by the clock", is: stands - clock, budget: 1000, unit: "ms" });
-  hold({ what: "what is loaded for it", is: loaded() - bytes, budget: 3000, unit: "kB" });
-  hold({ what: "until its tree stands", is: (await worked(browser)) - work, budget: 400, unit: "ms" });
+  hold({ what: "opening a trace of 100,000 spans, wall clock", is: stands - clock, budget: 1000, unit: "ms" });
+  hold({ what: "download size of that trace", is: loaded() - bytes, budget: 3000, unit: "kB" });
+  hold({ what: "rendering that trace", is: (await worked(browser)) - work, budget: 400, unit: "ms" });
   await page.getByRole("button", { name: "Show all spans" }).click();
   await expect(tree).toHaveAttribute("aria-rowcount", "100000");
   const frame = await scrolled(page, browser, "#span-0", 5 * 24);
-  hold({ what: "scrolling 100,000 spans, five rows a frame", is: frame, budget: 12, unit: "ms a frame" });
+  hold({ what: "scrolling 100,000 spans, five rows per frame", is: frame, budget: 12, unit: "ms a frame" });
 });

@@ -36,11 +36,7 @@ export const isBoundless = (rule: JsonValue | undefined): boolean =>
 
 /** A description in the unit in which people write. */
 export function explain(unit: Unit, description: string): string {
-  if (unit === "duration")
-    return description
-      .replace("Nanoseconds by which", "Time by which")
-      .replace(/\s*\bNanoseconds[,.]\s*/, " ")
-      .trim();
+  if (unit === "duration") return description.replace(/\s*\bNanoseconds[,.]\s*/, " ").trim();
   if (unit === "percent")
     return description.replace("Billionths", "Percent").replace("billionths", "percent").replace("1000000000", "100");
   return description;
