@@ -150,6 +150,7 @@ struct Server<'a> {
     stages: Stages,
     registry: Registry,
     journal: takt_journal::Metrics,
+    problems: takt_kit::Problems,
 }
 
 /// The control plane of this process, unless it is elsewhere, and the data plane's eye on it.
@@ -222,6 +223,7 @@ impl<'a> Server<'a> {
             credentials,
             stages: Stages::default(),
             journal: takt_journal::Metrics::register(&mut registry),
+            problems: takt_kit::Problems::register(&mut registry),
             registry,
         })
     }

@@ -10,10 +10,13 @@ pub mod code;
 pub mod erased;
 pub mod file;
 pub mod ids;
+pub mod problems;
 pub mod rate;
+pub mod safeguard;
 pub mod shares;
 #[cfg(debug_assertions)]
 pub mod simulation;
+pub mod store_access;
 pub mod tasks;
 pub mod tenants;
 
@@ -22,6 +25,9 @@ pub use budget::{Budget, Exhausted, Reservation};
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use code::{Code, Reject, cause};
 pub use erased::Erased;
+pub use problems::{Problem, Problems};
+pub use safeguard::Safeguard;
 pub use shares::{Credential, Share, Shares};
+pub use store_access::{AccessLevel, StoreAccess};
 pub use tasks::Tasks;
 pub use tenants::TenantNames;

@@ -1,0 +1,63 @@
+//! What this process may do to its block store (ADR 77). The control plane decides it, and the store enforces it.
+
+use tokio::sync::watch;
+
+/// The level of access, with the reason if it is limited.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum AccessLevel {
+    /// The store belongs to this installation: blocks may be deleted and rewritten.
+    #[default]
+    Owner,
+    /// New blocks may be added. Existing ones stay as they are.
+    AppendOnly(String),
+    /// Nothing is written.
+    ReadOnly(String),
+    /// Nothing is written, and results are partial: this is not the store that holds the process's blocks.
+    WrongStore(String),
+}
+
+impl AccessLevel {
+    /// Returns the reason why existing blocks may not be changed, if there is one.
+    #[must_use]
+    pub fn why_not_owner(&self) -> Option<&str> {
+        match self {
+            Self::Owner => None,
+            Self::AppendOnly(why) | Self::ReadOnly(why) | Self::WrongStore(why) => Some(why),
+        }
+    }
+
+    /// Returns the reason why nothing may be written, if there is one.
+    #[must_use]
+    pub fn why_not_writable(&self) -> Option<&str> {
+        match self {
+            Self::Owner | Self::AppendOnly(_) => None,
+            Self::ReadOnly(why) | Self::WrongStore(why) => Some(why),
+        }
+    }
+}
+
+/// The current [`AccessLevel`]. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct StoreAccess(watch::Sender<AccessLevel>);
+
+impl StoreAccess {
+    #[must_use]
+    pub fn new(level: AccessLevel) -> Self {
+        Self(watch::Sender::new(level))
+    }
+
+    #[must_use]
+    pub fn level(&self) -> AccessLevel {
+        self.0.borrow().clone()
+    }
+
+    pub fn set(&self, level: AccessLevel) {
+        self.0.send_replace(level);
+    }
+
+    /// Completes when the level is [`AccessLevel::Owner`].
+    pub async fn until_owner(&self) {
+        let mut level = self.0.subscribe();
+        let _never_closed = level.wait_for(|it| *it == AccessLevel::Owner).await;
+    }
+}
