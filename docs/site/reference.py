@@ -13,7 +13,7 @@ import server
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorSet
 
 ROOT = Path(__file__).resolve().parents[2]
-SHARED_OPTIONS = re.compile(r"^Of every command:\n(?:(?: .*)?\n)*", re.MULTILINE)
+SHARED_OPTIONS = re.compile(r"^Global options:\n(?:(?: .*)?\n)*", re.MULTILINE)
 
 
 def subcommands(text: str) -> list[str]:
@@ -105,15 +105,15 @@ class Contract:
             [f"`{it.name}`", self.link(it.input_type), "stream of " * it.server_streaming + self.link(it.output_type), comments[2, index]]
             for index, it in enumerate(service.method)
         ]
-        return f"## {service.name}\n\n{comments[()]}\n\n{table(['method', 'request', 'response', ''], rows)}"
+        return f"## {service.name}\n\n{comments[()]}\n\n{table(['Method', 'Request', 'Response', 'Description'], rows)}"
 
     def type(self, name: str) -> str:
         it, comments = self.types[name]
         if hasattr(it, "field"):
-            head = ["field", "type", ""]
+            head = ["Field", "Type", "Description"]
             rows = [[f"`{field.name}`", self.field(it, field), comments[2, index]] for index, field in enumerate(it.field)]
         else:
-            head = ["value", "number", ""]
+            head = ["Value", "Number", "Description"]
             rows = [[f"`{value.name}`", str(value.number), comments[2, index]] for index, value in enumerate(it.value)]
         return f"### {short(name)} {{#{name[1:]}}}\n\n{comments[()]}\n\n" + (table(head, rows) if rows else "No fields.\n")
 
@@ -121,13 +121,13 @@ class Contract:
         if not field.type_name:
             kind = FieldDescriptorProto.Type.Name(field.type).removeprefix("TYPE_").lower()
         elif getattr((entry := self.types[field.type_name][0]).options, "map_entry", False):
-            return "map of " + " to ".join(self.field(entry, part) for part in entry.field)
+            return "map from " + " to ".join(self.field(entry, part) for part in entry.field)
         else:
             kind = self.link(field.type_name)
         if field.proto3_optional:
             return f"optional {kind}"
         if field.HasField("oneof_index"):
-            return f"{kind}, one of `{message.oneof_decl[field.oneof_index].name}`"
+            return f"{kind}, in oneof `{message.oneof_decl[field.oneof_index].name}`"
         return f"list of {kind}" if field.label == field.LABEL_REPEATED else kind
 
     def link(self, name: str) -> str:
@@ -158,10 +158,11 @@ def metrics(takt: str) -> str:
             later.update(registered(source.read_text().partition("#[cfg(test)]\nmod tests {")[0]))
     more = [[f"`{name}`", f"{text}."] for name, text in sorted(later.items()) if name not in always]
     return (
-        f"## From the start\n\n{table(['metric', 'type', ''], rows)}\n"
-        "## Once there is something to count\n\n"
-        "These appear with their first event, or with the feature that they belong to. A counter has `_total` after its name.\n\n"
-        + table(["metric", ""], more)
+        f"## Metrics available at startup\n\n{table(['Metric', 'Type', 'Description'], rows)}\n"
+        "## Metrics that appear on first use\n\n"
+        "These metrics appear when their feature is enabled or when they record their first value. "
+        "At `/metrics`, the name of a counter also has the suffix `_total`.\n\n"
+        + table(["Metric", "Description"], more)
     )
 
 
