@@ -30,7 +30,12 @@ pub(crate) struct Args {
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Directory or URL, such as `s3://bucket/prefix`, that contains one directory per tenant. Credentials are read from the environment.
-    #[arg(long, global = true, value_name = "LOCATION", conflicts_with = "config")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "LOCATION",
+        conflicts_with = "config"
+    )]
     store: Option<String>,
 }
 
@@ -247,6 +252,7 @@ fn moment(text: &str) -> Result<UnixNano> {
         let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
         u64::try_from(time.timestamp()).ok()
     });
-    let seconds = seconds.context("expected Unix seconds or a time such as 2026-09-21T14:00:00Z")?;
+    let seconds =
+        seconds.context("expected Unix seconds or a time such as 2026-09-21T14:00:00Z")?;
     Ok(UnixNano::from_secs(seconds))
 }

@@ -90,7 +90,10 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
     let listener = TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address}"))?;
-    println!("serving metrics at http://{}/metrics", listener.local_addr()?);
+    println!(
+        "serving metrics at http://{}/metrics",
+        listener.local_addr()?
+    );
     let rounds = async {
         loop {
             for finding in failures(canary, &metrics).await {

@@ -86,7 +86,11 @@ impl clap::Args for Args {
             .subcommand(
                 Command::new("explain")
                     .about("Describe a resource and its fields, for example `explain tenant.state`")
-                    .arg(Arg::new("what").value_name("RESOURCE[.FIELD]").required(true)),
+                    .arg(
+                        Arg::new("what")
+                            .value_name("RESOURCE[.FIELD]")
+                            .required(true),
+                    ),
             )
     }
 
@@ -132,7 +136,9 @@ pub(crate) async fn run(args: Args) -> Result<()> {
 async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<()> {
     let matches = args.0;
     let schema = Schema::built_in()?;
-    let (noun, inner) = matches.subcommand().context("a subcommand is required; see `--help`")?;
+    let (noun, inner) = matches
+        .subcommand()
+        .context("a subcommand is required; see `--help`")?;
     match noun {
         "explain" => return tell(&explain::explain(&schema, word(inner, "what"))?),
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
@@ -162,7 +168,9 @@ async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<
             Err(error) => Err(error),
         }
     } else {
-        let (verb, matches) = inner.subcommand().context("a subcommand is required; see `--help`")?;
+        let (verb, matches) = inner
+            .subcommand()
+            .context("a subcommand is required; see `--help`")?;
         let found = schema
             .noun(noun)
             .and_then(|noun| Some((noun, noun.verb(verb)?)));
@@ -195,7 +203,10 @@ async fn carry_out(
         agreed::fill(client, verb, &mut request, &said).await?;
     }
     if verb.method.is_client_streaming() {
-        bail!("`{}` needs a stream of requests, which `takt ctl` cannot send; call it through the API", verb.path());
+        bail!(
+            "`{}` needs a stream of requests, which `takt ctl` cannot send; call it through the API",
+            verb.path()
+        );
     }
     if verb.method.is_server_streaming() {
         let mut stream = client.stream(verb, request).await?;

@@ -149,7 +149,10 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     report.tell("kafka", machine::brokers(settings).await)?;
     match runs || is_named {
         true => report.tell("server", server::examine(&connection).await?),
-        false => report.tell("server", [Finding::ok(format!("no server is running on {address}"))]),
+        false => report.tell(
+            "server",
+            [Finding::ok(format!("no server is running on {address}"))],
+        ),
     }
 }
 

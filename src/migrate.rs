@@ -75,7 +75,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 layers.extend(overrides::layers(&read(file)?, file, &mut remarks)?);
                 tell(file, &remarks)?;
             }
-            ensure!(!layers.is_empty(), "the given files contain no tenant overrides");
+            ensure!(
+                !layers.is_empty(),
+                "the given files contain no tenant overrides"
+            );
             (overrides::documents(&layers), true)
         }
         Command::Sampling { file } => (crate::sampling::imported(&file)?, true),

@@ -20,7 +20,8 @@ impl Place {
         if !text.contains("://") {
             return Self::file(Path::new(text));
         }
-        let url = reqwest::Url::parse(text).with_context(|| format!("`{text}` is not a valid URL"))?;
+        let url =
+            reqwest::Url::parse(text).with_context(|| format!("`{text}` is not a valid URL"))?;
         let (store, path) = parse_url_opts(&url, std::env::vars())
             .with_context(|| format!("cannot use `{text}` as a storage location; expected a local path or an `s3://`, `gs://` or `az://` URL"))?;
         let store = store.into();

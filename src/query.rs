@@ -166,7 +166,9 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
         },
-        (Some(query), Some(_)) => bail!("unexpected argument `{query}` before the subcommand: give either a query or a subcommand"),
+        (Some(query), Some(_)) => bail!(
+            "unexpected argument `{query}` before the subcommand: give either a query or a subcommand"
+        ),
         (None, None) => bail!("a query or a subcommand is required; see `--help`"),
     };
     let mut path: Vec<String> = path.split('/').map(str::to_owned).collect();

@@ -213,7 +213,11 @@ impl<'a> Server<'a> {
         build
             .get_or_create(&[("version", env!("CARGO_PKG_VERSION"))])
             .set(1);
-        registry.register("tempo_build_info", "Version of this Takt build, in the `version` label", build);
+        registry.register(
+            "tempo_build_info",
+            "Version of this Takt build, in the `version` label",
+            build,
+        );
         let credentials = nodes::credentials(&settings.control.nodes)?;
         Ok(Self {
             settings,

@@ -26,7 +26,9 @@ const FLUSH_BUDGET: Duration = Duration::from_secs(3);
 /// Why telemetry cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TelemetryError {
-    #[error("cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)")]
+    #[error(
+        "cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)"
+    )]
     Exporter {
         endpoint: String,
         #[source]
@@ -34,7 +36,9 @@ pub(crate) enum TelemetryError {
     },
     #[error("tenant `{0}` (`telemetry.self_tracing.tenant`) is not a valid gRPC header value")]
     Tenant(String),
-    #[error("`telemetry.self_tracing.token` contains characters that are not allowed in a gRPC header")]
+    #[error(
+        "`telemetry.self_tracing.token` contains characters that are not allowed in a gRPC header"
+    )]
     Token,
     #[error("cannot start logging: another logger is already installed")]
     Installed(#[source] tracing_subscriber::util::TryInitError),

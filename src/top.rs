@@ -81,12 +81,17 @@ async fn look(pages: &Pages, process: &str) -> Result<Look> {
     Ok(Look {
         at,
         samples,
-        slowest: slowest.with_context(|| format!("`{process}` returned an unexpected response; check that it is a Takt server"))?,
+        slowest: slowest.with_context(|| {
+            format!("`{process}` returned an unexpected response; check that it is a Takt server")
+        })?,
     })
 }
 
 fn interval(text: &str) -> Result<Duration> {
     let interval = takt_model::parse_duration(text)?;
-    ensure!(interval >= Duration::from_millis(100), "the interval must be at least 100ms");
+    ensure!(
+        interval >= Duration::from_millis(100),
+        "the interval must be at least 100ms"
+    );
     Ok(interval)
 }

@@ -43,7 +43,10 @@ async fn a_client_is_known_by_its_certificate_and_no_other() {
         let refused = server.ctl(caller, &["tenant", "list"]);
         let said = String::from_utf8(refused.stderr).unwrap();
         assert!(!refused.status.success(), "{caller:?}");
-        assert!(said.contains("authentication required"), "{caller:?}: {said}");
+        assert!(
+            said.contains("authentication required"),
+            "{caller:?}: {said}"
+        );
     }
     let forged = server.ctl(Some("mallory"), &["tenant", "list"]);
     assert!(!forged.status.success());

@@ -9,73 +9,83 @@ import (
 
 // Services has a client for each service of the admin API.
 type Services struct {
-	// Who may do what: access policies.
+	// Manages access policies, which define what callers may do.
 	AccessPolicy v1.AccessPolicyServiceClient
-	// The tokens of access policies.
+	// Manages API tokens. Each token grants the permissions of one access policy.
 	Token v1.TokenServiceClient
-	// Who else may say who somebody is: OpenID Connect.
+	// Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
 	OidcIssuer v1.OidcIssuerServiceClient
-	// Which traces of a tenant are kept.
+	// Manages sampling policies, which decide which of a tenant's traces are kept.
 	//
-	// The policies of a tenant are a set without an order: a trace is kept if any policy keeps it, unless one of
-	// type `drop` matches it, which always wins. While no policy has a say (there is none, or all are shadows) every
-	// trace is kept; from the first one on, what no policy keeps is dropped.
+	// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
+	// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
+	// policy keeps are dropped.
 	Policy v1.PolicyServiceClient
-	// What somebody should look at.
+	// Reports problems that need an operator's attention.
 	Attention v1.AttentionServiceClient
-	// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
-	// blocks, and `takt sampling explain --brief` asks it.
+	// Manages segments of sampling decisions that external programs have registered.
+	//
+	// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
+	// --brief`.
 	Decision v1.DecisionServiceClient
-	// Work for workers: compaction, retention, redaction and the like.
+	// Manages background jobs such as compaction, retention and redaction.
 	//
-	// A job waits for its turn, is leased to a worker, and ends done, cancelled or poisoned; an attempt that does not
-	// work is followed by another after a while, until there were too many.
+	// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
+	// after a delay. A job that uses up its attempts is poisoned.
 	Job v1.JobServiceClient
-	// What was used, and the books. Amounts are micro-units: millionths of the unit of their currency; a debit is positive.
-	// Periods are months in UTC, as in `2026-11`.
+	// Reads usage and manages the double-entry ledger.
+	//
+	// Amounts are in micro-units (millionths of the currency unit), and debits are positive. Periods are months in UTC,
+	// such as `2026-11`.
 	Ledger v1.LedgerServiceClient
-	// Prices, credits and invoices. Amounts are micro-units, as in the ledger: 8900000 is 8.90.
+	// Manages rate cards, billing terms, credits, commitments and invoices.
+	//
+	// The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90.
 	Billing v1.BillingServiceClient
-	// Licences: signed envelopes, verified offline and merged. Whatever they say, ingest and reads go on.
+	// Manages licences.
+	//
+	// Licences are signed, verified offline and combined. They never block ingestion or queries.
 	Licence v1.LicenceServiceClient
-	// The processes that take part.
+	// Manages the nodes (Takt processes) of the installation.
 	//
-	// Nodes join by themselves: they say that they live to whichever replica of the control plane they follow.
+	// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
 	Node v1.NodeServiceClient
-	// Partitions of the journal and who owns them.
+	// Manages journal partitions and their owners.
 	//
-	// There is a ring for each purpose. A partition is pending until it has owners, active while it takes writes and
-	// reads, inactive while it takes reads only, and is removed once everything in it is in the object store. The
-	// control plane brings a ring to what its spec says by itself; the calls that change one partition are for
-	// people who know better.
+	// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
+	// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
+	// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+	// intervention.
 	Ring v1.RingServiceClient
-	// Who may use this installation.
+	// Manages the tenants of this installation.
 	//
-	// Every refusal carries `google.rpc.ErrorInfo` with domain `takt` and a stable reason.
+	// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
 	Tenant v1.TenantServiceClient
-	// Everything the control plane keeps, whatever its kind: followed as it changes, and looked back on.
+	// Watches control-plane resources of any kind and reads their change history.
 	Resource v1.ResourceServiceClient
-	// What was done, and what was refused.
+	// Reads the audit log of changes and of rejected requests.
 	Audit v1.AuditServiceClient
-	// The nodes that keep the control log, and which of them may vote.
+	// Manages the members of the control-plane cluster: the nodes that store the control log and vote.
 	//
-	// Changes go to the leader, whichever node is asked; all but BootstrapCluster, which is about the node that is asked.
+	// Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
 	Cluster v1.ClusterServiceClient
-	// What a month costs, tenant by tenant.
+	// Reports monthly costs per tenant.
 	Cost v1.CostServiceClient
-	// The control log itself: what was decided, what stood at any revision, and all of it as one file. Works at every node.
+	// Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
 	Log v1.LogServiceClient
-	// What takes longer than a call: the deletion of a tenant, a job, the draining of a node.
+	// Tracks long-running operations: tenant deletions, jobs and node drains.
 	//
-	// An operation begins with the call that decides it (`DeleteTenant`, `CreateJobs`, `DrainNode`) and is a way to look at what
-	// that is about; it is called off there too (`UndeleteTenant`, `CancelJob`, `ResumeNode`).
+	// `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
+	// `ResumeNode`.
 	Operation v1.OperationServiceClient
-	// What tenants may do. Four layers, the upper wins field by field: what a tenant set for itself, what was
-	// set for the tenant, the defaults, and what Takt was started with.
+	// Manages per-tenant limits and settings (overrides).
+	//
+	// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
+	// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
 	Overrides v1.OverridesServiceClient
-	// Who calls, and how one becomes somebody: what a console has to know before it can offer anything.
+	// Signs users in and reports the caller's identity and permissions.
 	Session v1.SessionServiceClient
-	// How the node that is asked stands.
+	// Reports the control-plane status of the node that you call.
 	Status v1.StatusServiceClient
 }
 

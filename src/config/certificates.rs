@@ -44,8 +44,12 @@ impl<T: Given> Value for Certificates<T> {
             let is_whole =
                 |(name, gives): &(&str, &str)| !["", "CN"].contains(name) && !gives.is_empty();
             let parts = parts.filter(is_whole);
-            let (name, gives) =
-                parts.ok_or_else(|| format!("`{rule}` is not a valid entry; expected a pair such as `{}`", T::EXAMPLE))?;
+            let (name, gives) = parts.ok_or_else(|| {
+                format!(
+                    "`{rule}` is not a valid entry; expected a pair such as `{}`",
+                    T::EXAMPLE
+                )
+            })?;
             let (name, gives) = (name.to_owned(), T::parse(gives)?);
             Ok(CertificateRule { name, gives })
         };

@@ -322,7 +322,10 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
                 let message = format!("unknown field; expected one of: {}", self.known.join(", "));
                 self.complain(pair.key_place, path, message);
             } else if let Some(first) = pairs[..index].iter().find(|other| other.key == pair.key) {
-                let message = format!("duplicate field; first set on line {}", first.key_place.line);
+                let message = format!(
+                    "duplicate field; first set on line {}",
+                    first.key_place.line
+                );
                 self.complain(pair.key_place, path, message);
             }
         }

@@ -92,7 +92,10 @@ fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
             "a: { redis: { endpoint: 'b:1', username: u } }",
             "requires `password`",
         ),
-        ("a: { roles: [bloom] }", "Tempo's other roles are not needed"),
+        (
+            "a: { roles: [bloom] }",
+            "Tempo's other roles are not needed",
+        ),
         (
             "a: { redis: { endpoint: 'redis://:word@b:1' } }",
             "without a scheme or credentials",

@@ -162,10 +162,7 @@ impl<'a> Builder<'a> {
                 return Ok(pairs);
             }
             let Event::Scalar(key, _, 0, None) = event else {
-                return Err(problem(
-                    key_place,
-                    "expected a plain field name",
-                ));
+                return Err(problem(key_place, "expected a plain field name"));
             };
             let (event, place) = self.next()?;
             let value = self.node(event, place)?;

@@ -63,7 +63,9 @@ pub(super) async fn run(
     matches: &ArgMatches,
     tell: &mut dyn FnMut(&str) -> Result<()>,
 ) -> Result<()> {
-    let file = matches.get_one::<String>("file").context("`--file` is required")?;
+    let file = matches
+        .get_one::<String>("file")
+        .context("`--file` is required")?;
     let documents = documents::read(schema, file)?;
     let mut steps = Vec::new();
     for document in &documents {
@@ -163,7 +165,10 @@ async fn current(
     fields: &Map<String, Value>,
 ) -> Result<Option<Map<String, Value>>> {
     let Some(get) = noun.verb("get") else {
-        bail!("cannot read the current state of a `{}`: it has no `get` command", noun.name);
+        bail!(
+            "cannot read the current state of a `{}`: it has no `get` command",
+            noun.name
+        );
     };
     let asked = request(get, fields, None);
     let message = flags::message(get.method.input(), Value::Object(asked))?;

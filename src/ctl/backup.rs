@@ -57,7 +57,9 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     match place.store.head(&place.path).await {
         Err(object_store::Error::NotFound { .. }) => {}
         Ok(_) => bail!("`{to}` already exists; nothing was written"),
-        Err(error) => return Err(error).with_context(|| format!("cannot check whether `{to}` exists")),
+        Err(error) => {
+            return Err(error).with_context(|| format!("cannot check whether `{to}` exists"));
+        }
     }
     let mut stream = client.stream(verb, flags::request(verb, matches)?).await?;
     let mut file = BufWriter::new(Arc::clone(&place.store), place.path.clone());

@@ -71,7 +71,8 @@ impl Connection {
         }
         if let Some(token) = read(&self.token_file)? {
             let bearer = format!("Bearer {}", token.trim()).parse();
-            let bearer = bearer.context("the token contains characters that are not allowed in an HTTP header")?;
+            let bearer = bearer
+                .context("the token contains characters that are not allowed in an HTTP header")?;
             client = client.default_headers(HeaderMap::from_iter([(AUTHORIZATION, bearer)]));
         }
         Ok(Pages(client.timeout(PAGE_WITHIN).build()?))

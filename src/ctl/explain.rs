@@ -21,7 +21,11 @@ pub(super) fn explain(schema: &Schema, words: &str) -> Result<String> {
     let mut field: Option<FieldDescriptor> = None;
     for name in names {
         if let Some(leaf) = field.as_ref().filter(|field| fields_of(field).is_none()) {
-            bail!("`{}` has no fields: its type is <{}>", leaf.name(), kind(leaf));
+            bail!(
+                "`{}` has no fields: its type is <{}>",
+                leaf.name(),
+                kind(leaf)
+            );
         }
         let Some(found) = message.get_field_by_name(&name.replace('-', "_")) else {
             let known: Vec<String> = message
@@ -86,7 +90,10 @@ fn find(schema: &Schema, name: &str) -> Result<MessageDescriptor> {
         Some(message) => Ok(message.clone()),
         None => {
             let known: Vec<String> = things.iter().map(|message| kebab(message.name())).collect();
-            bail!("unknown resource `{name}`; known resources are {}", known.join(", "))
+            bail!(
+                "unknown resource `{name}`; known resources are {}",
+                known.join(", ")
+            )
         }
     }
 }

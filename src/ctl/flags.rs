@@ -222,7 +222,8 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
 pub(super) fn message(descriptor: MessageDescriptor, mut json: Value) -> Result<DynamicMessage> {
     let name = descriptor.name().to_owned();
     text::spell_out(&descriptor, &mut json)?;
-    DynamicMessage::deserialize(descriptor, json).with_context(|| format!("the request is not a valid `{name}`"))
+    DynamicMessage::deserialize(descriptor, json)
+        .with_context(|| format!("the request is not a valid `{name}`"))
 }
 
 fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {

@@ -90,7 +90,11 @@ fn write(table: &Table, file: Option<&Path>) -> Result<String> {
         table.csv()?
     };
     std::fs::write(file, bytes).with_context(|| format!("cannot write `{}`", file.display()))?;
-    Ok(format!("wrote {} charges to `{}`\n", table.len(), file.display()))
+    Ok(format!(
+        "wrote {} charges to `{}`\n",
+        table.len(),
+        file.display()
+    ))
 }
 
 /// Everybody who has an account, or the one who is meant.

@@ -146,11 +146,7 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
     if !wrong.is_empty() {
         bail!("{}", wrong.trim_end());
     }
-    writeln!(
-        said,
-        "{count} rules in {} groups are valid",
-        groups.len()
-    )?;
+    writeln!(said, "{count} rules in {} groups are valid", groups.len())?;
     Ok((groups, said))
 }
 
@@ -169,7 +165,9 @@ fn compile(rule: &Rule) -> Result<Vec<String>, String> {
         }
     );
     if matches!(rule.purpose, Purpose::Alert(_)) && !compares {
-        warnings.push("the query does not end with a comparison, so every series fires an alert".to_owned());
+        warnings.push(
+            "the query does not end with a comparison, so every series fires an alert".to_owned(),
+        );
     }
     Ok(warnings)
 }
@@ -221,9 +219,9 @@ groups:
         assert_eq!(groups[0].rules.len(), 2);
         assert_eq!(said, "2 rules in 1 groups are valid\n");
         let (_, said) = check(&FILE.replace("> 2s", "")).unwrap();
-        assert!(
-            said.starts_with("group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison")
-        );
+        assert!(said.starts_with(
+            "group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison"
+        ));
     }
 
     #[test]

@@ -343,7 +343,10 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let to = format!("log backup --to {}", file.display());
     let said = server.ctl(&to).await;
     let size = std::fs::metadata(&file).unwrap().len();
-    assert!(said.starts_with(&format!("wrote {size} bytes to ")), "{said}");
+    assert!(
+        said.starts_with(&format!("wrote {size} bytes to ")),
+        "{said}"
+    );
     let again = server.try_ctl(&to).await.unwrap_err();
     assert!(again.to_string().contains("already exists"), "{again}");
     server.stop().await;
@@ -354,7 +357,10 @@ async fn a_log_is_backed_up_and_becomes_the_log_of_another_node() {
     let from = format!("--from {} --config {}", file.display(), config.display());
     let restore = format!("log restore {from}");
     let restored = ask("http://127.0.0.1:1", &restore).await.unwrap();
-    assert!(restored.contains("restored revisions 0 to 1 into "), "{restored}");
+    assert!(
+        restored.contains("restored revisions 0 to 1 into "),
+        "{restored}"
+    );
     let again = ask("http://127.0.0.1:1", &restore).await.unwrap_err();
     assert!(again.to_string().contains("already exists"), "{again}");
     let nowhere = "log restore --from s4://bucket/key";

@@ -42,7 +42,8 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
         deadline: ANSWERS_WITHIN,
         ..wire::store(settings)
     };
-    let (store, prefix) = takt_store::client(&impatient).context("cannot create an object store client")?;
+    let (store, prefix) =
+        takt_store::client(&impatient).context("cannot create an object store client")?;
     // No tenant can have this name.
     let dir = prefix.join(format!("=doctor-{}", takt_kit::ids::random()));
     let (probe, asked) = (dir.clone().join("probe"), Instant::now());
@@ -64,10 +65,16 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
 async fn read(store: &dyn ObjectStore, dir: &Path, probe: &Path) -> Result<i64> {
     let got = store.get(probe).await.context("cannot get an object")?;
     let written = got.meta.last_modified.timestamp();
-    ensure!(got.bytes().await? == PROBE, "the object read back differs from the object written");
+    ensure!(
+        got.bytes().await? == PROBE,
+        "the object read back differs from the object written"
+    );
     let listed = store.list(Some(dir)).try_collect::<Vec<_>>().await;
     let listed = listed.context("cannot list objects")?;
-    ensure!(listed.len() == 1, "the object store does not list an object that was just written");
+    ensure!(
+        listed.len() == 1,
+        "the object store does not list an object that was just written"
+    );
     Ok(written)
 }
 
@@ -79,7 +86,10 @@ async fn conditions(settings: &Settings) -> Result<Option<Finding>> {
     let (store, root) = takt_store::client(&wire::journal_store(settings, cluster))?;
     let metrics = takt_journal::Metrics::default();
     let bucket = Bucket::new(store, root, wire::bucket(settings, cluster), metrics);
-    bucket.check().await.context("the bucket cannot store journals")?;
+    bucket
+        .check()
+        .await
+        .context("the bucket cannot store journals")?;
     Ok(Some(Finding::ok(
         "conditional writes work: only one of several writers can create an object",
     )))

@@ -169,7 +169,10 @@ pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
         )),
         (false, true) if is_alone && settings.target.has(Role::Distributor) => {
             Some(Finding::warning(
-                format!("the Takt server on {address} does not use `{}`", dir.display()),
+                format!(
+                    "the Takt server on {address} does not use `{}`",
+                    dir.display()
+                ),
                 "to check that server, run this command in its directory and with its configuration file; otherwise stop it or change the ports",
             ))
         }

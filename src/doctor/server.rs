@@ -84,22 +84,28 @@ async fn control_plane(client: &Client) -> Result<Vec<Finding>, Status> {
 fn members(cluster: &Cluster) -> Finding {
     let silent = cluster.members.iter().filter(|member| !member.answers);
     let silent: Vec<_> = silent.map(|member| member.address.as_str()).collect();
-    let (all, advice) = (
-        cluster.members.len(),
-        "see docs/control-plane.md",
-    );
+    let (all, advice) = (cluster.members.len(), "see docs/control-plane.md");
     match (cluster.leader, silent.join(", ").as_str()) {
         (None, "") => Finding::problem("the control plane has no leader", advice),
         (None, silent) => {
-            let seen = format!("the control plane has no leader, and these members do not respond: {silent}");
-            Finding::problem(seen, format!("start them; if they are permanently lost, {advice}"))
+            let seen = format!(
+                "the control plane has no leader, and these members do not respond: {silent}"
+            );
+            Finding::problem(
+                seen,
+                format!("start them; if they are permanently lost, {advice}"),
+            )
         }
         (Some(_), "") => Finding::ok(format!(
             "the control plane has a leader, and {all} of {all} members respond"
         )),
         (Some(_), silent) => {
-            let seen = format!("the control plane has {all} members, and these do not respond: {silent}");
-            Finding::warning(seen, "start them, or remove them with `takt ctl cluster remove-member`")
+            let seen =
+                format!("the control plane has {all} members, and these do not respond: {silent}");
+            Finding::warning(
+                seen,
+                "start them, or remove them with `takt ctl cluster remove-member`",
+            )
         }
     }
 }
@@ -147,7 +153,10 @@ fn unanswered(status: &Status) -> Finding {
             "the cluster was not checked: this process does not run the control plane",
             "set `--endpoint` to a process that runs the control plane",
         ),
-        _ => Finding::problem(seen, "check the server's log, and see docs/control-plane.md"),
+        _ => Finding::problem(
+            seen,
+            "check the server's log, and see docs/control-plane.md",
+        ),
     }
 }
 

@@ -301,7 +301,10 @@ impl<'a> Both<'a> {
                 spans.extend(facts::spans(id, answer));
             }
         }
-        ensure!(spans.iter().any(|it| !it.is_empty()), "neither server returned the traces when they were fetched by ID");
+        ensure!(
+            spans.iter().any(|it| !it.is_empty()),
+            "neither server returned the traces when they were fetched by ID"
+        );
         Ok(spans)
     }
 

@@ -119,7 +119,9 @@ impl<'a> Draft<'a> {
             Some((first, _)) if *first == value => {}
             Some((_, first)) => {
                 let line = first.map_or(0, |it| it.line);
-                let text = format!("Takt has a single `{path}` setting and uses the value from line {line}");
+                let text = format!(
+                    "Takt has a single `{path}` setting and uses the value from line {line}"
+                );
                 self.remarks.on(node, Why::Differs, text);
             }
         }

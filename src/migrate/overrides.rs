@@ -53,7 +53,10 @@ pub(super) struct Found<'a> {
 pub(super) fn layers(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Vec<Layer>> {
     let layers = match root.get("overrides") {
         Some(all) if all.get("defaults").is_some() || root.get("storage").is_some() => {
-            bail!("`{}` is a Tempo configuration file, not an overrides file; use `takt migrate config`", file.display())
+            bail!(
+                "`{}` is a Tempo configuration file, not an overrides file; use `takt migrate config`",
+                file.display()
+            )
         }
         Some(all) => of_the_operator(all, remarks)?,
         None => vec![of_a_tenant(root, file, remarks)?],
@@ -127,8 +130,7 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
 impl Layer {
     fn of(scope: Scope, found: Vec<Found<'_>>, remarks: &mut Remarks) -> Self {
         for it in found.iter().filter(|it| it.value.contains("${")) {
-            let text =
-                "`takt ctl apply` does not expand variables; pipe the documents through `envsubst` first";
+            let text = "`takt ctl apply` does not expand variables; pipe the documents through `envsubst` first";
             remarks.on(it.node, Why::ToDo, text);
         }
         let fields = found.into_iter().map(|it| (it.name, it.value)).collect();
@@ -210,7 +212,11 @@ fn value(node: &Node, known: Override, remarks: &mut Remarks) -> Option<String> 
         _ => node.text.clone(),
     };
     if ZERO_IS_UNSET.contains(&name) && matches!(value.as_str(), "0" | "0s") {
-        remarks.on(node, Why::NotNeeded, "omitted because 0 means unset in Tempo");
+        remarks.on(
+            node,
+            Why::NotNeeded,
+            "omitted because 0 means unset in Tempo",
+        );
         return None;
     }
     if let Err(error) = OverridesPatch::default().set(name, &value)

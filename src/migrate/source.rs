@@ -44,7 +44,10 @@ pub(super) fn parse(text: &str) -> Result<Node> {
         builder.node()?.is_none_or(|more| more.is_blank()),
         "the file has several documents; expected a single YAML document"
     );
-    ensure!(!root.is_list && root.text.is_empty(), "the file has no fields; expected a YAML mapping");
+    ensure!(
+        !root.is_list && root.text.is_empty(),
+        "the file has no fields; expected a YAML mapping"
+    );
     root.name("");
     Ok(root)
 }

@@ -35,14 +35,21 @@ impl Client {
         if let Some(tenant) = &args.tenant {
             headers.insert(
                 "x-scope-orgid",
-                tenant
-                    .parse()
-                    .context("`--tenant` contains characters that are not allowed in an HTTP header")?,
+                tenant.parse().context(
+                    "`--tenant` contains characters that are not allowed in an HTTP header",
+                )?,
             );
         }
         for (name, value) in &args.headers {
-            let name: HeaderName = name.parse().context("`--header` has an invalid header name")?;
-            headers.insert(name, value.parse().context("`--header` has an invalid header value")?);
+            let name: HeaderName = name
+                .parse()
+                .context("`--header` has an invalid header name")?;
+            headers.insert(
+                name,
+                value
+                    .parse()
+                    .context("`--header` has an invalid header value")?,
+            );
         }
         let base: Url = endpoint
             .parse()
@@ -96,7 +103,8 @@ impl Client {
         if !status.is_success() {
             bail!("{status}: {}", body.trim());
         }
-        let body: Value = serde_json::from_str(&body).context("the server's response is not JSON")?;
+        let body: Value =
+            serde_json::from_str(&body).context("the server's response is not JSON")?;
         // A trace by its id says it in both places.
         remarks.extend(message(&body).filter(|said| !remarks.contains(said)));
         Ok(Answer {

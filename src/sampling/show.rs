@@ -130,7 +130,8 @@ pub(super) fn explained(body: &Value) -> String {
         let says = match (text(policy, "effect"), percent(policy)) {
             ("keep", Some(share)) => format!("keeps {share}"),
             ("adapt", _) => {
-                "may keep it, depending on other traffic and on the policy's budget or sample rate".to_owned()
+                "may keep it, depending on other traffic and on the policy's budget or sample rate"
+                    .to_owned()
             }
             ("drop", _) => "drops it".to_owned(),
             _ => "does not match it".to_owned(),
@@ -200,12 +201,18 @@ pub(super) fn simulated(body: &Value) -> String {
         let (kept, alone) = (number(policy, "kept"), number(policy, "alone"));
         let name = text(policy, "name");
         let _infallible = match (kept, number(policy, "dropped")) {
-            _ if policy["isHead"] == true => writeln!(out, "  {name}: not simulated (head policy, applied by SDKs)"),
+            _ if policy["isHead"] == true => writeln!(
+                out,
+                "  {name}: not simulated (head policy, applied by SDKs)"
+            ),
             _ if policy["would"].is_number() => {
                 let would = number(policy, "would");
                 writeln!(out, "  {name}: shadow policy, would decide {would} traces")
             }
-            (_, 0) => writeln!(out, "  {name}: keeps {kept}, {alone} of them kept by no other policy"),
+            (_, 0) => writeln!(
+                out,
+                "  {name}: keeps {kept}, {alone} of them kept by no other policy"
+            ),
             (0, dropped) => writeln!(out, "  {name}: drops {dropped}"),
             (_, dropped) => writeln!(out, "  {name}: keeps {kept}, drops {dropped}"),
         };

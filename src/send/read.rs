@@ -97,7 +97,8 @@ fn detect(file: &mut Source) -> anyhow::Result<Format> {
     match start.trim_ascii_start().first() {
         Some(b'{' | b'[') => {
             let json = String::from_utf8_lossy(start);
-            detect_json(&json).context("unrecognized JSON trace format; specify the format with `--format`")
+            detect_json(&json)
+                .context("unrecognized JSON trace format; specify the format with `--format`")
         }
         // The length of the first frame, which then starts with field 1 of its message.
         Some(_) if matches!(start, [_, _, _, _, 0x0a, ..]) => Ok(Format::OtlpProto),

@@ -127,7 +127,9 @@ impl Server<'_> {
     ) -> Result<(Lanes, Peers, Keeper)> {
         let settings = self.settings;
         let Nodes::Here(router) = control.replicas.clone() else {
-            bail!("a cluster without Kafka requires a control plane in every process; remove `control.addresses`");
+            bail!(
+                "a cluster without Kafka requires a control plane in every process; remove `control.addresses`"
+            );
         };
         let census = Census::new(bucket, vec![parts.kept.clone(), parts.dropped.clone()]);
         let (view, clock) = (parts.view.clone(), Arc::clone(&self.clock));
@@ -238,7 +240,9 @@ impl Membership {
 impl Standing for Membership {
     fn check(&self) -> Result<String, String> {
         if !self.is_introduced.load(Ordering::Relaxed) {
-            return Err("Joining the cluster; see this process's log for what it is waiting for".to_owned());
+            return Err(
+                "Joining the cluster; see this process's log for what it is waiting for".to_owned(),
+            );
         }
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }

@@ -150,7 +150,11 @@ impl Readiness {
             );
         };
         let (away, revision) = (
-            if status.connected { "connected" } else { "unreachable" },
+            if status.connected {
+                "connected"
+            } else {
+                "unreachable"
+            },
             status.revision,
         );
         Ok(format!(
@@ -303,7 +307,9 @@ async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
     if decides {
         let reached = admin.following.reached(admin.services.revision());
         if timeout(IN_FORCE_WITHIN, reached).await.is_err() {
-            tracing::warn!("responded to an admin request before its change took effect in this process");
+            tracing::warn!(
+                "responded to an admin request before its change took effect in this process"
+            );
         }
     }
     response

@@ -66,7 +66,8 @@ impl Sockets {
                 &topic.group,
                 topic.from_first,
             );
-            let messages = messages.context("cannot start the Kafka receiver (`receivers.kafka`)")?;
+            let messages =
+                messages.context("cannot start the Kafka receiver (`receivers.kafka`)")?;
             let inlet = Inlet::of_topic(receiver.clone(), topic.form, topic.headers.clone());
             tasks.spawn("kafka_receiver", inlet.consume(messages, tasks.clone()));
         }

@@ -67,8 +67,12 @@ impl Server<'_> {
         let peers = self.peers(Journals::Kafka(partitions.clone()), &parts.view);
         let kafka = self.kafka(kafka, following)?;
         let dir = &settings.journal.dir;
-        std::fs::create_dir_all(dir)
-            .with_context(|| format!("cannot create the directory `{}` (`journal.dir`)", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| {
+            format!(
+                "cannot create the directory `{}` (`journal.dir`)",
+                dir.display()
+            )
+        })?;
         let meter = Meter::open(
             &dir.join("usage.json"),
             LogId(Uuid::nil()),
@@ -150,7 +154,9 @@ impl Server<'_> {
             topics
         };
         if target.has_any(&KAFKA) {
-            kafka.connect().context("cannot create the Kafka client (`ingest.kafka`)")?;
+            kafka
+                .connect()
+                .context("cannot create the Kafka client (`ingest.kafka`)")?;
             tasks.spawn("kafka", kafka.clone().tend(wanted));
         }
         Ok(kafka)

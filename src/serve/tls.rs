@@ -55,6 +55,9 @@ pub(super) fn authorities(file: Option<&Path>, section: &str) -> Result<Vec<Cert
     let named = format!("`{}` (`{section}.ca_file`)", file.display());
     let pem = fs::read(file).with_context(|| format!("cannot read {named}"))?;
     let authorities = Certificate::from_pem_bundle(&pem).unwrap_or_default();
-    ensure!(!authorities.is_empty(), "{named} contains no PEM certificate");
+    ensure!(
+        !authorities.is_empty(),
+        "{named} contains no PEM certificate"
+    );
     Ok(authorities)
 }

@@ -380,7 +380,10 @@ async fn whoever_distributes_takt_signs_licences_of_their_own() {
         .output()
         .expect("the binary runs");
     let misspelt = String::from_utf8_lossy(&misspelt.stderr).into_owned();
-    assert!(misspelt.contains("the closest names are `tenants`"), "{misspelt}");
+    assert!(
+        misspelt.contains("the closest names are `tenants`"),
+        "{misspelt}"
+    );
     let add =
         |envelope: &str| super::complaint(&server, &["licence", "add", "--envelope", envelope]);
     assert!(add(&issue("other", "else", "365")).contains("PRODUCT"));

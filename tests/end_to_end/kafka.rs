@@ -134,7 +134,9 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
     let (found, why) = count(&frontend, "").await.expect("an answer");
     assert!(
         found < spans
-            && why.is_some_and(|it| it.contains("no reachable process serves partition 0, partition 1"))
+            && why.is_some_and(
+                |it| it.contains("no reachable process serves partition 0, partition 1")
+            )
     );
     b.run().await.expect("it reads its partitions again");
     finds(&frontend, "", spans).await;

@@ -353,7 +353,11 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
         Ok(())
     });
     emptied.await.expect("nothing waits any more");
-    assert!(!first.log().contains("forwarding spans failed"), "{}", first.log());
+    assert!(
+        !first.log().contains("forwarding spans failed"),
+        "{}",
+        first.log()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

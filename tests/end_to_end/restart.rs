@@ -95,7 +95,10 @@ async fn whoever_watches_does_not_hold_up_a_stop() {
         .expect("the watch begins");
     server.stop().await.expect("it ends");
     let log = server.log();
-    assert!(!log.contains("shutdown exceeded `server.drain_budget`"), "{log}");
+    assert!(
+        !log.contains("shutdown exceeded `server.drain_budget`"),
+        "{log}"
+    );
     watching.kill().expect("it was there");
     watching.wait().expect("it was there");
 }

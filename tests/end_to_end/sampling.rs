@@ -253,9 +253,7 @@ async fn kept_spans_say_how_many_they_stand_for_and_none_is_lost_on_the_way() {
     let count = server.client().get_with("/api/metrics/query", &count).await;
     let count = count.expect("an answer").json().expect("series");
     assert!(
-        count["message"]
-            .to_string()
-            .contains("at 95 % confidence"),
+        count["message"].to_string().contains("at 95 % confidence"),
         "{count}"
     );
     let counted = count["series"][0]["value"].as_f64();

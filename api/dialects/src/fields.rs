@@ -66,7 +66,9 @@ impl Fields {
         let number: f64 = self.or_default(name)?;
         match rounded(number * f64::from(unit)).and_then(|whole| whole.try_into().ok()) {
             Some(whole) => Ok((number > 0.0).then_some(whole)),
-            None => Err(Error::new(format!("{number} is not a valid value for `{name}`"))),
+            None => Err(Error::new(format!(
+                "{number} is not a valid value for `{name}`"
+            ))),
         }
     }
 

@@ -11,5 +11,6 @@ pub(crate) use import::import;
 /// The environment that stands for all that are not named.
 const DEFAULT: &str = "__default__";
 
-const OTHER_TRACES: &str = "Takt and Refinery keep the same fraction of traces, but not the same traces";
+const OTHER_TRACES: &str =
+    "Takt and Refinery keep the same fraction of traces, but not the same traces";
 const EVENTS: &str = "Refinery evaluates and counts events and links as spans, and sees scope attributes; Takt evaluates only spans and their resources";

@@ -99,7 +99,9 @@ fn timeless(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<()>
             "schedules cannot be exported, so this policy would drop traces at all times; if you want that, remove its start, end and weekly hours",
         ));
     }
-    remarks.say("the exported policy applies at all times: its start, end and weekly hours are omitted");
+    remarks.say(
+        "the exported policy applies at all times: its start, end and weekly hours are omitted",
+    );
     Ok(())
 }
 

@@ -205,7 +205,10 @@ fn other_environments_are_shadows() {
           test: {DeterministicSampler: {SampleRate: 1}}";
     let Translated { value, remarks } = import(&yaml(document)).unwrap();
     assert!(!value[0].shadow && value[1].shadow);
-    assert!(remarks[1].starts_with("`test`: imported as a shadow"), "{remarks:?}");
+    assert!(
+        remarks[1].starts_with("`test`: imported as a shadow"),
+        "{remarks:?}"
+    );
     assert_eq!(
         refinery(&value)[0]["Sampler"]["DynamicSampler"]["ClearFrequency"],
         "90s"

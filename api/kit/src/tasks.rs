@@ -57,8 +57,12 @@ impl Tasks {
             let _guard = guard;
             match AssertUnwindSafe(task).catch_unwind().await {
                 Ok(Ok(())) => return,
-                Ok(Err(error)) => tracing::error!(%error, "task failed; stopping the other tasks in its group"),
-                Err(_said) => tracing::error!("task panicked; stopping the other tasks in its group"),
+                Ok(Err(error)) => {
+                    tracing::error!(%error, "task failed; stopping the other tasks in its group")
+                }
+                Err(_said) => {
+                    tracing::error!("task panicked; stopping the other tasks in its group")
+                }
             }
             token.cancel();
         };

@@ -218,7 +218,9 @@ impl Expression {
 
     fn unicode_class<'a>(&mut self, sign: char, text: &'a str) -> Result<&'a str, String> {
         let (name, rest) = match text.strip_prefix('{') {
-            Some(inside) => inside.split_once('}').ok_or(r"a `\p{` has no closing `}`")?,
+            Some(inside) => inside
+                .split_once('}')
+                .ok_or(r"a `\p{` has no closing `}`")?,
             None => text.split_at(text.chars().next().map_or(0, char::len_utf8)),
         };
         let (negated, name) = match name.strip_prefix('^') {
@@ -357,7 +359,8 @@ fn character(text: &str) -> Result<(char, &str), String> {
         _ => (None, rest),
     };
     let character = code.and_then(char::from_u32);
-    let character = character.ok_or_else(|| format!(r"`\{kind}` is not a valid RE2 escape sequence"))?;
+    let character =
+        character.ok_or_else(|| format!(r"`\{kind}` is not a valid RE2 escape sequence"))?;
     Ok((character, rest))
 }
 

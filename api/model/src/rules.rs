@@ -141,7 +141,9 @@ pub enum Problem {
     Limit,
     #[error("`{0}` is allowed only in alerting rules, but this is a recording rule")]
     AlertsOnly(&'static str),
-    #[error("`{0}` is not a metric name: use letters, digits, `_` and `:`, and do not start with a digit")]
+    #[error(
+        "`{0}` is not a metric name: use letters, digits, `_` and `:`, and do not start with a digit"
+    )]
     MetricName(String),
     #[error(
         "{what} `{name}` is not a label name: use letters, digits and `_`, and do not start with a digit or `__`"

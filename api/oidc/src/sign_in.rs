@@ -75,7 +75,10 @@ impl SignIns {
             match self.discover(issuer).await {
                 Ok(provider) => Some(Arc::new(provider)).filter(|it| it.issuer == issuer),
                 Err(error) => {
-                    tracing::warn!(issuer, "sign-in through this OIDC issuer is unavailable: {error}");
+                    tracing::warn!(
+                        issuer,
+                        "sign-in through this OIDC issuer is unavailable: {error}"
+                    );
                     None
                 }
             }

@@ -33,13 +33,13 @@ impl Scope {
             Self::BillingAdmin => {
                 "to manage billing for all tenants: months, invoices, credits and rate cards"
             }
-            Self::ControlNode => "to act as a data-plane node: follow the control log, report status and run jobs",
+            Self::ControlNode => {
+                "to act as a data-plane node: follow the control log, report status and run jobs"
+            }
             Self::ControlOperate => {
                 "to operate the installation: ring, jobs, nodes, cluster, tenants and limits, but not access control, licences or billing"
             }
-            Self::ControlRead => {
-                "to read everything on the control plane except token secrets"
-            }
+            Self::ControlRead => "to read everything on the control plane except token secrets",
             Self::MetricsRead => {
                 "to run TraceQL metrics queries for the realms' tenants, without access to traces; `traces:read` includes this"
             }

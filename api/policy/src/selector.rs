@@ -168,7 +168,9 @@ impl Matcher {
                 ));
             }
             (_, Value::Text(_) | Value::Bool(_)) => {
-                return Err(format!("`{key}`: `<`, `<=`, `>` and `>=` can compare only numbers"));
+                return Err(format!(
+                    "`{key}`: `<`, `<=`, `>` and `>=` can compare only numbers"
+                ));
             }
         }
         if self.place == Place::Intrinsic {
@@ -237,7 +239,9 @@ impl Matcher {
         if fits {
             return Ok(());
         }
-        Err(format!("`{key}` cannot be compared with a value of this type"))
+        Err(format!(
+            "`{key}` cannot be compared with a value of this type"
+        ))
     }
 }
 

@@ -15,7 +15,9 @@ pub enum Rejection {
     TenantUnknown(TenantId),
     #[error("tenant `{0}` is deleted, and its id cannot be reused")]
     TenantDeleted(TenantId),
-    #[error("the resource is at version `{current}`, but the request expects version `{asked}`; read it again and retry")]
+    #[error(
+        "the resource is at version `{current}`, but the request expects version `{asked}`; read it again and retry"
+    )]
     VersionMismatch { asked: Revision, current: Revision },
     #[error(transparent)]
     OverrideUnknown(LimitError),

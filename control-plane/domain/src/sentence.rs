@@ -115,14 +115,13 @@ impl Display for tenants::Event {
                 tenant,
                 blocks,
                 bytes,
-            } => write!(
-                f,
-                "Purged {blocks} more blocks ({bytes} bytes) of {tenant}"
-            ),
+            } => write!(f, "Purged {blocks} more blocks ({bytes} bytes) of {tenant}"),
             Self::PurgeFailed { tenant, reason } => {
                 write!(f, "Purging {tenant} failed{}", Why(reason))
             }
-            Self::Purged { tenant } => write!(f, "All data of {tenant} is purged; its id stays reserved"),
+            Self::Purged { tenant } => {
+                write!(f, "All data of {tenant} is purged; its id stays reserved")
+            }
         }
     }
 }
@@ -156,9 +155,13 @@ impl Display for overrides::Event {
                 }
             }
             Self::Cleared { layer, name } => match layer {
-                Layer::Defaults => write!(f, "{name} is reset to the built-in default for all tenants"),
+                Layer::Defaults => {
+                    write!(f, "{name} is reset to the built-in default for all tenants")
+                }
                 Layer::Tenant(tenant) => write!(f, "{tenant} inherits {name} from the defaults"),
-                Layer::OfTenantItself(tenant) => write!(f, "The value that {tenant} set for {name} is cleared"),
+                Layer::OfTenantItself(tenant) => {
+                    write!(f, "The value that {tenant} set for {name} is cleared")
+                }
             },
             Self::RolledBack { layer, to } => {
                 let whose = match layer {
@@ -181,10 +184,18 @@ impl Display for ring::Event {
             Fact::Configured { .. } => write!(f, "The settings of ring {ring} are updated"),
             Fact::Added { partition } => write!(f, "Partition {} is added", name(partition)),
             Fact::Activated { partition } => {
-                write!(f, "Partition {} is active and accepts spans", name(partition))
+                write!(
+                    f,
+                    "Partition {} is active and accepts spans",
+                    name(partition)
+                )
             }
             Fact::Deactivated { partition } => {
-                write!(f, "Partition {} is inactive and accepts no new spans", name(partition))
+                write!(
+                    f,
+                    "Partition {} is inactive and accepts no new spans",
+                    name(partition)
+                )
             }
             Fact::Removed {
                 partition,
@@ -219,7 +230,11 @@ impl Display for ring::Event {
                 from,
                 to,
                 ..
-            } => write!(f, "{from} starts handing over partition {} to {to}", name(partition)),
+            } => write!(
+                f,
+                "{from} starts handing over partition {} to {to}",
+                name(partition)
+            ),
             Fact::HandoverCompleted { partition, to, .. } => {
                 write!(f, "{to} has taken over partition {}", name(partition))
             }
@@ -262,10 +277,7 @@ impl Display for policies::Event {
                 write!(f, "Sampling policy “{name}” of {tenant} is deleted")
             }
             Self::Expired { tenant, name, .. } => {
-                write!(
-                    f,
-                    "Sampling policy “{name}” of {tenant} has expired"
-                )
+                write!(f, "Sampling policy “{name}” of {tenant} has expired")
             }
             Self::Cleared { tenant } => write!(f, "All sampling policies of {tenant} are deleted"),
             Self::Dismissed { tenant, kind } => {
@@ -303,18 +315,30 @@ impl Display for decisions::Event {
                     decisions::RetireReason::Superseded => "another segment replaces it",
                     decisions::RetireReason::Asked => "requested through the API",
                 };
-                write!(f, "Decision segment {segment} of {tenant} is retired: {why}")
+                write!(
+                    f,
+                    "Decision segment {segment} of {tenant} is retired: {why}"
+                )
             }
             Self::Forgotten { tenant, segment } => {
-                write!(f, "Decision segment {segment} of {tenant} is removed from the index")
+                write!(
+                    f,
+                    "Decision segment {segment} of {tenant} is removed from the index"
+                )
             }
-            Self::Cleared { tenant } => write!(f, "All recorded sampling decisions of {tenant} are cleared"),
+            Self::Cleared { tenant } => {
+                write!(f, "All recorded sampling decisions of {tenant} are cleared")
+            }
         }
     }
 }
 
 fn realm(realm: &access::Realm) -> String {
-    let part = if realm.is_whole() { "" } else { "some of the data of " };
+    let part = if realm.is_whole() {
+        ""
+    } else {
+        "some of the data of "
+    };
     match &realm.tenants {
         access::Tenants::All => format!("{part}all tenants"),
         access::Tenants::One(tenant) => format!("{part}{tenant}"),
@@ -357,7 +381,11 @@ impl Display for access::Event {
                 write!(f, "Issuer {name} is disabled")
             }
             Self::IssuerCreated { name, spec } | Self::IssuerUpdated { name, spec } => {
-                write!(f, "Issuer {name} is trusted to authenticate users: {}", spec.issuer)
+                write!(
+                    f,
+                    "Issuer {name} is trusted to authenticate users: {}",
+                    spec.issuer
+                )
             }
             Self::IssuerDeleted { name } => write!(f, "Issuer {name} is deleted"),
         }
@@ -376,7 +404,10 @@ impl Display for licences::Event {
                 Standing::Valid => write!(f, "Licence {id} is valid"),
                 Standing::Expiring(1) => write!(f, "Licence {id} expires within a day"),
                 Standing::Expiring(days) => write!(f, "Licence {id} expires within {days} days"),
-                Standing::Grace => write!(f, "Licence {id} has expired; everything keeps working during the grace period"),
+                Standing::Grace => write!(
+                    f,
+                    "Licence {id} has expired; everything keeps working during the grace period"
+                ),
                 Standing::Degraded => {
                     write!(
                         f,
@@ -386,7 +417,10 @@ impl Display for licences::Event {
                 Standing::Revoked => write!(f, "Licence {id} was revoked by its issuer"),
             },
             Self::RevocationsTaken { signer, .. } => {
-                write!(f, "The licence revocation list signed by {signer} is applied")
+                write!(
+                    f,
+                    "The licence revocation list signed by {signer} is applied"
+                )
             }
         }
     }
@@ -458,7 +492,10 @@ impl Display for ledger::Event {
             }
             Self::CreditExpired { tenant, .. } => write!(f, "A credit of {tenant} has expired"),
             Self::CreditForgotten { tenant, .. } => {
-                write!(f, "An old credit of {tenant} is removed from the list of credits")
+                write!(
+                    f,
+                    "An old credit of {tenant} is removed from the list of credits"
+                )
             }
             Self::CommitmentMade {
                 tenant, promise, ..
@@ -471,7 +508,10 @@ impl Display for ledger::Event {
                 Why(&promise.reason)
             ),
             Self::CommitmentLapsed { tenant, .. } => {
-                write!(f, "The unused balance of a commitment of {tenant} has expired")
+                write!(
+                    f,
+                    "The unused balance of a commitment of {tenant} has expired"
+                )
             }
             Self::CommitmentVoided { tenant, reason, .. } => {
                 write!(f, "A commitment of {tenant} is voided{}", Why(reason))
@@ -527,13 +567,18 @@ impl Display for jobs::Event {
                 Why(error)
             ),
             Self::Expired { job, worker, .. } => {
-                write!(f, "{worker} stopped responding, so job {job} will be retried")
+                write!(
+                    f,
+                    "{worker} stopped responding, so job {job} will be retried"
+                )
             }
             Self::Poisoned { job, error, .. } => {
                 write!(f, "Job {job} has failed permanently{}", Why(error))
             }
             Self::Cancelled { job } => write!(f, "Job {job} is cancelled"),
-            Self::Retried { job, .. } => write!(f, "Job {job} is queued to run again from the start"),
+            Self::Retried { job, .. } => {
+                write!(f, "Job {job} is queued to run again from the start")
+            }
             Self::Trimmed { job } => write!(f, "Job {job} is removed from the job history"),
         }
     }
@@ -554,7 +599,9 @@ impl Display for nodes::Event {
             }
             Self::Resumed { node } => write!(f, "Node {node} accepts work again"),
             Self::Left { node, .. } => write!(f, "Node {node} has left the cluster"),
-            Self::Lost { node, .. } => write!(f, "Node {node} is lost: it stopped sending heartbeats"),
+            Self::Lost { node, .. } => {
+                write!(f, "Node {node} is lost: it stopped sending heartbeats")
+            }
             Self::Forgotten { node } => write!(f, "Node {node} is removed from the node list"),
             Self::LeaseGranted { lease, node, .. } => {
                 write!(f, "Node {node} has the lease {lease}")
@@ -574,7 +621,10 @@ impl Display for cluster::Event {
         match self {
             Self::Founded { cluster } => write!(f, "Cluster {cluster} is bootstrapped"),
             Self::LevelRaised { level } => {
-                write!(f, "The event format is raised to level {level}, which all voters support")
+                write!(
+                    f,
+                    "The event format is raised to level {level}, which all voters support"
+                )
             }
             Self::TimeNoted => write!(f, "The control plane has recorded the current time"),
         }

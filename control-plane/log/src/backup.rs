@@ -88,7 +88,12 @@ impl Sink {
 
     fn flush(&mut self) -> Result<(), redb::Error> {
         let piece = Bytes::from(std::mem::take(&mut self.waiting));
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the reader of the backup stream has disconnected");
+        let gone = |_| {
+            io::Error::new(
+                io::ErrorKind::BrokenPipe,
+                "the reader of the backup stream has disconnected",
+            )
+        };
         self.pieces.blocking_send(Ok(piece)).map_err(gone)?;
         Ok(())
     }
@@ -340,7 +345,9 @@ fn read(
 ) -> Result<(State, Restored), RestoreError> {
     let mut source = Source::new(backup);
     let Some(Part::Header(header)) = source.next()? else {
-        return Err(RestoreError::Damaged("it does not start with a backup header"));
+        return Err(RestoreError::Damaged(
+            "it does not start with a backup header",
+        ));
     };
     if header.version != VERSION || header.level > LEVEL {
         let (version, level) = (header.version, header.level);

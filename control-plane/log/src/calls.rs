@@ -161,7 +161,11 @@ impl Caller {
         let standing = match answer {
             Some(Answer::LeaderAddress(address)) => return Ok(Joined::AskAt(address)),
             Some(Answer::Standing(standing)) => wire::Standing::try_from(standing),
-            None => return Err(CallError::Garbled("empty response to a join request".into())),
+            None => {
+                return Err(CallError::Garbled(
+                    "empty response to a join request".into(),
+                ));
+            }
         };
         match standing {
             Ok(wire::Standing::Learner) => Ok(Joined::Learner),

@@ -65,7 +65,9 @@ pub enum DecodeError {
     Membership(#[from] openraft::errors::MembershipError<u64>),
     #[error("snapshot format version {0} is not supported")]
     SnapshotVersion(u32),
-    #[error("the snapshot uses event format level {committed}, but this version supports only up to level {understood}")]
+    #[error(
+        "the snapshot uses event format level {committed}, but this version supports only up to level {understood}"
+    )]
     Level { committed: u32, understood: u32 },
     #[error("the snapshot checksum does not match")]
     Checksum,

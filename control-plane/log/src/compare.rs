@@ -81,7 +81,10 @@ impl Comparing {
             Comparison::Unknown => self.metrics.compared("unknown"),
             Comparison::Majority => {
                 self.metrics.compared("majority");
-                tracing::error!(revision, "another voter's control plane state has diverged from this node's");
+                tracing::error!(
+                    revision,
+                    "another voter's control plane state has diverged from this node's"
+                );
             }
             Comparison::Minority => {
                 self.metrics.compared("minority");
@@ -120,7 +123,9 @@ async fn compare(members: &Members, revision: Revision, own: Digest) -> Comparis
                     said.insert(*node, digest);
                 }
                 Ok(None) => {}
-                Err(error) => tracing::debug!(%node, %error, "cannot get another voter's state digest for comparison"),
+                Err(error) => {
+                    tracing::debug!(%node, %error, "cannot get another voter's state digest for comparison")
+                }
             }
         }
         if said.len() == others.len() {

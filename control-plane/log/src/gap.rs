@@ -69,11 +69,16 @@ async fn ask(members: &Members, store: &Store) -> io::Result<()> {
         }
     }
     match open_gap(store).await? {
-        None => tracing::info!("fetched the control log history before the snapshot from other nodes"),
+        None => {
+            tracing::info!("fetched the control log history before the snapshot from other nodes")
+        }
         Some(gap) if exhausted == others.len() && exhausted > 0 => {
             let given_up = store.write(Durability::None, move |txn| give_up(txn, gap));
             given_up.await?;
-            tracing::info!(after = gap.up_to, "the other nodes have no older control log history");
+            tracing::info!(
+                after = gap.up_to,
+                "the other nodes have no older control log history"
+            );
         }
         Some(_) => {}
     }

@@ -56,7 +56,10 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
                 leader = Some(place);
             }
             Ok(Joined::Voter) => {
-                tracing::info!(node = members.node.0, "this node is a voter of the control plane");
+                tracing::info!(
+                    node = members.node.0,
+                    "this node is a voter of the control plane"
+                );
                 return Ok(());
             }
             Ok(Joined::AskAt(address)) => {
@@ -72,7 +75,9 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
                     true => {
                         tracing::debug!(%place, %error, "cannot check whether this node is a member of the control plane")
                     }
-                    false => tracing::warn!(%place, %error, "cannot join the control plane yet; retrying"),
+                    false => {
+                        tracing::warn!(%place, %error, "cannot join the control plane yet; retrying")
+                    }
                 }
                 let longest = if members.elastic {
                     PAUSE_ELASTIC

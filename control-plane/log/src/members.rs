@@ -271,8 +271,13 @@ impl Members {
             )
             .await;
         match handed {
-            Ok(_) => tracing::info!(to = next.0, "control plane leadership transferred to another node"),
-            Err(_) => tracing::info!("no node has taken over leadership yet; the remaining voters will elect a leader"),
+            Ok(_) => tracing::info!(
+                to = next.0,
+                "control plane leadership transferred to another node"
+            ),
+            Err(_) => tracing::info!(
+                "no node has taken over leadership yet; the remaining voters will elect a leader"
+            ),
         }
     }
 

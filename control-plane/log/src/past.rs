@@ -190,7 +190,10 @@ pub(crate) fn newest_checkpoint(txn: &WriteTransaction) -> Result<Revision, redb
 pub(crate) fn hole(after: Revision) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("the control log history has a gap after revision {}", after.0),
+        format!(
+            "the control log history has a gap after revision {}",
+            after.0
+        ),
     )
 }
 

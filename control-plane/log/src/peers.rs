@@ -164,7 +164,9 @@ impl PeerService for Peers {
         use wire::install_snapshot_request::Part;
         let mut parts = request.into_inner();
         let Some(Part::Head(mut head)) = parts.message().await?.and_then(|first| first.part) else {
-            return Err(Status::invalid_argument("a snapshot stream must start with a header"));
+            return Err(Status::invalid_argument(
+                "a snapshot stream must start with a header",
+            ));
         };
         let raft = self.raft(head.route.take())?;
         let (length, checksum) = (head.length, std::mem::take(&mut head.checksum));
@@ -212,7 +214,9 @@ impl PeerService for Peers {
         self.raft(request.route)?;
         let up_to = Revision(request.up_to);
         if self.members.published.state.load().revision < up_to {
-            return Err(Status::unavailable("this node has not reached the requested revision yet"));
+            return Err(Status::unavailable(
+                "this node has not reached the requested revision yet",
+            ));
         }
         let told = gap::tell(&self.store, up_to).await;
         let told = told.map_err(|error| Status::internal(error.to_string()))?;
@@ -268,7 +272,9 @@ impl PeerService for Peers {
         let (own, members) = (self.members.identity.cluster(), &self.members);
         match (own, cluster) {
             (None, _) => {
-                return Err(Status::unavailable("this node does not belong to a cluster yet"));
+                return Err(Status::unavailable(
+                    "this node does not belong to a cluster yet",
+                ));
             }
             (Some(own), Some(theirs)) if own != theirs => return Err(other_cluster(own, theirs)),
             (Some(_), _) => {}
@@ -351,7 +357,9 @@ async fn receive(
     let (mut received, mut hash) = (0, Sha256::new());
     while let Some(next) = parts.message().await? {
         let Some(Part::Bytes(bytes)) = next.part else {
-            return Err(Status::invalid_argument("a snapshot stream must have only one header"));
+            return Err(Status::invalid_argument(
+                "a snapshot stream must have only one header",
+            ));
         };
         received += bytes.len() as u64;
         if received > length {

@@ -64,7 +64,9 @@ pub struct Answer {
 pub enum ProposeError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    #[error("command id `{0}` was already used for a different command or by a different caller; use a new id")]
+    #[error(
+        "command id `{0}` was already used for a different command or by a different caller; use a new id"
+    )]
     Reused(CommandId),
     #[error("the command repeatedly conflicted with concurrent changes; try again")]
     Conflict,

@@ -136,6 +136,8 @@ async fn propose(handle: &Handle, cluster: ClusterId, command: Command) {
     };
     match handle.propose(proposal).await {
         Ok(answer) => tracing::info!(revision = answer.revision.0, what = %name, "recorded"),
-        Err(error) => tracing::warn!(%error, what = %name, "cannot record a cluster event in the control log yet"),
+        Err(error) => {
+            tracing::warn!(%error, what = %name, "cannot record a cluster event in the control log yet")
+        }
     }
 }

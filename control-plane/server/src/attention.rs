@@ -68,7 +68,11 @@ fn attention(
     }
     if may(Verb::Read, Kind::Tenant)? {
         let stuck = stuck_deletions(state);
-        needs.extend(together(stuck, Resource::Tenant, "tenant deletions are stuck"));
+        needs.extend(together(
+            stuck,
+            Resource::Tenant,
+            "tenant deletions are stuck",
+        ));
     }
     let mut odd_policy_sets = Vec::new();
     if may(Verb::Read, Kind::Sampling)? {
@@ -135,10 +139,7 @@ fn voters(cluster: &Cluster) -> Vec<wire::Need> {
     let members = cluster.members.iter();
     let silent = members.filter(|member| member.description.is_none());
     let silent = silent.map(|member| {
-        let what = format!(
-            "Control plane node {} is unreachable",
-            member.node.0
-        );
+        let what = format!("Control plane node {} is unreachable", member.node.0);
         grave(&subject, what, member.address.as_str())
     });
     leaderless.into_iter().chain(silent).collect()

@@ -273,6 +273,7 @@ impl Call {
                 events: takt_log::events_to_wire(&answer.events),
                 repeated: answer.repeated,
                 sentences: answer.events.iter().map(ToString::to_string).collect(),
+                warnings: Vec::new(),
             }),
             repeated: answer.repeated,
             decided: answer.events,

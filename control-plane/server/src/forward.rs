@@ -275,18 +275,19 @@ fn nobody_leads() -> Status {
 }
 
 fn unreachable() -> Status {
-    let text =
-        "the control plane leader cannot be reached; the command may still take effect";
+    let text = "the control plane leader cannot be reached; the command may still take effect";
     retry(Code::Unavailable, "CONTROL_LEADER_UNREACHABLE", text)
 }
 
 fn late() -> Status {
-    let text = "the request to the control plane leader timed out; the command may still take effect";
+    let text =
+        "the request to the control plane leader timed out; the command may still take effect";
     retry(Code::Unavailable, "CONTROL_TIMEOUT", text)
 }
 
 fn too_large() -> Status {
-    let text = format!("the request is incomplete or larger than the limit of {REQUEST_MAX_BYTES} bytes");
+    let text =
+        format!("the request is incomplete or larger than the limit of {REQUEST_MAX_BYTES} bytes");
     Reject::new(Code::Invalid, "REQUEST_TOO_LARGE", text).status()
 }
 

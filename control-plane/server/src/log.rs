@@ -143,8 +143,7 @@ async fn changed(
             changed.extend(changes.filter(|subject| filter.admits(subject)));
         }
         if changed.len() > CHANGED_MAX {
-            let text =
-                "too many changes between the two revisions; choose closer revisions, or filter by kind or tenant";
+            let text = "too many changes between the two revisions; choose closer revisions, or filter by kind or tenant";
             return Err(Reject::new(Code::Exhausted, "DIFF_TOO_LARGE", text).status());
         }
     }

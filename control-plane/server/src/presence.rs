@@ -38,7 +38,8 @@ impl PresenceService for PresenceApi {
         let heartbeats = request.into_inner().heartbeats;
         if heartbeats.len() > HEARTBEATS_MAX {
             let count = heartbeats.len();
-            let text = format!("the request has {count} heartbeats, but the limit is {HEARTBEATS_MAX}");
+            let text =
+                format!("the request has {count} heartbeats, but the limit is {HEARTBEATS_MAX}");
             return Err(invalid("HEARTBEATS_TOO_MANY", text));
         }
         if self.log.leader() != Leader::Here {

@@ -19,7 +19,12 @@ pub(crate) fn methods(methods: &mut Methods) {
                 reason: failure.reason,
             },
             Some(Step::Finished(_)) => PurgeStep::Finished,
-            None => return Err(invalid("PURGE_STEP_MISSING", "the request must specify the progress of the purge")),
+            None => {
+                return Err(invalid(
+                    "PURGE_STEP_MISSING",
+                    "the request must specify the progress of the purge",
+                ));
+            }
         };
         let command = Command::RecordPurge {
             tenant: tenant(&request.tenant)?,

@@ -73,7 +73,8 @@ pub(crate) fn methods(methods: &mut Methods) {
         let log = &call.shared.log;
         let (entries, next) = match request.subject {
             Some(_) if filter != Filter::default() => {
-                let text = "specify either a single resource or a filter by kind and tenant, not both";
+                let text =
+                    "specify either a single resource or a filter by kind and tenant, not both";
                 return Err(invalid("HISTORY_AMBIGUOUS", text));
             }
             Some(subject) => about(log, &rows::subject(subject)?, before, size).await?,

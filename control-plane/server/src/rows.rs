@@ -203,8 +203,9 @@ pub(crate) fn subject(subject: wire::Subject) -> Result<Subject, Status> {
     let resource = resource(subject.resource)?;
     if !resource.is_named() && resource != Resource::Overrides && !subject.name.is_empty() {
         let kind = resource.name();
-        let text =
-            format!("a `{kind}` resource has no name; identify it by its tenant in `subject.tenant`");
+        let text = format!(
+            "a `{kind}` resource has no name; identify it by its tenant in `subject.tenant`"
+        );
         return Err(invalid("NAME_UNFIT", text));
     }
     Ok(Subject {

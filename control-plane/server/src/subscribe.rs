@@ -87,7 +87,9 @@ impl ControlService for ControlApi {
 
 async fn begin(said: &mut Streaming<wire::SubscribeRequest>) -> Result<wire::Begin, Status> {
     let first = tokio::time::timeout(BEGIN_WITHIN, said.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message of the subscription"))??;
+    let first = first.map_err(|_| {
+        Status::deadline_exceeded("timed out waiting for the first message of the subscription")
+    })??;
     match first.and_then(|first| first.said) {
         Some(Said::Begin(begin)) => Ok(begin),
         Some(Said::Heartbeat(_)) | None => Err(invalid(
@@ -228,7 +230,9 @@ impl Telling {
             Some(since) if since.elapsed() > SILENCE_MAX => {
                 let node = &self.node;
                 tracing::info!(node, "a node stopped sending heartbeats");
-                Err(Status::deadline_exceeded("timed out waiting for a heartbeat"))
+                Err(Status::deadline_exceeded(
+                    "timed out waiting for a heartbeat",
+                ))
             }
             Some(_) | None => Ok(()),
         }

@@ -117,7 +117,8 @@ pub(crate) fn known_cell(call: &Call, name: String) -> Result<String, Status> {
         return Ok(name);
     }
     let names = names.join(", ");
-    let text = format!("cell `{name}` is not configured in `routing`; the configured cells are: {names}");
+    let text =
+        format!("cell `{name}` is not configured in `routing`; the configured cells are: {names}");
     Err(invalid("CELL_UNKNOWN", text))
 }
 
@@ -136,7 +137,9 @@ pub(crate) async fn all_here(call: &Call, id: &TenantId, instead: &str) -> Resul
     {
         Some(cell) => Err(invalid(
             "TENANT_IN_OTHER_CELL",
-            format!("tenant `{id}` has spans in cell `{cell}`, which this request does not affect; {instead}"),
+            format!(
+                "tenant `{id}` has spans in cell `{cell}`, which this request does not affect; {instead}"
+            ),
         )),
         None => Ok(()),
     }

@@ -150,7 +150,9 @@ impl Views {
         if usize::try_from(before).is_ok_and(|before| before >= most) {
             metrics.subscribers.dec();
             metrics.refusals.inc();
-            let text = format!("this replica has reached its limit of {most} subscribers; use another replica");
+            let text = format!(
+                "this replica has reached its limit of {most} subscribers; use another replica"
+            );
             return Err(Reject::new(Code::Exhausted, "CONTROL_SUBSCRIBERS", text));
         }
         Ok(Watch {

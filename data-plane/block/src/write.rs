@@ -192,7 +192,9 @@ fn encode(
                 return Ok(());
             }
             let Column::Array(array) = column else {
-                return Err(Error::Layout("a dictionary column was not written with dictionary encoding"));
+                return Err(Error::Layout(
+                    "a dictionary column was not written with dictionary encoding",
+                ));
             };
             let leaves = compute_leaves(field, array).map_err(Error::Encode)?;
             for (leaf, mut writer) in leaves.iter().zip(&mut writers) {

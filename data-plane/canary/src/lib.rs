@@ -114,7 +114,9 @@ impl Canary {
         let grown = || async {
             match client.metered(tenant).await?.saturating_sub(before) {
                 grown if grown == sent => Ok(()),
-                grown => Err(format!("the server metered {grown} bytes, but the canary sent {sent}")),
+                grown => Err(format!(
+                    "the server metered {grown} bytes, but the canary sent {sent}"
+                )),
             }
         };
         checks.until(Check::Metering, grown).await
@@ -159,7 +161,9 @@ impl Canary {
         let search = || async {
             match (client.is_found(probe).await?, weight > 0.0) {
                 (false, true) => Err("search did not find the trace".to_owned()),
-                (true, false) => Err("search found the trace, although sampling dropped it".to_owned()),
+                (true, false) => {
+                    Err("search found the trace, although sampling dropped it".to_owned())
+                }
                 _ => Ok(()),
             }
         };
@@ -167,9 +171,9 @@ impl Canary {
         let count = || async {
             let (counted, expected) = (client.count(probe).await?, weight * found.len() as f64);
             let is_right = (counted - expected).abs() <= expected * 1e-4;
-            is_right
-                .then_some(())
-                .ok_or_else(|| format!("the metrics query counted {counted} spans, expected {expected}"))
+            is_right.then_some(()).ok_or_else(|| {
+                format!("the metrics query counted {counted} spans, expected {expected}")
+            })
         };
         checks.until(Check::Metrics, count).await;
         checks.note(

@@ -147,7 +147,9 @@ pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
                 .all(|attribute| found.attributes.contains(attribute))
     };
     match sent.iter().zip(found).find(is_changed) {
-        Some((sent, found)) => Err(format!("a span was sent as {sent:?} but read back as {found:?}")),
+        Some((sent, found)) => Err(format!(
+            "a span was sent as {sent:?} but read back as {found:?}"
+        )),
         None => Ok(()),
     }
 }
@@ -162,8 +164,12 @@ impl Told {
             share > 0.0
         };
         match (self.is_kept, is_within, shares) {
-            (true, false, _) => Err(format!("the trace was kept, but a sample rate of {share} should have dropped it")),
-            (false, true, _) => Err(format!("the trace was dropped, but a sample rate of {share} should have kept it")),
+            (true, false, _) => Err(format!(
+                "the trace was kept, but a sample rate of {share} should have dropped it"
+            )),
+            (false, true, _) => Err(format!(
+                "the trace was dropped, but a sample rate of {share} should have kept it"
+            )),
             (false, false, _) => Ok(0.0),
             (true, true, [told]) if three_digits(told.unwrap_or(1.0)) == three_digits(share) => {
                 Ok(1.0 / told.unwrap_or(1.0))

@@ -201,8 +201,7 @@ impl Line {
             StatusCode::TOO_MANY_REQUESTS => Code::Exhausted,
             // The client was let in here: it cannot mend what two cells disagree on, and must not lose its spans by it.
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                return self
-                    .unanswered(&format!("it rejected this server's credentials ({text})"));
+                return self.unanswered(&format!("it rejected this server's credentials ({text})"));
             }
             _ => return self.unanswered(&text),
         };

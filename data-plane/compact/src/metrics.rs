@@ -31,7 +31,11 @@ impl Metrics {
                 "Blocks that others were merged into",
                 &metrics.blocks,
             ),
-            ("takt_compact_spans", "Spans rewritten by compaction", &metrics.spans),
+            (
+                "takt_compact_spans",
+                "Spans rewritten by compaction",
+                &metrics.spans,
+            ),
             (
                 "tempodb_compaction_bytes_written",
                 "Bytes written by compaction",

@@ -275,6 +275,9 @@ mod tests {
         let refused = convert(&catalogue, &parts[0], BlockFormat::Native)
             .await
             .unwrap_err();
-        assert!(refused.to_string().contains("does not match its checksum"), "{refused}");
+        assert!(
+            refused.to_string().contains("does not match its checksum"),
+            "{refused}"
+        );
     }
 }

@@ -364,7 +364,9 @@ impl<S: Source> Worker<S> {
             let selectors: Vec<Selector> =
                 selectors.collect::<Result<_, _>>().map_err(|error| {
                     // Nothing is deleted because of a typing error.
-                    Failure::Wrong(format!("the tenant's `compaction.keep` is invalid: {error}"))
+                    Failure::Wrong(format!(
+                        "the tenant's `compaction.keep` is invalid: {error}"
+                    ))
                 })?;
             let selectors = Arc::new(selectors);
             let keep = move |columns: SpanColumns| {
@@ -440,10 +442,8 @@ impl<S: Source> Worker<S> {
             let mut all = set_aside.of(&of)?.into_iter();
             all.try_for_each(|spans| spans.replace(&nothing))
         };
-        takt_kit::blocking(delete).await.map_err(|error| {
-            Failure::Later(format!(
-                "cannot delete quarantined spans: {error}"
-            ))
-        })
+        takt_kit::blocking(delete)
+            .await
+            .map_err(|error| Failure::Later(format!("cannot delete quarantined spans: {error}")))
     }
 }

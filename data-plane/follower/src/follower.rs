@@ -433,7 +433,10 @@ impl<S: Source> Follower<S> {
 
     fn say_away(&self, lost: &Lost, away: &Away) {
         if !away.warnings.passes() {
-            tracing::debug!(error = lost as &dyn std::error::Error, "control plane is still unreachable");
+            tracing::debug!(
+                error = lost as &dyn std::error::Error,
+                "control plane is still unreachable"
+            );
             return;
         }
         let age = self.status.borrow().age(self.clock.now());

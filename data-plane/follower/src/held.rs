@@ -21,7 +21,9 @@ const PART_ROWS: usize = 1000;
 pub(crate) enum UpdateError {
     #[error("the update contains an invalid tenant id")]
     Tenant(#[from] IdError),
-    #[error("tenant `{tenant}` has the unknown state `{state}`; the control plane runs a newer version, so upgrade this process")]
+    #[error(
+        "tenant `{tenant}` has the unknown state `{state}`; the control plane runs a newer version, so upgrade this process"
+    )]
     State { tenant: TenantId, state: i32 },
     #[error("the update goes back from revision {from} to {to} without announcing a reset")]
     Backwards { from: Revision, to: Revision },

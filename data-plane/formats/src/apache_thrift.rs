@@ -13,7 +13,9 @@ impl From<thrift::Error> for Error {
         Self::Thrift(match error {
             thrift::Error::Protocol(error) => error.message,
             // Bytes in memory fail in no other way.
-            thrift::Error::Transport(_) => "the Thrift data ends in the middle of a value".to_owned(),
+            thrift::Error::Transport(_) => {
+                "the Thrift data ends in the middle of a value".to_owned()
+            }
             other => other.to_string(),
         })
     }
@@ -51,7 +53,9 @@ pub(crate) fn fields(
         let field = input.read_field_begin()?;
         match (field.field_type, std::mem::take(&mut is_empty)) {
             // All have required fields, and one byte is too cheap for what each costs.
-            (TType::Stop, true) => return Err(Error::Thrift("a Thrift struct has no fields".to_owned())),
+            (TType::Stop, true) => {
+                return Err(Error::Thrift("a Thrift struct has no fields".to_owned()));
+            }
             (TType::Stop, false) => return Ok(input.read_struct_end()?),
             _ => {}
         }

@@ -234,7 +234,9 @@ pub(crate) fn each_of_array(
 
     // Its error would quote a string whole.
     if !json.trim_ascii_start().starts_with(b"[") {
-        return Err(Error::Json(de::Error::custom("the JSON does not begin with `[`")));
+        return Err(Error::Json(de::Error::custom(
+            "the JSON does not begin with `[`",
+        )));
     }
     let (mut taken, mut reader) = (Ok(()), serde_json::Deserializer::from_slice(json));
     let read = reader.deserialize_seq(Elements(&mut |span| {

@@ -266,6 +266,9 @@ fn one_version_of_zipkin_is_not_taken_for_the_other() {
     for (format, name) in [(ZIPKIN[0].0, ZIPKIN[2].1), (ZIPKIN[2].0, ZIPKIN[0].1)] {
         let refused = translate(format, &data(name), Options::default(), &mut |_| true);
         let refused = refused.unwrap_err().to_string();
-        assert!(refused.contains("the other Zipkin API version"), "{refused}");
+        assert!(
+            refused.contains("the other Zipkin API version"),
+            "{refused}"
+        );
     }
 }

@@ -139,7 +139,11 @@ impl Forward {
                 .retry_after(RETRY_AFTER)
         };
         let place = self.places.try_acquire();
-        let _place = place.map_err(|_| away(format!("{AT_ONCE} authentication requests are already in progress")))?;
+        let _place = place.map_err(|_| {
+            away(format!(
+                "{AT_ONCE} authentication requests are already in progress"
+            ))
+        })?;
         let answer = request
             .send()
             .await

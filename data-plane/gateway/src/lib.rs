@@ -359,7 +359,9 @@ impl Gateway {
         let invalid = |text: String| Reject::new(Code::Invalid, "TENANT_INVALID", text);
         let meant = values.next().map(|value| value.to_str().unwrap_or("|"));
         if values.next().is_some() {
-            return Err(invalid("the `X-Scope-OrgID` header appears more than once; send it once".to_owned()));
+            return Err(invalid(
+                "the `X-Scope-OrgID` header appears more than once; send it once".to_owned(),
+            ));
         }
         let Some(meant) = meant.filter(|text| !text.is_empty()) else {
             let mut only = policies.iter().map(|policy| policy.only_tenant());
@@ -383,8 +385,9 @@ impl Gateway {
             .find(|tenant| !named.is_empty() && !named.contains(tenant))
         {
             Some(other) => {
-                let text =
-                    format!("`X-Scope-OrgID` names `{other}`, but the credentials name a different tenant");
+                let text = format!(
+                    "`X-Scope-OrgID` names `{other}`, but the credentials name a different tenant"
+                );
                 Err(denied("TENANT_OUT_OF_REALM", text))
             }
             None => Ok(meant),
@@ -434,8 +437,7 @@ fn stamps(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Result<Vec<Stamp>
     };
     let forced = policies.iter().filter(reaches).map(|policy| &policy.stamps);
     let first = forced.min_by_key(|stamps| stamps.as_ref().is_none_or(|stamps| !stamps.is_empty()));
-    let text =
-        "this token's policy sets resource attributes (stamps) in a way that this version of Takt does not support; use a policy without stamps";
+    let text = "this token's policy sets resource attributes (stamps) in a way that this version of Takt does not support; use a policy without stamps";
     let unfit = || denied("STAMPS_UNSUPPORTED", text);
     first.cloned().flatten().ok_or_else(unfit)
 }
@@ -459,7 +461,9 @@ fn sight(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Option<Sight> {
 }
 
 fn unfit(scope: Scope) -> Reject {
-    let text = format!("the scope `{scope}` cannot be used with a token that sees only some of a tenant's spans; use an unrestricted token");
+    let text = format!(
+        "the scope `{scope}` cannot be used with a token that sees only some of a tenant's spans; use an unrestricted token"
+    );
     denied("SELECTORS_UNFIT", text)
 }
 

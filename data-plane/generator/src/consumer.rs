@@ -410,7 +410,10 @@ impl Source {
             self.next = self.next.max(self.recent);
         } else if let Some(counted) = counted.filter(|it| *it < mark) {
             let records = mark.0 - counted.0;
-            tracing::warn!(records, "journal records were deleted before the metrics generator read them; their spans are missing from the metrics");
+            tracing::warn!(
+                records,
+                "journal records were deleted before the metrics generator read them; their spans are missing from the metrics"
+            );
         }
         self.release();
     }

@@ -75,7 +75,9 @@ impl Iterator for Scrape {
     fn next(&mut self) -> Option<Self::Item> {
         match &mut *self.0.lock() {
             Some(rest) => rest.next().map(Ok),
-            None => Some(Err(io::Error::other("this scrape was aborted because newer scrapes replaced it"))),
+            None => Some(Err(io::Error::other(
+                "this scrape was aborted because newer scrapes replaced it",
+            ))),
         }
     }
 }

@@ -90,7 +90,11 @@ impl Metric {
                 Gauge,
                 "Present for each pair of services where one has called the other",
             ),
-            Self::HostInfo => ("traces_host_info", Gauge, "Present for each host that has sent spans"),
+            Self::HostInfo => (
+                "traces_host_info",
+                Gauge,
+                "Present for each host that has sent spans",
+            ),
         }
     }
 

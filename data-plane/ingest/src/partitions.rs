@@ -350,7 +350,9 @@ impl Keeper {
                         // No answer needs what generators have yet to read.
                         found.extend((duty != Duty::Generate).then_some((duty, unread)));
                     }
-                    Err(error) => tracing::debug!(%error, "cannot determine which Kafka partitions have unread records"),
+                    Err(error) => {
+                        tracing::debug!(%error, "cannot determine which Kafka partitions have unread records")
+                    }
                 }
             }
             let partitions = &self.parts.partitions;

@@ -79,8 +79,9 @@ impl ingest_service_server::IngestService for IngestService {
         _: Request<wire::FlushRequest>,
     ) -> Result<Response<wire::FlushResponse>, Status> {
         let flushed = self.distributor.lanes().flush_here().await;
-        let flushed =
-            flushed.ok_or_else(|| Status::unavailable("recent spans have not been flushed to blocks yet"))?;
+        let flushed = flushed.ok_or_else(|| {
+            Status::unavailable("recent spans have not been flushed to blocks yet")
+        })?;
         let logs = lanes::names(&flushed);
         Ok(Response::new(wire::FlushResponse { logs }))
     }

@@ -31,7 +31,8 @@ pub(crate) async fn append(
     channel: Channel,
     request: AppendRequest,
 ) -> Result<tonic::Response<AppendResponse>, Status> {
-    let parts = parts(request).ok_or_else(|| Status::out_of_range("the spans are too large for one gRPC message"))?;
+    let parts = parts(request)
+        .ok_or_else(|| Status::out_of_range("the spans are too large for one gRPC message"))?;
     let channel = channel.map_request(move |request: Request<Body>| {
         let frames = parts.clone().map(Frame::data).map(Ok::<_, Infallible>);
         request.map(|_| Body::new(StreamBody::new(stream::iter(frames))))
@@ -98,7 +99,9 @@ async fn message(body: Body, longest: usize) -> Result<AppendRequest, Status> {
     let mut body = body.await.map_err(Status::from_error)?.aggregate();
     let prefix = (body.try_get_u8(), body.try_get_u32());
     if !matches!(prefix, (Ok(0), Ok(length)) if length as usize == body.remaining()) {
-        return Err(Status::invalid_argument("the request body is not a single gRPC message"));
+        return Err(Status::invalid_argument(
+            "the request body is not a single gRPC message",
+        ));
     }
     AppendRequest::decode(body).map_err(|error| Status::invalid_argument(error.to_string()))
 }

@@ -68,7 +68,10 @@ mod tests {
         remove_if_stored(dir.path()).unwrap();
         fs::write(dir.path().join("commits"), "blocks 6\ncrc 0\n").unwrap();
         let refused = remove_if_stored(dir.path()).unwrap_err().to_string();
-        assert!(refused.contains("start that build and stop it"), "{refused}");
+        assert!(
+            refused.contains("start that build and stop it"),
+            "{refused}"
+        );
         fs::write(dir.path().join("commits"), "blocks 7\ncrc 0\n").unwrap();
         remove_if_stored(dir.path()).unwrap();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);

@@ -166,7 +166,9 @@ pub enum OpenError {
 /// Why something was not written. Nothing of it will be read, unless a bucket was [closed](Self::Closed) on while it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    #[error("record of {bytes} bytes is larger than the journal's limit of {limit} bytes; send smaller batches")]
+    #[error(
+        "record of {bytes} bytes is larger than the journal's limit of {limit} bytes; send smaller batches"
+    )]
     TooLarge { bytes: usize, limit: usize },
     #[error(
         "cannot split the request by trace: repeating its large resources for so many traces would make it too large; send smaller batches"

@@ -160,12 +160,15 @@ fn pack(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, AppendError>
 /// Why it is none of Tempo's or Takt's.
 pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let key = String::from_utf8_lossy(message.key().unwrap_or_default());
-    let tenant = TenantId::new(&key).map_err(|error| format!("the record key is not a valid tenant id: {error}"))?;
+    let tenant = TenantId::new(&key)
+        .map_err(|error| format!("the record key is not a valid tenant id: {error}"))?;
     let value = Bytes::copy_from_slice(message.payload().unwrap_or_default());
     let request = PushBytesRequest::decode(value).map_err(|error| error.to_string())?;
     let mut body = match <[Bytes; 1]>::try_from(request.traces) {
         Ok([one]) => one,
-        Err(traces) if traces.is_empty() => return Err("the record has no `traces` field".to_owned()),
+        Err(traces) if traces.is_empty() => {
+            return Err("the record has no `traces` field".to_owned());
+        }
         Err(traces) => traces.concat().into(),
     };
     let header = |key| {

@@ -162,7 +162,11 @@ impl Kafka {
         let Some(least) = settings.create_partitions else {
             return Err(lacks("`ingest.kafka.auto_create_topic_enabled` is off"));
         };
-        let refused = |error: &dyn std::fmt::Display| lacks(&format!("Kafka rejected the request to create them: {error}"));
+        let refused = |error: &dyn std::fmt::Display| {
+            lacks(&format!(
+                "Kafka rejected the request to create them: {error}"
+            ))
+        };
         let admin = Client::<AdminClient<Context>>::new(
             &client::common(&settings.connection),
             &self.0.context,

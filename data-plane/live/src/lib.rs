@@ -370,7 +370,12 @@ impl Live {
         let limit_bytes = self.inner.max_bytes.load(Ordering::Relaxed);
         let (memory_bytes, full) = (total.memory_bytes, total.memory_bytes > limit_bytes);
         if self.inner.saturated.swap(full, Ordering::Relaxed) != full {
-            tracing::warn!(full, memory_bytes, limit_bytes, "live store memory usage crossed its limit (`full` is true above the limit, false below it)");
+            tracing::warn!(
+                full,
+                memory_bytes,
+                limit_bytes,
+                "live store memory usage crossed its limit (`full` is true above the limit, false below it)"
+            );
         }
     }
 }

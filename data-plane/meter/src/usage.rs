@@ -91,7 +91,8 @@ impl TryFrom<String> for Counted {
         let mut dimensions = Dimension::ALL.into_iter();
         let dimension = dimensions.find(|dimension| dimension.name() == name);
         Ok(Self {
-            dimension: dimension.ok_or_else(|| format!("`{name}` is not a known usage dimension"))?,
+            dimension: dimension
+                .ok_or_else(|| format!("`{name}` is not a known usage dimension"))?,
             labels: match labels {
                 "" => Labels::new(),
                 json => serde_json::from_str(json).map_err(|error| error.to_string())?,

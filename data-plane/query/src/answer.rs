@@ -195,7 +195,9 @@ pub(crate) fn no_trace(missing: &[String]) -> Response {
     let mut body = String::new();
     if !missing.is_empty() {
         let missing = missing.join("; ");
-        body = format!("trace not found, but some data could not be read, so the trace may exist: {missing}");
+        body = format!(
+            "trace not found, but some data could not be read, so the trace may exist: {missing}"
+        );
     }
     with_missing(text(StatusCode::NOT_FOUND, body), missing)
 }

@@ -143,7 +143,8 @@ impl Frontend {
         }
         let places = cells.reads(tenants)?;
         if !places.elsewhere.is_empty() && !self.sees_all(tenants) {
-            let text = "a token that is restricted to some spans can only query tenants in this cell";
+            let text =
+                "a token that is restricted to some spans can only query tenants in this cell";
             return Err(Reject::new(Code::Denied, "SELECTORS_UNFIT", text).into());
         }
         Ok(places)

@@ -45,7 +45,9 @@ pub enum Failure {
         share: usize,
     },
     /// As the two before, for somebody who must not hear how much there is.
-    #[error("not enough free memory for this query right now; retry later, or narrow the time range")]
+    #[error(
+        "not enough free memory for this query right now; retry later, or narrow the time range"
+    )]
     NoRoom,
     #[error(
         "the query needs more than the {0} bytes of memory allowed per query; narrow the time range, or use fewer groups or attributes"

@@ -69,8 +69,7 @@ pub fn router(state: ApiState) -> Router {
 
 /// The pages for operators alone, for a process that answers no questions.
 pub fn pages_router(state: ApiState) -> Router {
-    let elsewhere =
-        "404 page not found: no role of this process serves this path; send queries to a `query-frontend`\n";
+    let elsewhere = "404 page not found: no role of this process serves this path; send queries to a `query-frontend`\n";
     status::router()
         .route_layer(middleware::from_fn_with_state(state.clone(), observe))
         .fallback(any(move || async move {

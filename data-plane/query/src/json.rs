@@ -52,7 +52,9 @@ fn by_the_book<T: Named>(message: &T) -> Result<Vec<u8>, Error> {
         DescriptorPool::decode(takt_wire::DESCRIPTORS).expect("the contract describes itself")
     });
     let described = CONTRACT.get_message_by_name(T::NAME);
-    let described = described.ok_or_else(|| Error::custom("the message type is missing from the protobuf descriptors"))?;
+    let described = described.ok_or_else(|| {
+        Error::custom("the message type is missing from the protobuf descriptors")
+    })?;
     let message = DynamicMessage::decode(described, message.encode_to_vec().as_slice());
     serde_json::to_vec(&message.map_err(Error::custom)?)
 }

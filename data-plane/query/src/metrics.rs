@@ -112,11 +112,7 @@ impl Metrics {
             "Queries rejected because too many were already in progress",
             metrics.discarded.clone(),
         );
-        frontend.register(
-            "mcp_calls",
-            "MCP tool calls",
-            metrics.mcp_calls.clone(),
-        );
+        frontend.register("mcp_calls", "MCP tool calls", metrics.mcp_calls.clone());
         let own = registry.sub_registry_with_prefix("takt_query");
         own.register_with_unit(
             "memory",

@@ -30,12 +30,10 @@ use crate::work::{Lease, QueryContext};
 pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// The one that asks for an end of the confidence interval.
 const BOUND: &str = "bound";
-const WEIGHED: &str =
-    "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
+const WEIGHED: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED: &str = "a sampling policy sets `hash_salt`, so the traces it keeps cannot be weighted and counts do not include the traces it drops";
 const NO_CHANCE: &str = "no sampling policy keeps a fraction of all traces, so traces that match no policy are missing from the counts and the confidence intervals";
-const GAPS: &str =
-    "steps with too few kept traces to compute a confidence interval for the quantile have no value: use a longer step";
+const GAPS: &str = "steps with too few kept traces to compute a confidence interval for the quantile have no value: use a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
 
@@ -191,7 +189,11 @@ impl Frontend {
             (Some(Static::String(name)), _) if Bound::named(name).is_some() => {
                 has_quantile(query).then_some(GAPS)
             }
-            (Some(_), _) => return Err(Invalid::rule(r#"the `bound` hint must be "lower" or "upper""#)),
+            (Some(_), _) => {
+                return Err(Invalid::rule(
+                    r#"the `bound` hint must be "lower" or "upper""#,
+                ));
+            }
         };
         let is_short = is_weighed && sets.any(|set| !set.give_all_a_chance(self.now()));
         let said = said.into_iter().chain(is_short.then_some(NO_CHANCE));
@@ -215,7 +217,9 @@ impl Frontend {
                 format!("the tenants are in several cells, and {why}; query one tenant at a time");
             return Err(Invalid::rule(text).into());
         }
-        missing.push(format!("the cells in `routing.read_also` were skipped: {why}"));
+        missing.push(format!(
+            "the cells in `routing.read_also` were skipped: {why}"
+        ));
         Ok(homes)
     }
 
@@ -302,7 +306,9 @@ impl MetricsRun {
         let question = Arc::clone(self.run.question());
         let read = move |context: &QueryContext| {
             let Question::Metrics(metrics) = &*question else {
-                return Err(Failure::Internal("internal error: time series were requested from a search query".to_owned()));
+                return Err(Failure::Internal(
+                    "internal error: time series were requested from a search query".to_owned(),
+                ));
             };
             let (mut found, mut held) = (Found::nothing(&question), context.lease());
             let (mut bytes, mut is_cut) = (0, false);
@@ -409,7 +415,9 @@ impl MetricsRun {
         let (start, step) = (self.request.aligned().start.0, self.request.step);
         let make = move |context: &QueryContext| {
             let Question::Metrics(metrics) = &*question else {
-                return Err(Failure::Internal("internal error: time series were requested from a search query".to_owned()));
+                return Err(Failure::Internal(
+                    "internal error: time series were requested from a search query".to_owned(),
+                ));
             };
             partials.iter_mut().for_each(Partial::settle);
             let mut series = with_scope(TimeRange::ALL, None, context, |scope| {

@@ -98,7 +98,9 @@ impl Frontend {
                     };
                     sources.blocks.retain(|meta| !at_hand.contains(&meta.block));
                 }
-                Err(error) => running.lacks(format!("spans in object storage are missing from this result: {error}")),
+                Err(error) => running.lacks(format!(
+                    "spans in object storage are missing from this result: {error}"
+                )),
             }
             match self.seen() {
                 Some(seen) => {

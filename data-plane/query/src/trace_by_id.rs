@@ -28,8 +28,7 @@ use crate::work::{Lease, QueryContext, in_order};
 
 pub use views::DiffRefusal;
 
-pub(crate) const HELD_BACK: &str =
-    "sampling has decided about this trace, but its earlier spans are still buffered and will appear later";
+pub(crate) const HELD_BACK: &str = "sampling has decided about this trace, but its earlier spans are still buffered and will appear later";
 
 /// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
 #[derive(Debug, Clone, Default)]
@@ -238,7 +237,9 @@ impl Frontend {
                 };
                 let decoded = Decoder::default().append(&mut columns, &spans, &all);
                 decoded.map_err(|error| {
-                    Failure::Unreadable(format!("cannot decode the spans from another cell: {error}"))
+                    Failure::Unreadable(format!(
+                        "cannot decode the spans from another cell: {error}"
+                    ))
                 })?;
                 live_fragment(&columns, id, context)
             };

@@ -71,8 +71,9 @@ impl Workers {
                 Err(Failure::Cancelled)
             }
         });
-        done.await
-            .map_err(|error| Failure::Internal(format!("a query worker stopped unexpectedly: {error}")))?
+        done.await.map_err(|error| {
+            Failure::Internal(format!("a query worker stopped unexpectedly: {error}"))
+        })?
     }
 }
 

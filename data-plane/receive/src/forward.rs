@@ -169,7 +169,9 @@ impl Forwarders {
                     "",
                     "unknown",
                     tenant,
-                    &format!("forwarder `{name}` is not configured in `forwarders` on this process"),
+                    &format!(
+                        "forwarder `{name}` is not configured in `forwarders` on this process"
+                    ),
                 );
                 continue;
             };
@@ -342,7 +344,8 @@ impl Forwarder {
         }
         let body = body.map_err(|error| (error.to_string(), true))?;
         let status = tonic::Status::from_header_map(body.trailers().unwrap_or(&head.headers));
-        let status = status.unwrap_or_else(|| tonic::Status::unknown("the response is not a valid gRPC response"));
+        let status = status
+            .unwrap_or_else(|| tonic::Status::unknown("the response is not a valid gRPC response"));
         let passing = [
             Code::Unavailable,
             Code::ResourceExhausted,

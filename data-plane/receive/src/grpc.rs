@@ -114,16 +114,24 @@ fn named_encoding(headers: &HeaderMap) -> Result<Encoding, Refusal> {
 /// The one message of a unary call, and whether it is compressed.
 fn deframe(frame: &Bytes) -> Result<(bool, Bytes), Refusal> {
     let Some((&[flag, a, b, c, d], _)) = frame.split_first_chunk::<PREFIX>() else {
-        return Err(Refusal::Framing("the body ends inside the 5-byte message prefix"));
+        return Err(Refusal::Framing(
+            "the body ends inside the 5-byte message prefix",
+        ));
     };
     let is_packed = match flag {
         0 => false,
         1 => true,
-        _ => return Err(Refusal::Framing("the compression flag (first byte) must be 0 or 1")),
+        _ => {
+            return Err(Refusal::Framing(
+                "the compression flag (first byte) must be 0 or 1",
+            ));
+        }
     };
     let message = frame.slice(PREFIX..);
     if message.len() as u64 != u64::from(u32::from_be_bytes([a, b, c, d])) {
-        return Err(Refusal::Framing("the message length does not match its length prefix"));
+        return Err(Refusal::Framing(
+            "the message length does not match its length prefix",
+        ));
     }
     Ok((is_packed, message))
 }

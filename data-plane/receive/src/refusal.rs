@@ -9,7 +9,9 @@ use takt_model::IdError;
 pub(crate) enum Refusal {
     #[error("no org id")]
     NoTenant,
-    #[error("a request can write spans to only one tenant; name a single tenant in `X-Scope-OrgID`")]
+    #[error(
+        "a request can write spans to only one tenant; name a single tenant in `X-Scope-OrgID`"
+    )]
     ManyTenants,
     #[error("tenant id contains non-ASCII characters; check `X-Scope-OrgID`")]
     TenantNotAscii,

@@ -288,9 +288,12 @@ impl Store {
         Ok(match Meta::from_json(&bytes) {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
             // Its objects would be looked for there.
-            Ok(meta) if meta.tenant != *tenant || meta.block != block => StoredMeta::Unreadable(
-                format!("the block's metadata belongs to a different block, `{}/{}`", meta.tenant, meta.block),
-            ),
+            Ok(meta) if meta.tenant != *tenant || meta.block != block => {
+                StoredMeta::Unreadable(format!(
+                    "the block's metadata belongs to a different block, `{}/{}`",
+                    meta.tenant, meta.block
+                ))
+            }
             Ok(mut meta) => {
                 meta.takt.stored = meta.is_foreign().then_some(stored);
                 StoredMeta::Block(Arc::new(meta))

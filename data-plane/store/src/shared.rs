@@ -216,7 +216,11 @@ impl Cache {
             self.connection.store(None);
             if answered.replace(false) != Some(false) {
                 let why = self.why(&error);
-                tracing::warn!(cache, why, "cache is unreachable; queries run without it until it recovers");
+                tracing::warn!(
+                    cache,
+                    why,
+                    "cache is unreachable; queries run without it until it recovers"
+                );
             }
             sleep(REST).await;
         }

@@ -45,9 +45,7 @@ pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
     }
     match (stages.pop(), stages.is_empty()) {
         (Some(Stage::Spansets(Spansets::Filter(filter))), true) => Ok(filter),
-        (Some(Stage::Spansets(_)), true) => {
-            more("spanset operators in a span filter are")
-        }
+        (Some(Stage::Spansets(_)), true) => more("spanset operators in a span filter are"),
         _ => more("pipelines in a span filter are"),
     }
 }
@@ -83,7 +81,8 @@ impl Parser<'_> {
             Part::Pipeline(pipeline) => Body::Search(pipeline),
             Part::Metrics(expr) => Body::Metrics(expr),
             Part::Number(_) | Part::Scalar(_) | Part::ScalarPipeline => {
-                return Err(self.unexpected_instead_of("a comparison, to turn the expression into a filter"));
+                return Err(self
+                    .unexpected_instead_of("a comparison, to turn the expression into a filter"));
             }
         };
         let mut query = Query {

@@ -146,8 +146,9 @@ impl<'a> Parser<'a> {
     /// Compiles a regular expression, within what all of the query may take.
     pub(crate) fn pattern(&mut self, at: Lexeme<'_>, text: &str) -> Result<Pattern, ParseError> {
         if self.pattern_bytes > MAX_PATTERN_BYTES {
-            let problem =
-                Problem::TooMuch("the query has too many regular expressions, or they are too large");
+            let problem = Problem::TooMuch(
+                "the query has too many regular expressions, or they are too large",
+            );
             return Err(self.problem(at, problem));
         }
         let (pattern, bytes) = Pattern::compile(text);

@@ -67,7 +67,9 @@ impl Parser<'_> {
                 right @ (Part::Number(_) | Part::Metrics(_)),
             ) => {
                 if !is_of_metrics(op) {
-                    let wanted = Expected::Any("`+`, `-`, `*` or `/`, the only operators supported for series");
+                    let wanted = Expected::Any(
+                        "`+`, `-`, `*` or `/`, the only operators supported for series",
+                    );
                     return Err(self.unexpected_at(operator, wanted));
                 }
                 let operand = |part| {

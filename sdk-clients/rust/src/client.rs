@@ -176,7 +176,10 @@ impl Client {
             }
             None if self.dry_run && !R::READS => Err(Error::new(
                 Code::FailedPrecondition,
-                format!("`{}` does not support dry runs; use the regular client", R::PATH),
+                format!(
+                    "`{}` does not support dry runs; use the regular client",
+                    R::PATH
+                ),
             )),
             None => Ok(R::READS),
         }

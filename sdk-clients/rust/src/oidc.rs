@@ -70,7 +70,10 @@ impl Oidc {
         let url = format!("{issuer}/.well-known/openid-configuration");
         let discovery: Discovery = self.ask(http.get(url)).await?;
         if discovery.issuer.trim_end_matches('/') != issuer {
-            let message = format!("the issuer `{issuer}` reports itself as `{}`", discovery.issuer);
+            let message = format!(
+                "the issuer `{issuer}` reports itself as `{}`",
+                discovery.issuer
+            );
             return Err(Error::new(Code::Unauthenticated, message));
         }
         let grant: Grant = self.ask(self.token_request(&http, discovery)).await?;

@@ -101,8 +101,7 @@ impl Callers {
             );
         }
         if self.auth == Auth::Off {
-            let nobody =
-                "has no effect while `auth` is `off`; set `auth: required`";
+            let nobody = "has no effect while `auth` is `off`; set `auth: required`";
             if !self.certificates.is_empty() {
                 fields.refuse("certificates", nobody);
             }

@@ -127,7 +127,10 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
         let to_sentinels = credentials(
             fields,
             ["sentinel_username", "sentinel_password"],
-            ["User name for the sentinels.", "Password for the sentinels."],
+            [
+                "User name for the sentinels.",
+                "Password for the sentinels.",
+            ],
         );
         let db = fields.value("db", "0", "Redis database number.");
         let (tls, authority) = tls(fields);
@@ -220,7 +223,10 @@ fn addresses(
             })
     };
     if all.is_empty() || !all.iter().all(is_address) {
-        fields.refuse(name, "each address must be `host:port`, without a scheme or credentials");
+        fields.refuse(
+            name,
+            "each address must be `host:port`, without a scheme or credentials",
+        );
     }
     Some(all)
 }

@@ -33,8 +33,9 @@ impl Given for Public {
     fn parse(text: &str) -> Result<Self, String> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok();
         let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-        let bytes =
-            bytes.ok_or_else(|| format!("`{text}` is not a public key created by `takt ctl licence make-key`"))?;
+        let bytes = bytes.ok_or_else(|| {
+            format!("`{text}` is not a public key created by `takt ctl licence make-key`")
+        })?;
         Ok(Self(bytes, text.to_owned()))
     }
 
@@ -343,7 +344,10 @@ impl Given for Role {
         let known = Self::ALL.into_iter().find(|known| known.name() == text);
         known.ok_or_else(|| {
             let roles: Vec<&str> = Self::ALL.into_iter().map(Self::name).collect();
-            format!("`{text}` is not a valid role; expected one of: {}", roles.join(", "))
+            format!(
+                "`{text}` is not a valid role; expected one of: {}",
+                roles.join(", ")
+            )
         })
     }
 

@@ -167,7 +167,10 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
         fields.refuse("remote_timeout", "must be greater than zero");
     }
     if url.is_none() {
-        fields.refuse("url", "is required; set the remote write URL to send samples to");
+        fields.refuse(
+            "url",
+            "is required; set the remote write URL to send samples to",
+        );
     }
     // Last, or the reference would list the endpoint's own fields under a tenant.
     let of_tenants = fields.named_sections(

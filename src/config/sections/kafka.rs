@@ -95,11 +95,8 @@ fn sasl(fields: &mut Fields<'_, '_, '_>) -> Option<Sasl> {
         "PLAIN",
         "SASL mechanism. `PLAIN` sends the password unencrypted, so use it only with TLS.",
     );
-    let username: Option<String> = fields.optional(
-        "sasl_username",
-        "none: no SASL",
-        "SASL user name.",
-    );
+    let username: Option<String> =
+        fields.optional("sasl_username", "none: no SASL", "SASL user name.");
     let password: Option<Secret> = fields.optional(
         "sasl_password",
         "none",
@@ -134,7 +131,11 @@ fn tls(fields: &mut Fields<'_, '_, '_>) -> Option<Tls> {
         "none",
         "PEM file with the client certificate, for brokers that require one.",
     );
-    let key: Option<PathBuf> = fields.optional("tls_key_path", "none", "PEM file with the private key of the client certificate.");
+    let key: Option<PathBuf> = fields.optional(
+        "tls_key_path",
+        "none",
+        "PEM file with the private key of the client certificate.",
+    );
     if certificate.is_some() != key.is_some() {
         fields.refuse(
             "tls_cert_path",

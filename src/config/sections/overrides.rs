@@ -7,16 +7,20 @@ use crate::config::fields::Fields;
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Limits {
     let doc = "Default limits for all tenants. Set per-tenant overrides at runtime with `takt ctl overrides`; any field that they omit is inherited from here.";
     fields.section("overrides", doc, |fields| {
-        fields.section("defaults", "Values that apply to a tenant unless it has an override.", |fields| {
-            let mut patch = OverridesPatch::default();
-            // Headers may be secrets, and the configuration is shown.
-            let known = takt_model::overrides()
-                .filter(|it| it.acted_on && !it.field.name.ends_with("_headers"));
-            let mut known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
-            known.sort_by_key(|(name, _)| name.contains('.'));
-            read_under(&known, &Limits::default().entries(), fields, &mut patch);
-            patch.over(&Limits::default())
-        })
+        fields.section(
+            "defaults",
+            "Values that apply to a tenant unless it has an override.",
+            |fields| {
+                let mut patch = OverridesPatch::default();
+                // Headers may be secrets, and the configuration is shown.
+                let known = takt_model::overrides()
+                    .filter(|it| it.acted_on && !it.field.name.ends_with("_headers"));
+                let mut known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
+                known.sort_by_key(|(name, _)| name.contains('.'));
+                read_under(&known, &Limits::default().entries(), fields, &mut patch);
+                patch.over(&Limits::default())
+            },
+        )
     })
 }
 

@@ -104,7 +104,10 @@ fn sender_keys(fields: &mut Fields<'_, '_, '_>) -> SenderKeys {
         client_address: fields.optional("client_address", "none", "Name of the attribute that receives the client's IP address. Behind a proxy, this is the proxy's address."),
     });
     if keys.user_agent.is_some() && keys.user_agent == keys.client_address {
-        fields.refuse("stamp", "`user_agent` and `client_address` must use different attribute names");
+        fields.refuse(
+            "stamp",
+            "`user_agent` and `client_address` must use different attribute names",
+        );
     }
     keys
 }

@@ -35,17 +35,17 @@ fn address(_name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Address> {
         match given {
             None => fields.refuse(name, "is required"),
             Some(url) if !(url.starts_with("http://") || url.starts_with("https://")) => {
-                fields.refuse(
-                    name,
-                    format!("`{url}` has no scheme; write `http://{url}`"),
-                );
+                fields.refuse(name, format!("`{url}` has no scheme; write `http://{url}`"));
             }
             Some(_) => {}
         }
     }
     let shown = token.map(|token| HeaderValue::try_from(format!("Bearer {}", token.reveal())));
     let authorization = shown.transpose().unwrap_or_else(|_| {
-        fields.refuse("token", "contains characters that are not allowed in an HTTP header");
+        fields.refuse(
+            "token",
+            "contains characters that are not allowed in an HTTP header",
+        );
         None
     });
     let authorization = authorization.map(|mut shown| {

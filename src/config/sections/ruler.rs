@@ -73,7 +73,10 @@ pub(super) fn authorization(
     let doc = "Full value of the `Authorization` header, such as `Bearer ${TOKEN}`.";
     let secret: Secret = fields.optional(name, "none", doc)?;
     let Ok(mut header) = HeaderValue::from_str(secret.reveal()) else {
-        fields.refuse(name, "contains characters that are not allowed in an HTTP header");
+        fields.refuse(
+            name,
+            "contains characters that are not allowed in an HTTP header",
+        );
         return None;
     };
     header.set_sensitive(true);

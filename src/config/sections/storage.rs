@@ -174,7 +174,11 @@ fn gcs(fields: &mut Fields<'_, '_, '_>, used: bool) -> Gcs {
     fields.section("gcs", "Google Cloud Storage.", |fields| Gcs {
         bucket_name: required(fields, "bucket_name", used, "Name of an existing bucket."),
         prefix: prefix(fields),
-        endpoint: fields.optional("endpoint", "Google's endpoint", "Base URL of an alternative server, such as an emulator."),
+        endpoint: fields.optional(
+            "endpoint",
+            "Google's endpoint",
+            "Base URL of an alternative server, such as an emulator.",
+        ),
         service_account_file: fields.optional(
             "service_account_file",
             "application default credentials",

@@ -42,7 +42,9 @@ impl Document {
             let nouns = schema.nouns.iter().filter(applied);
             let known: Vec<&str> = nouns.map(|noun| noun.name.as_str()).collect();
             let known = known.join(", ");
-            bail!("document {number}: kind `{noun}` cannot be applied; supported kinds are {known}");
+            bail!(
+                "document {number}: kind `{noun}` cannot be applied; supported kinds are {known}"
+            );
         };
         let mut document = Self {
             number,

@@ -39,11 +39,11 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             Some(server) if kind == chosen && listed.is_empty() => {
                 cache(server, &ROLES[..2], draft)
             }
-            Some(server) => {
-                draft
-                    .remarks
-                    .on_all_of(server, Why::NotNeeded, "this cache is not the one that Tempo is configured to use")
-            }
+            Some(server) => draft.remarks.on_all_of(
+                server,
+                Why::NotNeeded,
+                "this cache is not the one that Tempo is configured to use",
+            ),
             None => {}
         }
     }
@@ -78,7 +78,8 @@ fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
             continue;
         };
         if node.duration() == "0s" {
-            let text = format!("Takt does not support 0 (unlimited) here, so the default `{new}` applies");
+            let text =
+                format!("Takt does not support 0 (unlimited) here, so the default `{new}` applies");
             draft.remarks.on(node, Why::Differs, text);
         } else if old == "max_item_size" {
             draft.set(&format!("{to}{new}"), node.number(), node);

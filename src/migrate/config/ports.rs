@@ -97,8 +97,7 @@ fn receiver<'a>(section: &'a Node, (to, family, port): (&str, &str, u16), draft:
         draft.set(&path, address, endpoint);
     } else {
         draft.set(&path, format!("127.0.0.1:{port}"), section);
-        let text =
-            "this receiver listens on localhost, as in Tempo 2.7 and later; use `0.0.0.0` to accept spans from other machines";
+        let text = "this receiver listens on localhost, as in Tempo 2.7 and later; use `0.0.0.0` to accept spans from other machines";
         draft.remarks.on(section, Why::Differs, text);
     }
     if section.is_blank() {
@@ -141,7 +140,9 @@ fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
     ] {
         if let Some(pem) = section.take(inline) {
             let file = format!("/etc/takt/{to}{inline}");
-            let text = format!("Takt reads certificates and keys only from files; save this value as `{file}`");
+            let text = format!(
+                "Takt reads certificates and keys only from files; save this value as `{file}`"
+            );
             draft.remarks.on(pem, Why::ToDo, text);
             draft.set(&format!("{to}{field}"), file, pem);
         }

@@ -48,11 +48,11 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     for (name, bucket, fields) in STORES {
         match tempo.get(&format!("storage.trace.{name}")) {
             Some(section) if is_chosen(name) => store(section, bucket, fields, draft),
-            Some(section) => {
-                draft
-                    .remarks
-                    .on_all_of(section, Why::NotNeeded, "`backend` selects a different store")
-            }
+            Some(section) => draft.remarks.on_all_of(
+                section,
+                Why::NotNeeded,
+                "`backend` selects a different store",
+            ),
             None => {}
         }
     }
@@ -65,7 +65,10 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
                     "Takt does not use Tempo's directory; it stores its data in `{DATA_DIR}`, which needs a persistent disk"
                 ),
             ),
-            false => (Why::NotNeeded, "`backend` selects a different store".to_owned()),
+            false => (
+                Why::NotNeeded,
+                "`backend` selects a different store".to_owned(),
+            ),
         };
         draft.remarks.on_all_of(section, why, text);
     }

@@ -32,7 +32,8 @@ struct FlatStatus {
 pub(super) fn read(text: &[u8]) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut grouped = Grouped::default();
     for value in super::values(text) {
-        let flat = serde_json::from_value(value?).context("a span has a missing or invalid field")?;
+        let flat =
+            serde_json::from_value(value?).context("a span has a missing or invalid field")?;
         grouped.add("", Vec::new, ("", ""), span(flat));
     }
     Ok(grouped.finish())

@@ -109,7 +109,10 @@ fn traces(json: &[u8]) -> anyhow::Result<Vec<Trace>> {
             one => vec![one],
         };
         for trace in several {
-            traces.push(serde_json::from_value(trace).context("the file contains an invalid Jaeger trace")?);
+            traces.push(
+                serde_json::from_value(trace)
+                    .context("the file contains an invalid Jaeger trace")?,
+            );
         }
     }
     Ok(traces)

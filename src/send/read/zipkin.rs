@@ -9,7 +9,10 @@ use takt_formats::{Format, Options, translate};
 pub(super) fn read(json: &[u8]) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut all = TracesData::default();
     for array in serde_json::Deserializer::from_slice(json).into_iter::<&RawValue>() {
-        let array = array.context("the file is not valid JSON")?.get().as_bytes();
+        let array = array
+            .context("the file is not valid JSON")?
+            .get()
+            .as_bytes();
         let request = translate(Format::ZipkinJson, array, Options::default(), &mut |_| true);
         all.merge(&*request.context("the file is not an array of Zipkin spans")?)?;
     }

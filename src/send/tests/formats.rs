@@ -279,7 +279,11 @@ fn what_is_no_trace_file_is_refused_by_name() {
             "not an array of Zipkin spans",
         ),
         (b"a,b\n1,2\n", Some(Format::Nezha), "not `TraceID`"),
-        (b"\xff\xff\xff\xff\x0a", None, "too large to be an OTLP request"),
+        (
+            b"\xff\xff\xff\xff\x0a",
+            None,
+            "too large to be an OTLP request",
+        ),
         (b"{\"resourceSpans\": 7}", None, "not OTLP JSON"),
     ] {
         let (_dir, path) = written("bad-file", content);

@@ -82,7 +82,8 @@ async fn policies_are_tried_on_all_hours_and_learn_from_one_block_to_the_next() 
     };
     let all = simulate("0");
     assert!(
-        all.contains("kinds: keeps 10, 5 of them kept by no other policy") && !all.contains("scaled up"),
+        all.contains("kinds: keeps 10, 5 of them kept by no other policy")
+            && !all.contains("scaled up"),
         "{all}"
     );
     let some = simulate("3000");

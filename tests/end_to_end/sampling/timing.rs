@@ -89,7 +89,11 @@ async fn an_error_does_not_wait_and_what_came_before_it_follows_once() {
     send_span(&server, 2, true).await;
     let told = becomes(&server, "kept", 1).await;
     assert_eq!(told["trace"]["missingParents"], 1);
-    assert!(told["missing"].to_string().contains("earlier spans are still buffered"));
+    assert!(
+        told["missing"]
+            .to_string()
+            .contains("earlier spans are still buffered")
+    );
     let trace = get(&server, &format!("/api/v2/traces/{TRACE}")).await;
     assert!(
         trace["message"]

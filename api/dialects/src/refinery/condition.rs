@@ -161,7 +161,8 @@ fn datatype(
         }
         (_, Some(said)) => said,
         (_, None) => {
-            remarks.say("without `Datatype`, 200 and \"200\" are equal in Takt but not in Refinery");
+            remarks
+                .say("without `Datatype`, 200 and \"200\" are equal in Takt but not in Refinery");
             match value {
                 Value::Bool(_) => Datatype::Boolean,
                 Value::Number(number) if number.is_i64() => Datatype::Integer,

@@ -151,7 +151,9 @@ fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
             vec![(">=", json!(rule.min_spans)), ("<=", json!(rule.max_spans))],
         ),
         Rule::StringAttribute(rule) if !rule.invert_match => {
-            remarks.say("Refinery also compares numbers as strings, and treats a missing field as `<nil>`");
+            remarks.say(
+                "Refinery also compares numbers as strings, and treats a missing field as `<nil>`",
+            );
             let asked = if rule.enabled_regex_matching {
                 (
                     "matches",

@@ -103,7 +103,8 @@ fn action(of: &mut Fields, remarks: &mut Remarks) -> Result<Action> {
         (Some(sampler), ..) => Action::KeepAdaptively(sampler::read(&sampler, remarks)?),
         (None, true, _) => Action::Drop(MatchDrop {}),
         (None, false, 0) => {
-            remarks.say("the rule has no `SampleRate`, so it drops matching traces, as in Refinery");
+            remarks
+                .say("the rule has no `SampleRate`, so it drops matching traces, as in Refinery");
             Action::Drop(MatchDrop {})
         }
         (None, false, 1) => Action::Keep(MatchKeep {}),

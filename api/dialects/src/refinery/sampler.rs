@@ -63,7 +63,11 @@ fn algorithm(kind: &str, of: &mut Fields) -> Result<Algorithm> {
             spans_per_second: of.required("GoalThroughputPerSec")?,
             interval_ns: duration(of, "ClearFrequency", 30 * SECOND)?,
         }),
-        _ => return Err(Error::new("this sampler type is unknown or not allowed here")),
+        _ => {
+            return Err(Error::new(
+                "this sampler type is unknown or not allowed here",
+            ));
+        }
     })
 }
 
@@ -112,7 +116,9 @@ pub(super) fn write(rule: &AdaptiveRule, remarks: &mut Remarks) -> Result<Value>
             return Ok(json!({ "DeterministicSampler": { "SampleRate": to.one_in } }));
         }
         _ if rule.keys.is_empty() => {
-            return Err(Error::new("Refinery's samplers need keys: add at least one key to the policy"));
+            return Err(Error::new(
+                "Refinery's samplers need keys: add at least one key to the policy",
+            ));
         }
         Some(Algorithm::Dynamic(to)) => (
             "DynamicSampler",

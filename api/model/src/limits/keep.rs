@@ -40,8 +40,11 @@ impl FromStr for KeepRules {
         }
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let rule = |line: &str| {
-            let wanted =
-                || format!("`{line}` is not a duration followed by a query, such as `90d {{ status = error }}`");
+            let wanted = || {
+                format!(
+                    "`{line}` is not a duration followed by a query, such as `90d {{ status = error }}`"
+                )
+            };
             let (keep, query) = line.split_once(char::is_whitespace).ok_or_else(wanted)?;
             let keep = parse_duration(keep).map_err(|_| wanted())?;
             let query = query.trim().to_owned();
@@ -52,7 +55,9 @@ impl FromStr for KeepRules {
         };
         let rules: Arc<[KeepRule]> = lines.map(rule).collect::<Result<_, String>>()?;
         if rules.len() > MOST {
-            return Err(format!("too many retention rules: at most {MOST} lines are allowed"));
+            return Err(format!(
+                "too many retention rules: at most {MOST} lines are allowed"
+            ));
         }
         Ok(Self(rules))
     }

@@ -64,7 +64,10 @@ fn what_makes_no_sense_is_refused_with_the_place() {
             "{a~1}",
             "expected one of = != =~ !~ > >= < <= at byte 2, found `~1}`",
         ),
-        (r#"{a>"b"}"#, "`a`: `<`, `<=`, `>` and `>=` can compare only numbers"),
+        (
+            r#"{a>"b"}"#,
+            "`a`: `<`, `<=`, `>` and `>=` can compare only numbers",
+        ),
         (
             "{a=~1}",
             "the regular expression for `a` must be a quoted string",

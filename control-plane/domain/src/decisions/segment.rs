@@ -138,7 +138,9 @@ pub enum Flaw {
     PolicyCounts,
     #[error("its counts overflow 64 bits")]
     Counts,
-    #[error("its path is empty, longer than {MAX_PATH_BYTES} bytes, or points outside the object store")]
+    #[error(
+        "its path is empty, longer than {MAX_PATH_BYTES} bytes, or points outside the object store"
+    )]
     Path,
     #[error("its format version is missing")]
     Format,

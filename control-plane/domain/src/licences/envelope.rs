@@ -137,7 +137,9 @@ impl<'a> Parts<'a> {
         let (Some(header), Some(payload), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Err(malformed("it does not have the form `header.payload.signature`"));
+            return Err(malformed(
+                "it does not have the form `header.payload.signature`",
+            ));
         };
         let signed = &envelope.as_bytes()[..header.len() + 1 + payload.len()];
         let header: Header = json("header", header)?;

@@ -141,6 +141,8 @@ pub fn excesses(state: &State, clock: UnixNano) -> Vec<String> {
     let known = Limit::ALL.map(Limit::name);
     let names = merged.limits.keys().map(String::as_str);
     let unknown = names.filter(|name| !known.contains(name));
-    let unknown = unknown.map(|name| format!("a licence sets the limit `{name}`, which this version does not recognise"));
+    let unknown = unknown.map(|name| {
+        format!("a licence sets the limit `{name}`, which this version does not recognise")
+    });
     over.chain(unknown).collect()
 }

@@ -139,7 +139,9 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
     }
     if let Some(missing) = carried_out::missing(spec) {
         let so = match (carried_out::has_a_say(spec), spec.shadow) {
-            (true, _) => "all of the tenant's traces are kept until you delete this policy or put it in shadow mode",
+            (true, _) => {
+                "all of the tenant's traces are kept until you delete this policy or put it in shadow mode"
+            }
             (false, true) => "this policy's matches are not counted",
             (false, false) => "this policy has no effect",
         };
@@ -162,8 +164,9 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
         findings.push(found(spec, Oddity::Broad, message));
     }
     if let Some(text) = said(&spec.rule).find_map(pattern_as_text) {
-        let message =
-            format!("`{text}` looks like a regular expression but is compared as plain text; mark the values as regular expressions");
+        let message = format!(
+            "`{text}` looks like a regular expression but is compared as plain text; mark the values as regular expressions"
+        );
         findings.push(found(spec, Oddity::PatternAsText, message));
     }
     if let Some((key, bare)) = said(&spec.rule).find_map(key_with_scope) {

@@ -22,7 +22,9 @@ pub enum BootstrapError {
         #[source]
         source: io::Error,
     },
-    #[error("`{path}` does not contain a token; delete the file, and Takt creates a new token at the next start")]
+    #[error(
+        "`{path}` does not contain a token; delete the file, and Takt creates a new token at the next start"
+    )]
     NotASecret { path: PathBuf },
     #[error(transparent)]
     NoRandomness(#[from] NoRandomness),

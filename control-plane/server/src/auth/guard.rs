@@ -475,7 +475,8 @@ impl Guard {
         let (code, reason, text) = match self.collected(body).await {
             Ok((body, held)) => return Ok((body, Arc::new(held))),
             Err(Unread::TooLarge) => {
-                let text = format!("the request is larger than the limit of {MAX_REQUEST_BYTES} bytes");
+                let text =
+                    format!("the request is larger than the limit of {MAX_REQUEST_BYTES} bytes");
                 (Code::Exhausted, "REQUEST_TOO_LARGE", text)
             }
             Err(Unread::Held(_)) => {

@@ -26,7 +26,9 @@ pub enum RuleError {
     Descriptors(#[from] prost_reflect::DescriptorError),
     #[error("method `{0}` is missing from the API descriptors")]
     Method(&'static str),
-    #[error("the authorisation rule for `{method}` refers to `{path}`, which is not a string field of its request")]
+    #[error(
+        "the authorisation rule for `{method}` refers to `{path}`, which is not a string field of its request"
+    )]
     Path {
         method: &'static str,
         path: &'static str,

@@ -32,7 +32,8 @@ impl Advisor {
 /// Of a process that has no traces.
 impl Default for Advisor {
     fn default() -> Self {
-        let text = "this process cannot read traces; send the request to a process that serves queries";
+        let text =
+            "this process cannot read traces; send the request to a process that serves queries";
         Self::new(move |_| async move {
             Err(Reject::new(Code::NotFound, "TRACES_NOT_HERE", text).status())
         })

@@ -120,7 +120,8 @@ impl<'a> Ask<'a> {
     pub(super) fn change(&self, precondition: Option<Precondition>) -> Result<wire::Change> {
         let key = self.head.headers.get(IDEMPOTENCY_KEY);
         let key = key.map_or(Ok(""), |key| key.to_str());
-        let key = key.map_err(|_| invalid("COMMAND_ID_INVALID", "`Idempotency-Key` must be a UUID"))?;
+        let key =
+            key.map_err(|_| invalid("COMMAND_ID_INVALID", "`Idempotency-Key` must be a UUID"))?;
         Ok(wire::Change {
             command_id: key.to_owned(),
             dry_run: false,

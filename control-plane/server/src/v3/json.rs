@@ -54,7 +54,8 @@ pub(super) fn same_name(path: &str, body: &str) -> Result<(), Status> {
     if ["", path].contains(&body) {
         return Ok(());
     }
-    let text = "the name in the body differs from the name in the path; resources cannot be renamed";
+    let text =
+        "the name in the body differs from the name in the path; resources cannot be renamed";
     Err(refused("name", "NAME_MISMATCH", text))
 }
 

@@ -53,7 +53,8 @@ pub(super) fn etag(version: u64) -> String {
 }
 
 fn missing() -> Status {
-    let text = "the `If-Match` header is required; set it to the `ETag` from a GET response, or to `*`";
+    let text =
+        "the `If-Match` header is required; set it to the `ETag` from a GET response, or to `*`";
     Reject::new(Code::Conflict, "IF_MATCH_MISSING", text).status()
 }
 

@@ -200,7 +200,10 @@ async fn a_tenant_whose_traces_are_all_dropped_needs_somebody() {
     let [need] = &told.needs[..] else {
         panic!("{told:?}")
     };
-    assert_eq!((need.grave, &*need.what), (true, "All traces of a are dropped"));
+    assert_eq!(
+        (need.grave, &*need.what),
+        (true, "All traces of a are dropped")
+    );
     let subject = need.subject.clone().unwrap();
     assert_eq!(
         (subject.resource(), &*subject.tenant),

@@ -244,8 +244,13 @@ impl Reading<'_> {
         for (seal, page) in pages {
             let content = content(&self.unpacked(leaf, *seal, page)?);
             let taken = content.and_then(|content| take(page, content));
-            taken
-                .ok_or_else(|| self.damaged(leaf, page, "a page does not have the number of rows that it declares"))?;
+            taken.ok_or_else(|| {
+                self.damaged(
+                    leaf,
+                    page,
+                    "a page does not have the number of rows that it declares",
+                )
+            })?;
         }
         Ok(())
     }

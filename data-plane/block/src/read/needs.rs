@@ -87,7 +87,9 @@ impl Opened {
         let seals = self.groups[group].pages[leaf].iter().copied();
         let pages = pages::of(self.parquet.metadata(), self.meta.tail().start, group, leaf)?;
         if seals.len() != pages.len() {
-            return Err(Error::Footer("the number of pages does not match the number of checksums"));
+            return Err(Error::Footer(
+                "the number of pages does not match the number of checksums",
+            ));
         }
         let wanted = |(_, page): &(Seal, pages::Page)| {
             let next = rows.partition_point(|it| it.end <= page.rows.start);

@@ -157,9 +157,7 @@ impl Footer {
             Ok(())
         })?;
         if ids.len() != count as usize || !ids.is_sorted_by(|one, next| one.0 < next.0) {
-            return Err(Error::Traces(
-                "trace ids are duplicated or not sorted",
-            ));
+            return Err(Error::Traces("trace ids are duplicated or not sorted"));
         }
         let groups = self.meta.read_groups().min(count.max(1));
         let first = |group| u64::from(count) * u64::from(group) / u64::from(groups);
@@ -413,7 +411,11 @@ fn skip(column: &mut ColumnReader, rows: usize) -> Result<usize, ParquetError> {
 
 /// No checksum covers the footer or the headers of pages, and the `parquet` crate panics at some of what damage makes of them.
 fn guarded<T>(decode: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, ParquetError> {
-    let panicked = |_| Err(ParquetError::General("the Parquet data cannot be decoded".to_owned()));
+    let panicked = |_| {
+        Err(ParquetError::General(
+            "the Parquet data cannot be decoded".to_owned(),
+        ))
+    };
     catch_unwind(AssertUnwindSafe(decode)).unwrap_or_else(panicked)
 }
 

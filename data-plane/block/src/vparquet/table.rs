@@ -116,7 +116,9 @@ impl<'a> Table<'a> {
                 *items = levels.items(self.schema.lists[list.0].depth);
             }
             if items.count != count {
-                return Err(general("the column's item count does not match its sibling columns"));
+                return Err(general(
+                    "the column's item count does not match its sibling columns",
+                ));
             }
             count = items.ends.len();
         }

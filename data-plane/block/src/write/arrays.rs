@@ -218,7 +218,9 @@ impl Source<'_> {
                 let (values, nulls) = spread(&column.bool, &take);
                 Arc::new(BooleanArray::new(values.into(), nulls))
             }
-            Type::String | Type::Other => return Err(Error::Layout("a string column has a non-string type")),
+            Type::String | Type::Other => {
+                return Err(Error::Layout("a string column has a non-string type"));
+            }
         })
     }
 

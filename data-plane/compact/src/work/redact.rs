@@ -151,8 +151,7 @@ impl<S: Source> Worker<S> {
         // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
         let tidied = self.parts.catalogue.tidy(tenant, Duration::ZERO).await?;
         result.objects_deleted += tidied.deleted;
-        self.ensure_all_were_read(tenant, result, "removed")
-            .await?;
+        self.ensure_all_were_read(tenant, result, "removed").await?;
         // Begun before, it may have them: a worker writes it, or has died.
         let mut unfinished = tidied.unfinished.iter();
         match unfinished.find(|(_, cut)| *cut <= began) {

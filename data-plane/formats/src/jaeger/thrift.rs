@@ -7,7 +7,9 @@ use crate::{Error, Parts, Request};
 
 pub(crate) fn call(input: &mut Input<'_>, request: &mut Request<'_>) -> Result<(), Error> {
     if input.read_message_begin()?.name != "emitBatch" {
-        return Err(Error::Thrift("the Thrift message calls a method other than `emitBatch`".to_owned()));
+        return Err(Error::Thrift(
+            "the Thrift message calls a method other than `emitBatch`".to_owned(),
+        ));
     }
     fields(input, |input, field| match field {
         (1, Struct) => batch(input, request).map(|()| true),

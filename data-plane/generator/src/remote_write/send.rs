@@ -69,7 +69,9 @@ impl Sender {
         let _turn = self.turns.acquire().await;
         let body = self.body(offset).await;
         let body = body.map_err(|error| {
-            Failure::ForGood(format!("cannot read the request from the remote write queue: {error}"))
+            Failure::ForGood(format!(
+                "cannot read the request from the remote write queue: {error}"
+            ))
         })?;
         let request = self
             .client

@@ -108,15 +108,18 @@ impl FromRequest<ApiState> for Query {
 async fn posted(form: Body, held: &mut Lease) -> Result<String, Failure> {
     let read = read_body(form, MAX_FORM_BYTES, FORM_WITHIN, |bytes| held.hold(bytes)).await;
     let form = read.map_err(|why| match why {
-        Unread::TooLarge => {
-            Invalid::rule(format!("the form in the request body is larger than {MAX_FORM_BYTES} bytes")).into()
-        }
+        Unread::TooLarge => Invalid::rule(format!(
+            "the form in the request body is larger than {MAX_FORM_BYTES} bytes"
+        ))
+        .into(),
         Unread::Slow | Unread::Broken => {
-            Invalid::rule("the form in the request body was incomplete or took too long to arrive").into()
+            Invalid::rule("the form in the request body was incomplete or took too long to arrive")
+                .into()
         }
         Unread::Held(failure) => failure,
     })?;
-    String::from_utf8(form.into()).map_err(|_| Invalid::rule("the form in the request body is not valid UTF-8").into())
+    String::from_utf8(form.into())
+        .map_err(|_| Invalid::rule("the form in the request body is not valid UTF-8").into())
 }
 
 /// A request after tenancy and before its own rules.

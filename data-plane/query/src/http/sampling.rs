@@ -173,8 +173,9 @@ fn ids(asked: &QueryRequest) -> Result<Vec<TraceId>, Failure> {
 }
 
 fn trace(id: &str) -> Result<TraceId, Failure> {
-    TraceId::parse(id)
-        .map_err(|error| Invalid::rule(format!("`{id:.64}` is not a valid trace id: {error}")).into())
+    TraceId::parse(id).map_err(|error| {
+        Invalid::rule(format!("`{id:.64}` is not a valid trace id: {error}")).into()
+    })
 }
 
 async fn document(asked: &QueryRequest, told: &impl Serialize) -> Result<Response, Failure> {

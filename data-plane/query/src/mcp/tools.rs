@@ -111,7 +111,8 @@ impl Tool {
     }
 
     fn arguments(self) -> Vec<Argument> {
-        const START: &str = "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
+        const START: &str =
+            "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
         const END: &str = "End of the time range, in RFC 3339 format. Defaults to now.";
         const ID: &str = "A trace id in hex.";
         const SEARCHED: &str = "Start or end of the time range in which to look for the trace, in RFC 3339 format. Set both or neither.";

@@ -77,7 +77,12 @@ impl Frontend {
         let open = async {
             let mut open = client(&peer).open(request).await?.into_inner();
             let opened = open.message().await?;
-            Ok((opened.ok_or_else(|| Status::internal("the peer did not return a snapshot of its recent spans"))?, open))
+            Ok((
+                opened.ok_or_else(|| {
+                    Status::internal("the peer did not return a snapshot of its recent spans")
+                })?,
+                open,
+            ))
         };
         let (opened, open) = match timeout(wait.saturating_add(OPENS_WITHIN), peer.call(open))
             .await
@@ -215,7 +220,11 @@ impl Remote {
         };
         let mut client = client(peer);
         let answer = timeout(self.session.timeout, peer.call(client.ask(request))).await;
-        match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the peer did not respond in time"))) {
+        match answer.unwrap_or_else(|_| {
+            Err(Status::deadline_exceeded(
+                "the peer did not respond in time",
+            ))
+        }) {
             Ok(answer) if answer.get_ref().answer.is_some() => {
                 return Ok(answer.into_inner().answer);
             }

@@ -203,7 +203,9 @@ impl live_service_server::LiveService for LiveService {
         let keep = stream::once(async move {
             let _keeping = keeping;
             tokio::time::sleep(KEPT_AT_MOST).await;
-            Err(Status::deadline_exceeded("the snapshot of recent spans has expired"))
+            Err(Status::deadline_exceeded(
+                "the snapshot of recent spans has expired",
+            ))
         });
         Ok(Response::new(opened.chain(keep).boxed()))
     }
@@ -222,9 +224,12 @@ impl live_service_server::LiveService for LiveService {
             .lock()
             .get(&snapshot)
             .and_then(|it| it.get(segment as usize).cloned());
-        let (tenant, segment) =
-            kept.ok_or_else(|| Status::not_found("the snapshot of recent spans does not exist or has expired"))?;
-        let ask = ask.ok_or_else(|| Status::unimplemented("this version of Takt does not support the request"))?;
+        let (tenant, segment) = kept.ok_or_else(|| {
+            Status::not_found("the snapshot of recent spans does not exist or has expired")
+        })?;
+        let ask = ask.ok_or_else(|| {
+            Status::unimplemented("this version of Takt does not support the request")
+        })?;
         let answer = self
             .answer(&tenant, &segment, ask)
             .await

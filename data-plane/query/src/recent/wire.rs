@@ -32,7 +32,9 @@ pub(super) fn columns(spans: &proto::Spans) -> Result<SpanColumns, Failure> {
         max_attribute_bytes: 0,
     };
     let decoded = Decoder::default().append(&mut columns, &spans.otlp, &all);
-    decoded.map_err(|error| Failure::Querier(format!("cannot decode the spans in its response: {error}")))?;
+    decoded.map_err(|error| {
+        Failure::Querier(format!("cannot decode the spans in its response: {error}"))
+    })?;
     for trace in &spans.traces {
         if let Some(at) = columns.traces.find(trace_id(&trace.trace_id)) {
             columns.traces.start[at as usize] = trace.start;

@@ -11,9 +11,7 @@ pub(crate) enum LogfmtError {
     #[error("a quoted value has no closing quote")]
     Unclosed,
     /// As in Go's logfmt, which Tempo reads tags with.
-    #[error(
-        "`{0}` is not a valid JSON string: write `\\\\` for a backslash, or remove the quotes"
-    )]
+    #[error("`{0}` is not a valid JSON string: write `\\\\` for a backslash, or remove the quotes")]
     Quoted(String),
 }
 

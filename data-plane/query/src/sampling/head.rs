@@ -96,9 +96,9 @@ fn respond(
 async fn strategy(State(state): State<ApiState>, headers: HeaderMap, uri: Uri) -> Response {
     respond(&state, &headers, |head| {
         let params = Params::parse(uri.query().unwrap_or_default());
-        let service = params
-            .get("service")
-            .ok_or_else(|| Invalid::rule("the `service` parameter is required: add `?service=NAME`"))?;
+        let service = params.get("service").ok_or_else(|| {
+            Invalid::rule("the `service` parameter is required: add `?service=NAME`")
+        })?;
         Ok(json!(for_jaeger(
             head.strategy(Some(service), state.frontend.now())
         )))

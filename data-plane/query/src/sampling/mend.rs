@@ -68,10 +68,13 @@ impl Frontend {
     }
 
     async fn turn_of(&self, tenant: TenantId, before: Compared) -> (TenantId, Compared) {
-        let compared = self.mend_of(&tenant, &before).await.unwrap_or_else(|error| {
-            tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
-            before
-        });
+        let compared = self
+            .mend_of(&tenant, &before)
+            .await
+            .unwrap_or_else(|error| {
+                tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
+                before
+            });
         (tenant, compared)
     }
 

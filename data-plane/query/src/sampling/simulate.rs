@@ -121,7 +121,9 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
         return Err(too_large());
     }
     let set = PolicySet::decode(set).map_err(|error| {
-        Invalid::rule(format!("the body is not a valid `takt.admin.v1.PolicySet`: {error}"))
+        Invalid::rule(format!(
+            "the body is not a valid `takt.admin.v1.PolicySet`: {error}"
+        ))
     })?;
     let specs = || {
         set.policies

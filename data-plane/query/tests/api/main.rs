@@ -491,7 +491,9 @@ async fn too_many_queries_and_too_much_memory_are_refused_with_a_hint() {
     let asked = fixture.get("/api/search?q=%7B%7D").await;
     assert_eq!(asked.status, 429);
     assert!(
-        asked.text().contains("not enough free memory for the query:"),
+        asked
+            .text()
+            .contains("not enough free memory for the query:"),
         "{}",
         asked.text()
     );

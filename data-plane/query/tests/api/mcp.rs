@@ -110,10 +110,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
         assert!(contents["text"].as_str().unwrap().starts_with("# "));
     }
     let unknown = answer(&fixture, "resources/read", json!({"uri": "docs://x"})).await;
-    assert_eq!(
-        unknown["error"]["message"],
-        "unknown resource `docs://x`"
-    );
+    assert_eq!(unknown["error"]["message"], "unknown resource `docs://x`");
     fixture.close().await;
 }
 
@@ -191,10 +188,7 @@ async fn what_a_tool_cannot_do_is_a_result_and_not_a_failure_of_the_protocol() {
         "tool failed with http status code 400 and reason trace IDs can only contain hex"
     ));
     let unknown = answer(&fixture, "tools/call", json!({"name": "drop-tables"})).await;
-    assert_eq!(
-        unknown["error"]["message"],
-        "unknown tool `drop-tables`"
-    );
+    assert_eq!(unknown["error"]["message"], "unknown tool `drop-tables`");
     fixture.close().await;
 }
 

@@ -163,7 +163,10 @@ async fn a_token_whose_requests_hang_keeps_no_other_of_its_tenant_out() {
     eventually(|| world.metrics().contains(held)).await;
     let (status, hint, why) = send(&world, 1).await;
     assert_eq!((status, hint), (429, true), "{why}");
-    assert!(why.contains("849 bytes are in use by these credentials"), "{why}");
+    assert!(
+        why.contains("849 bytes are in use by these credentials"),
+        "{why}"
+    );
     assert_eq!(send(&world, 2).await.0, 200);
 }
 
@@ -192,7 +195,10 @@ async fn a_token_with_many_connections_leaves_one_to_the_others() {
     assert_eq!(status, "HTTP/1.1 429");
     let told = read_all(one_too_many).await;
     assert!(told.contains("retry-after: 1\r\n"), "{told}");
-    assert!(told.contains("too many connections with these credentials"), "{told}");
+    assert!(
+        told.contains("too many connections with these credentials"),
+        "{told}"
+    );
     let (_other, status) = connect(2).await;
     assert_eq!(status, "HTTP/1.1 200");
 }

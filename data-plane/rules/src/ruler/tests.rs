@@ -289,7 +289,9 @@ async fn a_failed_or_partial_answer_changes_nothing_and_is_shown() {
     assert_eq!(world.told(), []);
     assert_eq!(
         world.errors(),
-        [Some("the query result is partial: a block is away".to_owned())]
+        [Some(
+            "the query result is partial: a block is away".to_owned()
+        )]
     );
     let shown = world.board.of(&TenantId::single());
     let (_, standing) = shown[0].group.rules().next().unwrap();
@@ -317,7 +319,10 @@ async fn an_answer_that_takes_too_long_is_given_up() {
     let world = World::start(ALERT, Told::default());
     world.told.0.lock().takes = Duration::from_secs(3600);
     world.pass_to(41).await;
-    assert_eq!(world.errors(), [Some("the query did not finish within 30s".to_owned())]);
+    assert_eq!(
+        world.errors(),
+        [Some("the query did not finish within 30s".to_owned())]
+    );
 }
 
 #[tokio::test(start_paused = true)]

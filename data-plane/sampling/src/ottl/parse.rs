@@ -55,7 +55,9 @@ impl<'a> Parser<'a> {
     fn any(&mut self) -> Parsed {
         self.depth += 1;
         if self.depth > MOST_DEPTH {
-            return Err(format!("the expression is nested more than {MOST_DEPTH} levels deep"));
+            return Err(format!(
+                "the expression is nested more than {MOST_DEPTH} levels deep"
+            ));
         }
         let any = self.chain("or", Test::Any, |parser| {
             parser.chain("and", Test::All, Self::negation)
@@ -256,15 +258,19 @@ impl<'a> Parser<'a> {
             let tables = TABLES.iter().map(|(own, _)| format!("{own}[\"…\"]"));
             let all = tables.chain(FIELDS.iter().map(|(own, _)| (*own).to_owned()));
             let known: Vec<_> = all.filter(|own| is_known(own)).collect();
-            format!("unknown path `{word}`; the supported paths are {}", known.join(", "))
+            format!(
+                "unknown path `{word}`; the supported paths are {}",
+                known.join(", ")
+            )
         })
     }
 
     fn text(&mut self) -> Result<String, String> {
         let mut texts = serde_json::Deserializer::from_str(self.rest).into_iter::<String>();
         let text = texts.next().and_then(Result::ok);
-        let text = text
-            .ok_or_else(|| self.expected("a string in double quotes, with `\\\\` for a backslash"))?;
+        let text = text.ok_or_else(|| {
+            self.expected("a string in double quotes, with `\\\\` for a backslash")
+        })?;
         self.rest = self.rest[texts.byte_offset()..].trim_start();
         Ok(text)
     }
@@ -302,7 +308,9 @@ impl<'a> Parser<'a> {
 fn boolean(expr: Expr) -> Parsed {
     match expr {
         Expr::Test(_) => Ok(expr),
-        _ => Err("expected a condition but found a value; compare the value with something".to_owned()),
+        _ => Err(
+            "expected a condition but found a value; compare the value with something".to_owned(),
+        ),
     }
 }
 

@@ -29,7 +29,10 @@ impl Reader {
             let average = average.unwrap_or_default();
             seconds(average.interval_ns) / of_one(average.weight.max(1))
         };
-        let (goal, split, horizon) = match rule.algorithm.ok_or("the adaptive rule has no algorithm")? {
+        let (goal, split, horizon) = match rule
+            .algorithm
+            .ok_or("the adaptive rule has no algorithm")?
+        {
             Algorithm::Deterministic(to) => {
                 keep.threshold = keep.threshold.max(Threshold::one_in(to.one_in));
                 return Ok(());

@@ -226,11 +226,7 @@ impl Reader {
         let is_same_span = case.scope() == MatchScope::SameSpan;
         let (mut all, mut of_span) = (Vec::new(), Vec::new());
         for condition in &case.conditions {
-            match condition
-                .condition
-                .as_ref()
-                .ok_or("a condition is empty")?
-            {
+            match condition.condition.as_ref().ok_or("a condition is empty")? {
                 StoredCondition::Ottl(text) => {
                     of_span.push(SpanTest::Ottl(ottl::parse(text, ottl::Context::Span)?))
                 }

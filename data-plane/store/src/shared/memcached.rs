@@ -13,7 +13,10 @@ const CONNECTIONS: usize = 32;
 
 /// Names that stand for nothing are passed over, unless all do.
 pub(super) async fn connect(addresses: &[String]) -> Result<Box<dyn Client>, Failure> {
-    let (mut servers, mut why) = (BTreeSet::new(), "no memcached address is configured".to_owned());
+    let (mut servers, mut why) = (
+        BTreeSet::new(),
+        "no memcached address is configured".to_owned(),
+    );
     for address in addresses {
         match tokio::net::lookup_host(address).await {
             Ok(found) => servers.extend(found),

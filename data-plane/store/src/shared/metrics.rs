@@ -47,7 +47,8 @@ impl Metrics {
         let (reads, writes) = (Family::default(), Family::default());
         let help = "Reads from shared caches by outcome: `hit`, `miss`, `invalid`, `failed` or `away` (cache unreachable)";
         registry.register("tempodb_cache_requests", help, reads.clone());
-        let help = "Writes to shared caches by outcome: `stored`, `too_large`, `dropped` or `failed`";
+        let help =
+            "Writes to shared caches by outcome: `stored`, `too_large`, `dropped` or `failed`";
         registry.register("takt_cache_writes", help, writes.clone());
         Self { reads, writes }
     }

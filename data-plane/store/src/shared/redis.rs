@@ -62,7 +62,10 @@ impl Redis {
     pub(super) async fn connect(&self) -> Result<Box<dyn Client>, Failure> {
         let endpoints = self.endpoints.iter().map(|it| self.info(it));
         let endpoints = endpoints.collect::<RedisResult<Vec<_>>>()?;
-        let first = endpoints.first().ok_or("no Redis endpoint is configured")?.clone();
+        let first = endpoints
+            .first()
+            .ok_or("no Redis endpoint is configured")?
+            .clone();
         let server = match (&self.topology, self.certificates()) {
             (Topology::Single, None) => redis::Client::open(first)?,
             (Topology::Single, Some(trusted)) => redis::Client::build_with_tls(first, trusted)?,

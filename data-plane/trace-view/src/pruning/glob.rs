@@ -21,7 +21,9 @@ impl Glob {
                 '?' => pattern.push('.'),
                 '[' => pattern.push_str(&set(&mut rest).ok_or("`[` has no closing `]`")?),
                 '\\' => {
-                    let c = rest.next().ok_or("the pattern ends with an unescaped `\\`")?;
+                    let c = rest
+                        .next()
+                        .ok_or("the pattern ends with an unescaped `\\`")?;
                     pattern.push_str(&regex::escape(c.encode_utf8(&mut [0; 4])));
                 }
                 c => pattern.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
@@ -93,7 +95,10 @@ mod tests {
     #[test]
     fn a_broken_pattern_is_refused() {
         assert_eq!(Glob::parse("[ab").unwrap_err(), "`[` has no closing `]`");
-        assert_eq!(Glob::parse("a\\").unwrap_err(), "the pattern ends with an unescaped `\\`");
+        assert_eq!(
+            Glob::parse("a\\").unwrap_err(),
+            "the pattern ends with an unescaped `\\`"
+        );
         assert!(Glob::parse("[]").is_err());
     }
 }

@@ -257,8 +257,11 @@ fn a_filter_is_one_pair_of_braces() {
 
 #[test]
 fn mixing_and_with_or_warns_and_says_how_it_was_read() {
-    let read_as =
-        |tree| format!("`&&` and `||` have the same precedence and group from left to right; the query was parsed as: {tree}");
+    let read_as = |tree| {
+        format!(
+            "`&&` and `||` have the same precedence and group from left to right; the query was parsed as: {tree}"
+        )
+    };
     for (query, trees) in [
         ("{ .a || .b && .c }", vec!["(.a || .b) && .c"]),
         ("{ .a && (.b || .c) }", vec![]),

@@ -141,7 +141,10 @@ fn collide<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     for name in names {
         let label = sanitised(name);
         if !legal_label(&label) {
-            return Err(format!("`{}` cannot be converted to a valid label name", cut(name)));
+            return Err(format!(
+                "`{}` cannot be converted to a valid label name",
+                cut(name)
+            ));
         }
         if let Some(other) = seen.insert(label, name) {
             return Err(format!(
@@ -268,7 +271,11 @@ pub(super) fn toggles(text: &str) -> Result<String, String> {
         "status_message",
     ];
     match toggles.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(format!("`{}` is not one of {}", cut(name), known.join(", "))),
+        Some(name) => Err(format!(
+            "`{}` is not one of {}",
+            cut(name),
+            known.join(", ")
+        )),
         None => written(&toggles),
     }
 }
@@ -382,7 +389,10 @@ fn legal_match(match_type: MatchType, attribute: &MatchAttribute) -> Result<(), 
             .and_then(|expression| expression.within(1 << 20))
             .map(|_compiled| ())
             .map_err(|why| format!("`{}`: {why}", cut(key))),
-        (_, MatchType::Regex) => Err(format!("the regular expression for `{}` must be a string", cut(key))),
+        (_, MatchType::Regex) => Err(format!(
+            "the regular expression for `{}` must be a string",
+            cut(key)
+        )),
         (
             serde_json::Value::String(_)
             | serde_json::Value::Number(_)
@@ -430,7 +440,10 @@ pub(super) fn columns(text: &str) -> Result<String, String> {
             choice(option, &["array", "blob"])?;
         }
         if !seen.insert((&column.scope, &column.name)) {
-            return Err(format!("column `{name}` is listed twice for scope `{}`", column.scope));
+            return Err(format!(
+                "column `{name}` is listed twice for scope `{}`",
+                column.scope
+            ));
         }
     }
     written(&columns)

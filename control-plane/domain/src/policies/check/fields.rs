@@ -125,13 +125,19 @@ fn balanced(text: &str) -> Result<(), String> {
                         "found `{letter}` at position {at}, but expected `{wanted}` to close the bracket at position {begin}"
                     ));
                 }
-                None => return Err(format!("`{letter}` at position {at} has no opening bracket")),
+                None => {
+                    return Err(format!(
+                        "`{letter}` at position {at} has no opening bracket"
+                    ));
+                }
             },
             _ => {}
         }
     }
     match open.pop() {
-        Some((at, wanted)) => Err(format!("the bracket at position {at} has no closing `{wanted}`")),
+        Some((at, wanted)) => Err(format!(
+            "the bracket at position {at} has no closing `{wanted}`"
+        )),
         None => Ok(()),
     }
 }

@@ -129,7 +129,8 @@ pub(super) fn at_the_head(rule: &Rule) -> Result<(), Wrong> {
         | Rule::Anomaly(_)
         | Rule::Extension(_) => {
             let kind = kind(rule);
-            let why = "this information is not available yet when a trace starts; use the tail stage";
+            let why =
+                "this information is not available yet when a trace starts; use the tail stage";
             let inside = "head";
             Err(Fault::Misplaced { kind, inside, why }.at(kind))
         }

@@ -78,7 +78,9 @@ fn an_overlap_or_a_gap_is_refused_with_what_is_expected() {
         };
         assert_eq!(*expected, 10);
         assert!(
-            rejection.to_string().contains("next range must start at `10`"),
+            rejection
+                .to_string()
+                .contains("next range must start at `10`"),
             "{rejection}"
         );
     }

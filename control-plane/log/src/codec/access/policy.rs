@@ -75,7 +75,8 @@ impl Stored<String> for Network {
     }
 
     fn from_stored(text: String) -> Result<Self, DecodeError> {
-        Self::parse(&text).ok_or_else(|| illegal(format!("`{text}` is not a network in CIDR notation")))
+        Self::parse(&text)
+            .ok_or_else(|| illegal(format!("`{text}` is not a network in CIDR notation")))
     }
 }
 

@@ -111,7 +111,10 @@ fn ended(code: tonic::Code) -> Reject {
         let text = "the token that opened this stream was revoked or has expired";
         (Code::Unauthenticated, text)
     } else {
-        (Code::Denied, "your access policy no longer allows this request")
+        (
+            Code::Denied,
+            "your access policy no longer allows this request",
+        )
     };
     Reject::new(code, "ACCESS_ENDED", text)
 }

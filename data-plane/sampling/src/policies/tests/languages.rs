@@ -193,7 +193,10 @@ fn what_cannot_be_asked_is_refused_with_the_reason() {
         (ottl("title == 1"), "unknown path `title`"),
         (ottl("spanevent.name == 1"), "unknown path"),
         (ottl("MD5(name) > 1"), "unknown function `MD5`"),
-        (ottl("Len() > 1"), "was called with 0 arguments, but expects 1"),
+        (
+            ottl("Len() > 1"),
+            "was called with 0 arguments, but expects 1",
+        ),
         (
             ottl(&format!("[{}] == 1", ["name"; 33].join(","))),
             "more than 32 values",

@@ -41,433 +41,455 @@ from takt.admin._methods import Paged, Stream, Unary
 class AccessPolicyService:
     def __init__(self, caller: Caller) -> None:
         self.create_access_policy = Unary(caller, "/takt.admin.v1.AccessPolicyService/CreateAccessPolicy", takt.admin.v1.access_pb2.CreateAccessPolicyRequest, takt.admin.v1.access_pb2.CreateAccessPolicyResponse)
-        """Makes a policy. It allows nothing to anybody until there is a token or an issuer's claim that leads to it."""
+        """Creates an access policy. It has no effect until a token or an OIDC claim mapping refers to it."""
         self.get_access_policy = Unary(caller, "/takt.admin.v1.AccessPolicyService/GetAccessPolicy", takt.admin.v1.access_pb2.GetAccessPolicyRequest, takt.admin.v1.access_pb2.GetAccessPolicyResponse)
-        """A policy by its name."""
+        """Returns an access policy by name."""
         self.list_access_policies = Paged(caller, "/takt.admin.v1.AccessPolicyService/ListAccessPolicies", takt.admin.v1.access_pb2.ListAccessPoliciesRequest, takt.admin.v1.access_pb2.ListAccessPoliciesResponse, takt.admin.v1.access_pb2.AccessPolicy)
-        """Policies in the order of their names."""
+        """Lists access policies, sorted by name."""
         self.update_access_policy = Unary(caller, "/takt.admin.v1.AccessPolicyService/UpdateAccessPolicy", takt.admin.v1.access_pb2.UpdateAccessPolicyRequest, takt.admin.v1.access_pb2.UpdateAccessPolicyResponse)
-        """Replaces what is said in a policy. Tokens that stand for it mean the new policy from then on."""
+        """Replaces the settings of an access policy. The change also applies to its existing tokens."""
         self.delete_access_policy = Unary(caller, "/takt.admin.v1.AccessPolicyService/DeleteAccessPolicy", takt.admin.v1.access_pb2.DeleteAccessPolicyRequest, takt.admin.v1.access_pb2.DeleteAccessPolicyResponse)
-        """Deletes a policy and all its tokens."""
+        """Deletes an access policy and all its tokens."""
         self.list_scopes = Unary(caller, "/takt.admin.v1.AccessPolicyService/ListScopes", takt.admin.v1.access_pb2.ListScopesRequest, takt.admin.v1.access_pb2.ListScopesResponse)
-        """Every scope there is, and what it allows."""
+        """Lists all scopes and what each one allows."""
 
 
 class TokenService:
     def __init__(self, caller: Caller) -> None:
         self.create_token = Unary(caller, "/takt.admin.v1.TokenService/CreateToken", takt.admin.v1.access_pb2.CreateTokenRequest, takt.admin.v1.access_pb2.CreateTokenResponse)
-        """Makes a token. Its secret is in the answer and nowhere else, ever. Whoever sends the same command again within ten
-        minutes gets a new secret, unless the token was used; the one before opens nothing any more."""
+        """Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
+        token has not been used, the server returns a new secret and invalidates the previous one."""
         self.get_token = Unary(caller, "/takt.admin.v1.TokenService/GetToken", takt.admin.v1.access_pb2.GetTokenRequest, takt.admin.v1.access_pb2.GetTokenResponse)
-        """A token by its name, without its secret."""
+        """Returns a token by name, without its secret."""
         self.list_tokens = Paged(caller, "/takt.admin.v1.TokenService/ListTokens", takt.admin.v1.access_pb2.ListTokensRequest, takt.admin.v1.access_pb2.ListTokensResponse, takt.admin.v1.access_pb2.Token)
-        """Tokens in the order of their names."""
+        """Lists tokens, sorted by name."""
         self.revoke_token = Unary(caller, "/takt.admin.v1.TokenService/RevokeToken", takt.admin.v1.access_pb2.RevokeTokenRequest, takt.admin.v1.access_pb2.RevokeTokenResponse)
-        """Ends a token for good; it stays to be seen until it is deleted."""
+        """Revokes a token permanently. It stays listed until you delete it."""
         self.delete_token = Unary(caller, "/takt.admin.v1.TokenService/DeleteToken", takt.admin.v1.access_pb2.DeleteTokenRequest, takt.admin.v1.access_pb2.DeleteTokenResponse)
-        """Ends a token and forgets it."""
+        """Invalidates a token and deletes its record."""
 
 
 class OidcIssuerService:
     def __init__(self, caller: Caller) -> None:
         self.create_oidc_issuer = Unary(caller, "/takt.admin.v1.OidcIssuerService/CreateOidcIssuer", takt.admin.v1.access_pb2.CreateOidcIssuerRequest, takt.admin.v1.access_pb2.CreateOidcIssuerResponse)
-        """Makes an issuer; its tokens are taken from then on."""
+        """Registers an OIDC issuer. Takt then accepts its tokens."""
         self.get_oidc_issuer = Unary(caller, "/takt.admin.v1.OidcIssuerService/GetOidcIssuer", takt.admin.v1.access_pb2.GetOidcIssuerRequest, takt.admin.v1.access_pb2.GetOidcIssuerResponse)
-        """An issuer by its name."""
+        """Returns an OIDC issuer by name."""
         self.list_oidc_issuers = Paged(caller, "/takt.admin.v1.OidcIssuerService/ListOidcIssuers", takt.admin.v1.access_pb2.ListOidcIssuersRequest, takt.admin.v1.access_pb2.ListOidcIssuersResponse, takt.admin.v1.access_pb2.OidcIssuer)
-        """Issuers in the order of their names."""
+        """Lists OIDC issuers, sorted by name."""
         self.update_oidc_issuer = Unary(caller, "/takt.admin.v1.OidcIssuerService/UpdateOidcIssuer", takt.admin.v1.access_pb2.UpdateOidcIssuerRequest, takt.admin.v1.access_pb2.UpdateOidcIssuerResponse)
-        """Replaces what is said of an issuer."""
+        """Replaces the settings of an OIDC issuer."""
         self.delete_oidc_issuer = Unary(caller, "/takt.admin.v1.OidcIssuerService/DeleteOidcIssuer", takt.admin.v1.access_pb2.DeleteOidcIssuerRequest, takt.admin.v1.access_pb2.DeleteOidcIssuerResponse)
-        """Forgets an issuer; its tokens are not taken any more."""
+        """Deletes an OIDC issuer. Takt no longer accepts its tokens."""
 
 
 class AttentionService:
     def __init__(self, caller: Caller) -> None:
         self.get_attention = Unary(caller, "/takt.admin.v1.AttentionService/GetAttention", takt.admin.v1.attention_pb2.GetAttentionRequest, takt.admin.v1.attention_pb2.GetAttentionResponse)
-        """What needs a person now, as far as the caller may see it. Works at every node."""
+        """Returns the current problems that the caller is allowed to see. Any node can serve this call."""
 
 
 class AuditService:
     def __init__(self, caller: Caller) -> None:
         self.list_entries = Paged(caller, "/takt.admin.v1.AuditService/ListEntries", takt.admin.v1.audit_pb2.ListEntriesRequest, takt.admin.v1.audit_pb2.ListEntriesResponse, takt.admin.v1.resources_pb2.AuditEntry)
-        """Decisions, from the control log: who, when, from where, which events. Oldest first."""
+        """Lists changes from the control log, oldest first, with their actor, time, source address and events."""
         self.list_refusals = Unary(caller, "/takt.admin.v1.AuditService/ListRefusals", takt.admin.v1.audit_pb2.ListRefusalsRequest, takt.admin.v1.audit_pb2.ListRefusalsResponse)
-        """Calls this node refused lately, and changes that were only tried on it, newest first. They are kept in memory, and each
-        is also a line of the log."""
+        """Lists recent rejected requests and dry runs on this node, newest first. The node keeps them in memory and also
+        writes each one to its process log."""
 
 
 class ClusterService:
     def __init__(self, caller: Caller) -> None:
         self.get_cluster = Unary(caller, "/takt.admin.v1.ClusterService/GetCluster", takt.admin.v1.cluster_pb2.GetClusterRequest, takt.admin.v1.cluster_pb2.GetClusterResponse)
-        """Who belongs to the cluster and how each of them is, as the node that is asked sees it. Answers when nobody leads, too."""
+        """Returns the cluster's members and their status, as seen by the node that you call. Also works without a leader."""
         self.bootstrap_cluster = Unary(caller, "/takt.admin.v1.ClusterService/BootstrapCluster", takt.admin.v1.cluster_pb2.BootstrapClusterRequest, takt.admin.v1.cluster_pb2.BootstrapClusterResponse)
-        """Makes the node that is asked the first voter of a new cluster; the others then join it. Refused on a node that
-        belongs to a cluster."""
+        """Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
+        already belongs to a cluster."""
         self.add_member = Unary(caller, "/takt.admin.v1.ClusterService/AddMember", takt.admin.v1.cluster_pb2.AddMemberRequest, takt.admin.v1.cluster_pb2.AddMemberResponse)
-        """Takes in the node at an address. It receives the log, and votes once it is promoted. A node that is started with
-        `control.join` does both by itself; this is for one that was removed, or lost its disk."""
+        """Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
+        `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk."""
         self.promote_member = Unary(caller, "/takt.admin.v1.ClusterService/PromoteMember", takt.admin.v1.cluster_pb2.PromoteMemberRequest, takt.admin.v1.cluster_pb2.PromoteMemberResponse)
-        """Lets a member vote. Waits a little until it has caught up."""
+        """Promotes a learner to a voter, after waiting briefly for it to catch up."""
         self.remove_member = Unary(caller, "/takt.admin.v1.ClusterService/RemoveMember", takt.admin.v1.cluster_pb2.RemoveMemberRequest, takt.admin.v1.cluster_pb2.RemoveMemberResponse)
-        """Lets a member go. Stop its process then: it does not come back by itself."""
+        """Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically."""
         self.transfer_leader = Unary(caller, "/takt.admin.v1.ClusterService/TransferLeader", takt.admin.v1.cluster_pb2.TransferLeaderRequest, takt.admin.v1.cluster_pb2.TransferLeaderResponse)
-        """Makes another voter lead, for instance before the one that leads is stopped."""
+        """Transfers leadership to another voter, for example before you stop the leader."""
 
 
 class CostService:
     def __init__(self, caller: Caller) -> None:
         self.list_costs = Paged(caller, "/takt.admin.v1.CostService/ListCosts", takt.admin.v1.costs_pb2.ListCostsRequest, takt.admin.v1.costs_pb2.ListCostsResponse, takt.admin.v1.costs_pb2.Cost)
-        """What each tenant has used in a month, and what that comes to by the prices that hold; nothing is written."""
+        """Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing."""
 
 
 class DecisionService:
     def __init__(self, caller: Caller) -> None:
         self.list_segments = Paged(caller, "/takt.admin.v1.DecisionService/ListSegments", takt.admin.v1.decisions_pb2.ListSegmentsRequest, takt.admin.v1.decisions_pb2.ListSegmentsResponse, takt.admin.v1.decisions_pb2.Segment)
-        """The segments of a tenant, page by page."""
+        """Lists a tenant's decision segments."""
         self.get_segment = Unary(caller, "/takt.admin.v1.DecisionService/GetSegment", takt.admin.v1.decisions_pb2.GetSegmentRequest, takt.admin.v1.decisions_pb2.GetSegmentResponse)
-        """One segment."""
+        """Returns one decision segment."""
         self.retire_segment = Unary(caller, "/takt.admin.v1.DecisionService/RetireSegment", takt.admin.v1.decisions_pb2.RetireSegmentRequest, takt.admin.v1.decisions_pb2.RetireSegmentResponse)
-        """Takes a segment out of use before its time; a worker then deletes its object. What it says about traces is
-        lost. `change.if_match` is the version of the segment."""
+        """Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
+        `change.if_match` is the version of the segment."""
 
 
 class JobService:
     def __init__(self, caller: Caller) -> None:
         self.get_job = Unary(caller, "/takt.admin.v1.JobService/GetJob", takt.admin.v1.jobs_pb2.GetJobRequest, takt.admin.v1.jobs_pb2.GetJobResponse)
-        """Shows one job."""
+        """Returns one job."""
         self.list_jobs = Paged(caller, "/takt.admin.v1.JobService/ListJobs", takt.admin.v1.jobs_pb2.ListJobsRequest, takt.admin.v1.jobs_pb2.ListJobsResponse, takt.admin.v1.jobs_pb2.Job)
-        """Shows the jobs, or those that the filters leave."""
+        """Lists jobs, optionally filtered."""
         self.list_backlogs = Unary(caller, "/takt.admin.v1.JobService/ListBacklogs", takt.admin.v1.jobs_pb2.ListBacklogsRequest, takt.admin.v1.jobs_pb2.ListBacklogsResponse)
-        """Says what waits to be merged, by tenant."""
+        """Lists the compaction backlog of each tenant."""
         self.create_jobs = Unary(caller, "/takt.admin.v1.JobService/CreateJobs", takt.admin.v1.jobs_pb2.CreateJobsRequest, takt.admin.v1.jobs_pb2.CreateJobsResponse)
-        """Plans jobs, all of them or none; at most 1,000."""
+        """Creates up to 1,000 jobs atomically."""
         self.redact_traces = Unary(caller, "/takt.admin.v1.JobService/RedactTraces", takt.admin.v1.jobs_pb2.RedactTracesRequest, takt.admin.v1.jobs_pb2.RedactTracesResponse)
-        """Takes traces out of everything that is stored of a tenant, recent spans and the journal among it. The result of the
-        job says how many there were."""
+        """Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
+        number of traces."""
         self.cancel_job = Unary(caller, "/takt.admin.v1.JobService/CancelJob", takt.admin.v1.jobs_pb2.CancelJobRequest, takt.admin.v1.jobs_pb2.CancelJobResponse)
-        """Ends a job before it is done, also under a worker, whose next report is refused."""
+        """Cancels an unfinished job. If a worker is running it, the worker's next report is rejected."""
         self.retry_job = Unary(caller, "/takt.admin.v1.JobService/RetryJob", takt.admin.v1.jobs_pb2.RetryJobRequest, takt.admin.v1.jobs_pb2.RetryJobResponse)
-        """Tries a poisoned job from the start, or one that waits for another attempt at once."""
+        """Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt."""
 
 
 class LedgerService:
     def __init__(self, caller: Caller) -> None:
         self.list_accounts = Paged(caller, "/takt.admin.v1.LedgerService/ListAccounts", takt.admin.v1.ledger_pb2.ListAccountsRequest, takt.admin.v1.ledger_pb2.ListAccountsResponse, takt.admin.v1.ledger_pb2.Account)
-        """Shows the accounts of the books and what stands on them."""
+        """Lists the tenants' ledger accounts and their balances."""
         self.get_account = Unary(caller, "/takt.admin.v1.LedgerService/GetAccount", takt.admin.v1.ledger_pb2.GetAccountRequest, takt.admin.v1.ledger_pb2.GetAccountResponse)
-        """Shows one account."""
+        """Returns a tenant's ledger account."""
         self.get_usage = Unary(caller, "/takt.admin.v1.LedgerService/GetUsage", takt.admin.v1.ledger_pb2.GetUsageRequest, takt.admin.v1.ledger_pb2.GetUsageResponse)
-        """What a tenant used, by period and dimension."""
+        """Returns a tenant's usage by period and dimension."""
         self.list_postings = Paged(caller, "/takt.admin.v1.LedgerService/ListPostings", takt.admin.v1.ledger_pb2.ListPostingsRequest, takt.admin.v1.ledger_pb2.ListPostingsResponse, takt.control.log.v1.ledger_pb2.Posting)
-        """The last 128 entries of a tenant, with their place in its chain of hashes. Older ones, and usage posting by posting,
-        are in the history."""
+        """Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
+        postings are in the history."""
         self.close_period = Unary(caller, "/takt.admin.v1.LedgerService/ClosePeriod", takt.admin.v1.ledger_pb2.ClosePeriodRequest, takt.admin.v1.ledger_pb2.ClosePeriodResponse)
-        """Takes no more usage for a period that is over; what comes late counts in the next one."""
+        """Closes a period that has ended. Usage that is reported later counts towards the next period."""
         self.post_adjustment = Unary(caller, "/takt.admin.v1.LedgerService/PostAdjustment", takt.admin.v1.ledger_pb2.PostAdjustmentRequest, takt.admin.v1.ledger_pb2.PostAdjustmentResponse)
-        """Posts an entry by hand. Debits equal credits, currency by currency."""
+        """Posts a manual ledger entry. Debits must equal credits in each currency."""
         self.correct_entry = Unary(caller, "/takt.admin.v1.LedgerService/CorrectEntry", takt.admin.v1.ledger_pb2.CorrectEntryRequest, takt.admin.v1.ledger_pb2.CorrectEntryResponse)
-        """Takes back an entry by hand by one that reverses it, and posts what it should have been, if anything."""
+        """Reverses a manual ledger entry and optionally posts a replacement."""
         self.retire_usage_source = Unary(caller, "/takt.admin.v1.LedgerService/RetireUsageSource", takt.admin.v1.ledger_pb2.RetireUsageSourceRequest, takt.admin.v1.ledger_pb2.RetireUsageSourceResponse)
-        """A source of usage is no more: what is kept of it is dropped, and it may not post for past epochs."""
+        """Retires a usage source. Takt discards its state and rejects its reports for past epochs."""
 
 
 class BillingService:
     def __init__(self, caller: Caller) -> None:
         self.list_rate_cards = Paged(caller, "/takt.admin.v1.BillingService/ListRateCards", takt.admin.v1.ledger_pb2.ListRateCardsRequest, takt.admin.v1.ledger_pb2.ListRateCardsResponse, takt.admin.v1.ledger_pb2.RateCard)
-        """Shows what usage costs: every rate card."""
+        """Lists all rate cards. A rate card defines the prices of usage."""
         self.get_rate_card = Unary(caller, "/takt.admin.v1.BillingService/GetRateCard", takt.admin.v1.ledger_pb2.GetRateCardRequest, takt.admin.v1.ledger_pb2.GetRateCardResponse)
-        """Shows one rate card."""
+        """Returns one rate card."""
         self.update_rate_card = Unary(caller, "/takt.admin.v1.BillingService/UpdateRateCard", takt.admin.v1.ledger_pb2.UpdateRateCardRequest, takt.admin.v1.ledger_pb2.UpdateRateCardResponse)
-        """Sets the prices of a card from a month on, or from a day to come; the first makes the card. The list replaces the one that
-        began then. Drafts that it changes are made anew; refused with `PERIOD_BILLED` where an invoice is final."""
+        """Sets a rate card's prices from a month or a future day, and creates the card if needed.
+
+        The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
+        `PERIOD_BILLED` if an affected invoice is final."""
         self.delete_rate_card = Unary(caller, "/takt.admin.v1.BillingService/DeleteRateCard", takt.admin.v1.ledger_pb2.DeleteRateCardRequest, takt.admin.v1.ledger_pb2.DeleteRateCardResponse)
-        """Refused with `RATE_CARD_IN_USE` while a tenant has terms on it."""
+        """Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it."""
         self.set_terms = Unary(caller, "/takt.admin.v1.BillingService/SetTerms", takt.admin.v1.ledger_pb2.SetTermsRequest, takt.admin.v1.ledger_pb2.SetTermsResponse)
-        """Sets what was agreed with a tenant from a period on, as a whole. Months that are over get an invoice, and drafts are made anew;
-        refused with `PERIOD_BILLED` where an invoice is final."""
+        """Replaces a tenant's billing terms from a given period on.
+
+        Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
+        final."""
         self.grant_credit = Unary(caller, "/takt.admin.v1.BillingService/GrantCredit", takt.admin.v1.ledger_pb2.GrantCreditRequest, takt.admin.v1.ledger_pb2.GrantCreditResponse)
-        """Gives a tenant an amount that pays for usage before money does."""
+        """Grants a tenant a credit, which is deducted from its usage charges."""
         self.list_credits = Paged(caller, "/takt.admin.v1.BillingService/ListCredits", takt.admin.v1.ledger_pb2.ListCreditsRequest, takt.admin.v1.ledger_pb2.ListCreditsResponse, takt.admin.v1.ledger_pb2.Credit)
-        """Shows what a tenant was given, or what all were, and what is left of it."""
+        """Lists the credits of one tenant or all tenants, with their remaining amounts."""
         self.void_credit = Unary(caller, "/takt.admin.v1.BillingService/VoidCredit", takt.admin.v1.ledger_pb2.VoidCreditRequest, takt.admin.v1.ledger_pb2.VoidCreditResponse)
-        """Takes back what is left of a credit."""
+        """Voids the remaining amount of a credit."""
         self.create_commitment = Unary(caller, "/takt.admin.v1.BillingService/CreateCommitment", takt.admin.v1.ledger_pb2.CreateCommitmentRequest, takt.admin.v1.ledger_pb2.CreateCommitmentResponse)
-        """A tenant promises to use an amount: its first invoice asks for it, and what it uses burns it down."""
+        """Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
+        down."""
         self.void_commitment = Unary(caller, "/takt.admin.v1.BillingService/VoidCommitment", takt.admin.v1.ledger_pb2.VoidCommitmentRequest, takt.admin.v1.ledger_pb2.VoidCommitmentResponse)
-        """Takes back a commitment that no final invoice has asked for."""
+        """Voids a commitment that no final invoice has billed yet."""
         self.list_commitments = Paged(caller, "/takt.admin.v1.BillingService/ListCommitments", takt.admin.v1.ledger_pb2.ListCommitmentsRequest, takt.admin.v1.ledger_pb2.ListCommitmentsResponse, takt.admin.v1.ledger_pb2.Commitment)
-        """Shows what a tenant promised to use, or what all did."""
+        """Lists the spending commitments of one tenant or all tenants."""
         self.list_invoices = Paged(caller, "/takt.admin.v1.BillingService/ListInvoices", takt.admin.v1.ledger_pb2.ListInvoicesRequest, takt.admin.v1.ledger_pb2.ListInvoicesResponse, takt.admin.v1.ledger_pb2.Invoice)
-        """Shows invoices: of a tenant, or of all."""
+        """Lists the invoices of one tenant or all tenants."""
         self.get_invoice = Unary(caller, "/takt.admin.v1.BillingService/GetInvoice", takt.admin.v1.ledger_pb2.GetInvoiceRequest, takt.admin.v1.ledger_pb2.GetInvoiceResponse)
-        """Shows one invoice with its lines."""
+        """Returns one invoice with its lines."""
         self.preview_invoice = Unary(caller, "/takt.admin.v1.BillingService/PreviewInvoice", takt.admin.v1.ledger_pb2.PreviewInvoiceRequest, takt.admin.v1.ledger_pb2.PreviewInvoiceResponse)
-        """What a period costs as its usage stands; nothing is written. Who may see every card may try another."""
+        """Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
+        preview with a different card."""
         self.draft_invoice = Unary(caller, "/takt.admin.v1.BillingService/DraftInvoice", takt.admin.v1.ledger_pb2.DraftInvoiceRequest, takt.admin.v1.ledger_pb2.DraftInvoiceResponse)
-        """Drafts the invoice of a closed period, anew if there is a draft already."""
+        """Drafts the invoice for a closed period, replacing any existing draft."""
         self.finalise_invoice = Unary(caller, "/takt.admin.v1.BillingService/FinaliseInvoice", takt.admin.v1.ledger_pb2.FinaliseInvoiceRequest, takt.admin.v1.ledger_pb2.FinaliseInvoiceResponse)
-        """Gives a draft its number; it never changes again."""
+        """Finalises a draft invoice. It gets an invoice number, and its content can no longer change."""
         self.pay_invoice = Unary(caller, "/takt.admin.v1.BillingService/PayInvoice", takt.admin.v1.ledger_pb2.PayInvoiceRequest, takt.admin.v1.ledger_pb2.PayInvoiceResponse)
-        """Books that an invoice was paid, once: another reference is refused with `INVOICE_SETTLED`."""
+        """Records the payment of an invoice. A second payment with a different reference fails with `INVOICE_SETTLED`."""
         self.write_off_invoice = Unary(caller, "/takt.admin.v1.BillingService/WriteOffInvoice", takt.admin.v1.ledger_pb2.WriteOffInvoiceRequest, takt.admin.v1.ledger_pb2.WriteOffInvoiceResponse)
-        """Books that an invoice will not be paid."""
+        """Writes off an invoice that will not be paid."""
         self.void_invoice = Unary(caller, "/takt.admin.v1.BillingService/VoidInvoice", takt.admin.v1.ledger_pb2.VoidInvoiceRequest, takt.admin.v1.ledger_pb2.VoidInvoiceResponse)
-        """Takes an invoice back, with the credits it used. The month gets another only by `DraftInvoice`."""
+        """Voids an invoice and restores the credits that it used. To invoice the month again, call `DraftInvoice`."""
 
 
 class LicenceService:
     def __init__(self, caller: Caller) -> None:
         self.list_licences = Paged(caller, "/takt.admin.v1.LicenceService/ListLicences", takt.admin.v1.licences_pb2.ListLicencesRequest, takt.admin.v1.licences_pb2.ListLicencesResponse, takt.admin.v1.licences_pb2.Licence)
-        """Shows every licence, and what became of it."""
+        """Lists all licences and their status."""
         self.get_licence = Unary(caller, "/takt.admin.v1.LicenceService/GetLicence", takt.admin.v1.licences_pb2.GetLicenceRequest, takt.admin.v1.licences_pb2.GetLicenceResponse)
-        """Shows one licence."""
+        """Returns one licence."""
         self.add_licence = Unary(caller, "/takt.admin.v1.LicenceService/AddLicence", takt.admin.v1.licences_pb2.AddLicenceRequest, takt.admin.v1.licences_pb2.AddLicenceResponse)
-        """Adds a licence, or renews the one of the same id. What it says of products, cluster, time and keys is checked."""
+        """Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
+        signing keys."""
         self.remove_licence = Unary(caller, "/takt.admin.v1.LicenceService/RemoveLicence", takt.admin.v1.licences_pb2.RemoveLicenceRequest, takt.admin.v1.licences_pb2.RemoveLicenceResponse)
-        """Takes a licence out, and what it alone allowed."""
+        """Removes a licence and the entitlements that no other licence grants."""
         self.add_revocations = Unary(caller, "/takt.admin.v1.LicenceService/AddRevocations", takt.admin.v1.licences_pb2.AddRevocationsRequest, takt.admin.v1.licences_pb2.AddRevocationsResponse)
-        """Takes in a signed list of licences and keys that no longer count."""
+        """Installs a signed list of revoked licences and keys."""
         self.get_licence_status = Unary(caller, "/takt.admin.v1.LicenceService/GetLicenceStatus", takt.admin.v1.licences_pb2.GetLicenceStatusRequest, takt.admin.v1.licences_pb2.GetLicenceStatusResponse)
-        """What all licences together come to now."""
+        """Returns the combined status and entitlements of all licences."""
 
 
 class LogService:
     def __init__(self, caller: Caller) -> None:
         self.show_log = Stream(caller, "/takt.admin.v1.LogService/ShowLog", takt.admin.v1.log_pb2.ShowLogRequest, takt.admin.v1.log_pb2.ShowLogResponse)
-        """Every decision after a revision, oldest first."""
+        """Streams all changes after a revision, oldest first."""
         self.at = Stream(caller, "/takt.admin.v1.LogService/At", takt.admin.v1.log_pb2.AtRequest, takt.admin.v1.log_pb2.AtResponse)
-        """What stood at a revision, as far back as the log is kept."""
+        """Returns the state of resources at a past revision, as far back as the log is retained."""
         self.diff = Stream(caller, "/takt.admin.v1.LogService/Diff", takt.admin.v1.log_pb2.DiffRequest, takt.admin.v1.log_pb2.DiffResponse)
-        """What stands differently at two revisions."""
+        """Returns the resources that differ between two revisions."""
         self.backup = Stream(caller, "/takt.admin.v1.LogService/Backup", takt.admin.v1.log_pb2.BackupRequest, takt.admin.v1.log_pb2.BackupResponse)
-        """The whole log as the bytes of one file, which `takt ctl log restore` makes a log of again. A file without its
-        end is refused, so an answer that broke off does no harm."""
+        """Streams a backup of the whole control log as one file. Restore it with `takt ctl log restore`, which rejects
+        incomplete files."""
 
 
 class NodeService:
     def __init__(self, caller: Caller) -> None:
         self.get_node = Unary(caller, "/takt.admin.v1.NodeService/GetNode", takt.admin.v1.nodes_pb2.GetNodeRequest, takt.admin.v1.nodes_pb2.GetNodeResponse)
-        """Shows one node, and what it holds."""
+        """Returns one node."""
         self.list_nodes = Paged(caller, "/takt.admin.v1.NodeService/ListNodes", takt.admin.v1.nodes_pb2.ListNodesRequest, takt.admin.v1.nodes_pb2.ListNodesResponse, takt.admin.v1.nodes_pb2.Node)
-        """Shows every node that is known, lost ones included."""
+        """Lists all known nodes, including lost ones."""
         self.drain_node = Unary(caller, "/takt.admin.v1.NodeService/DrainNode", takt.admin.v1.nodes_pb2.DrainNodeRequest, takt.admin.v1.nodes_pb2.DrainNodeResponse)
-        """It gives away what it has and takes nothing new, also after a restart."""
+        """Drains a node: it hands over its work and gets no new work, even after a restart."""
         self.resume_node = Unary(caller, "/takt.admin.v1.NodeService/ResumeNode", takt.admin.v1.nodes_pb2.ResumeNodeRequest, takt.admin.v1.nodes_pb2.ResumeNodeResponse)
-        """Ends a drain."""
+        """Stops draining a node, so that it gets work again."""
         self.forget_node = Unary(caller, "/takt.admin.v1.NodeService/ForgetNode", takt.admin.v1.nodes_pb2.ForgetNodeRequest, takt.admin.v1.nodes_pb2.ForgetNodeResponse)
-        """A node that is gone will not come back. Refused while it owns partitions."""
+        """Removes the record of a node that is permanently gone. Fails while the node owns partitions."""
         self.list_leases = Paged(caller, "/takt.admin.v1.NodeService/ListLeases", takt.admin.v1.nodes_pb2.ListLeasesRequest, takt.admin.v1.nodes_pb2.ListLeasesResponse, takt.admin.v1.nodes_pb2.Lease)
-        """What only one node does at a time, and which."""
+        """Lists leases and their owners. A lease gives one node at a time the right to run a task."""
 
 
 class OperationService:
     def __init__(self, caller: Caller) -> None:
         self.get_operation = Unary(caller, "/takt.admin.v1.OperationService/GetOperation", takt.admin.v1.operations_pb2.GetOperationRequest, takt.admin.v1.operations_pb2.GetOperationResponse)
-        """Shows one."""
+        """Returns one operation."""
         self.list_operations = Paged(caller, "/takt.admin.v1.OperationService/ListOperations", takt.admin.v1.operations_pb2.ListOperationsRequest, takt.admin.v1.operations_pb2.ListOperationsResponse, takt.admin.v1.operations_pb2.Operation)
-        """Shows those under way, and those that ended as long as that is kept."""
+        """Lists running operations, and finished ones that are still retained."""
         self.wait_operation = Unary(caller, "/takt.admin.v1.OperationService/WaitOperation", takt.admin.v1.operations_pb2.WaitOperationRequest, takt.admin.v1.operations_pb2.WaitOperationResponse)
-        """Answers when the operation is over, or with how it stands when the time is."""
+        """Waits until an operation finishes or the timeout expires, then returns its state."""
 
 
 class OverridesService:
     def __init__(self, caller: Caller) -> None:
         self.get_overrides = Unary(caller, "/takt.admin.v1.OverridesService/GetOverrides", takt.admin.v1.overrides_pb2.GetOverridesRequest, takt.admin.v1.overrides_pb2.GetOverridesResponse)
-        """Shows a layer, and what holds there in the end."""
+        """Returns one layer of overrides and the effective values."""
         self.list_override_fields = Unary(caller, "/takt.admin.v1.OverridesService/ListOverrideFields", takt.admin.v1.overrides_pb2.ListOverrideFieldsRequest, takt.admin.v1.overrides_pb2.ListOverrideFieldsResponse)
-        """Shows every field that may be set."""
+        """Lists the fields that can be overridden."""
         self.change_overrides = Unary(caller, "/takt.admin.v1.OverridesService/ChangeOverrides", takt.admin.v1.overrides_pb2.ChangeOverridesRequest, takt.admin.v1.overrides_pb2.ChangeOverridesResponse)
-        """Sets and clears fields of a layer and leaves the others; all or nothing."""
+        """Atomically sets and clears fields in a layer. Other fields stay unchanged."""
         self.replace_overrides = Unary(caller, "/takt.admin.v1.OverridesService/ReplaceOverrides", takt.admin.v1.overrides_pb2.ReplaceOverridesRequest, takt.admin.v1.overrides_pb2.ReplaceOverridesResponse)
-        """Makes a layer have exactly these fields."""
+        """Replaces all fields in a layer."""
         self.rollback_overrides = Unary(caller, "/takt.admin.v1.OverridesService/RollbackOverrides", takt.admin.v1.overrides_pb2.RollbackOverridesRequest, takt.admin.v1.overrides_pb2.RollbackOverridesResponse)
-        """Makes a layer what it was at a revision."""
+        """Restores a layer to its state at an earlier revision."""
 
 
 class PolicyService:
     def __init__(self, caller: Caller) -> None:
         self.get_policy_set = Unary(caller, "/takt.admin.v1.PolicyService/GetPolicySet", takt.admin.v1.policies_pb2.GetPolicySetRequest, takt.admin.v1.policies_pb2.GetPolicySetResponse)
-        """The whole set of a tenant."""
+        """Returns all sampling policies of a tenant as one set."""
         self.replace_policy_set = Unary(caller, "/takt.admin.v1.PolicyService/ReplacePolicySet", takt.admin.v1.policies_pb2.ReplacePolicySetRequest, takt.admin.v1.policies_pb2.ReplacePolicySetResponse)
-        """Makes the set what is wanted, in one step, and answers with the difference. With `change.dry_run` this is
-        the plan. `change.if_match` is the version of the set; 0 is a set nobody touched."""
+        """Atomically replaces a tenant's policy set and returns the differences.
+
+        Use `change.dry_run` to preview them. `change.if_match` is the version of the set, or 0 if the set was never
+        changed."""
         self.lint_policy_set = Unary(caller, "/takt.admin.v1.PolicyService/LintPolicySet", takt.admin.v1.policies_pb2.LintPolicySetRequest, takt.admin.v1.policies_pb2.LintPolicySetResponse)
-        """What is odd about a set: the tenant's own, or another one as if it were the tenant's."""
+        """Checks the tenant's policy set, or a proposed one, for likely mistakes."""
         self.list_policies = Paged(caller, "/takt.admin.v1.PolicyService/ListPolicies", takt.admin.v1.policies_pb2.ListPoliciesRequest, takt.admin.v1.policies_pb2.ListPoliciesResponse, takt.admin.v1.policies_pb2.Policy)
-        """The policies of a tenant, page by page."""
+        """Lists a tenant's sampling policies."""
         self.get_policy = Unary(caller, "/takt.admin.v1.PolicyService/GetPolicy", takt.admin.v1.policies_pb2.GetPolicyRequest, takt.admin.v1.policies_pb2.GetPolicyResponse)
-        """One policy, by number or by name."""
+        """Returns one sampling policy by ID or name."""
         self.create_policy = Unary(caller, "/takt.admin.v1.PolicyService/CreatePolicy", takt.admin.v1.policies_pb2.CreatePolicyRequest, takt.admin.v1.policies_pb2.CreatePolicyResponse)
-        """Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched."""
+        """Creates a sampling policy. `change.if_match` is the version of the set, or 0 if the set was never changed."""
         self.update_policy = Unary(caller, "/takt.admin.v1.PolicyService/UpdatePolicy", takt.admin.v1.policies_pb2.UpdatePolicyRequest, takt.admin.v1.policies_pb2.UpdatePolicyResponse)
-        """Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+        """Updates a sampling policy.
+
+        The request's `spec` replaces the whole policy; `takt ctl` keeps the current values of fields that you omit.
         `change.if_match` is the version of the policy."""
         self.delete_policy = Unary(caller, "/takt.admin.v1.PolicyService/DeletePolicy", takt.admin.v1.policies_pb2.DeletePolicyRequest, takt.admin.v1.policies_pb2.DeletePolicyResponse)
-        """Takes a policy away. `change.if_match` is the version of the policy."""
+        """Deletes a sampling policy. `change.if_match` is the version of the policy."""
         self.list_policy_types = Unary(caller, "/takt.admin.v1.PolicyService/ListPolicyTypes", takt.admin.v1.policies_pb2.ListPolicyTypesRequest, takt.admin.v1.policies_pb2.ListPolicyTypesResponse)
-        """Every type of policy and what its fields mean."""
+        """Lists the policy types and describes their fields."""
         self.list_recommendations = Unary(caller, "/takt.admin.v1.PolicyService/ListRecommendations", takt.admin.v1.policies_pb2.ListRecommendationsRequest, takt.admin.v1.policies_pb2.ListRecommendationsResponse)
-        """What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does."""
+        """Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
+        like a query."""
         self.apply_recommendation = Unary(caller, "/takt.admin.v1.PolicyService/ApplyRecommendation", takt.admin.v1.policies_pb2.ApplyRecommendationRequest, takt.admin.v1.policies_pb2.ApplyRecommendationResponse)
-        """Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set."""
+        """Atomically adds the policies of a recommendation. `change.if_match` is the version of the set."""
         self.dismiss_recommendation = Unary(caller, "/takt.admin.v1.PolicyService/DismissRecommendation", takt.admin.v1.policies_pb2.DismissRecommendationRequest, takt.admin.v1.policies_pb2.DismissRecommendationResponse)
-        """Has recommendations of its kind left out from now on. They can still be applied."""
+        """Hides this recommendation and future ones of the same kind. You can still apply them."""
 
 
 class ResourceService:
     def __init__(self, caller: Caller) -> None:
         self.watch = Stream(caller, "/takt.admin.v1.ResourceService/Watch", takt.admin.v1.resources_pb2.WatchRequest, takt.admin.v1.resources_pb2.WatchResponse)
-        """Tells what changed after a revision, and goes on with every change. Rows are told as they stand now: who is
-        slow hears a row once, not every step in between. Works at every node."""
+        """Streams the resources that changed after a revision, then all further changes.
+
+        Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
+        this call."""
         self.list_history = Paged(caller, "/takt.admin.v1.ResourceService/ListHistory", takt.admin.v1.resources_pb2.ListHistoryRequest, takt.admin.v1.resources_pb2.ListHistoryResponse, takt.admin.v1.resources_pb2.AuditEntry)
-        """Who decided what about a thing and when, newest first. Works at every node."""
+        """Lists past changes with their actor and time, newest first. Any node can serve this call."""
 
 
 class RingService:
     def __init__(self, caller: Caller) -> None:
         self.get_ring = Unary(caller, "/takt.admin.v1.RingService/GetRing", takt.admin.v1.ring_pb2.GetRingRequest, takt.admin.v1.ring_pb2.GetRingResponse)
-        """The ring and how it should be."""
+        """Returns a ring and its desired configuration."""
         self.list_rings = Unary(caller, "/takt.admin.v1.RingService/ListRings", takt.admin.v1.ring_pb2.ListRingsRequest, takt.admin.v1.ring_pb2.ListRingsResponse)
-        """Shows every ring."""
+        """Lists all rings."""
         self.update_ring = Unary(caller, "/takt.admin.v1.RingService/UpdateRing", takt.admin.v1.ring_pb2.UpdateRingRequest, takt.admin.v1.ring_pb2.UpdateRingResponse)
-        """Says how a ring should be, whole; the first call makes the ring."""
+        """Replaces the desired configuration of a ring, and creates the ring if needed."""
         self.get_partition = Unary(caller, "/takt.admin.v1.RingService/GetPartition", takt.admin.v1.ring_pb2.GetPartitionRequest, takt.admin.v1.ring_pb2.GetPartitionResponse)
-        """Shows one partition and its owners."""
+        """Returns one partition and its owners."""
         self.list_partitions = Paged(caller, "/takt.admin.v1.RingService/ListPartitions", takt.admin.v1.ring_pb2.ListPartitionsRequest, takt.admin.v1.ring_pb2.ListPartitionsResponse, takt.admin.v1.ring_pb2.Partition)
-        """Shows the partitions of a ring."""
+        """Lists the partitions of a ring."""
         self.add_partitions = Unary(caller, "/takt.admin.v1.RingService/AddPartitions", takt.admin.v1.ring_pb2.AddPartitionsRequest, takt.admin.v1.ring_pb2.AddPartitionsResponse)
-        """Adds pending partitions: one of a number, or some with the lowest free numbers."""
+        """Adds pending partitions: either one with a given number, or several with the lowest free numbers."""
         self.activate_partition = Unary(caller, "/takt.admin.v1.RingService/ActivatePartition", takt.admin.v1.ring_pb2.ActivatePartitionRequest, takt.admin.v1.ring_pb2.ActivatePartitionResponse)
-        """A pending or inactive partition takes writes from now on."""
+        """Activates a pending or inactive partition, so that it accepts writes."""
         self.deactivate_partition = Unary(caller, "/takt.admin.v1.RingService/DeactivatePartition", takt.admin.v1.ring_pb2.DeactivatePartitionRequest, takt.admin.v1.ring_pb2.DeactivatePartitionResponse)
-        """An active partition takes reads only from now on; never the last one."""
+        """Makes an active partition read-only. The last active partition cannot be deactivated."""
         self.remove_partition = Unary(caller, "/takt.admin.v1.RingService/RemovePartition", takt.admin.v1.ring_pb2.RemovePartitionRequest, takt.admin.v1.ring_pb2.RemovePartitionResponse)
-        """A pending partition goes at once, an inactive one when it is flushed and nobody reads it any more."""
+        """Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read."""
         self.assign_partition = Unary(caller, "/takt.admin.v1.RingService/AssignPartition", takt.admin.v1.ring_pb2.AssignPartitionRequest, takt.admin.v1.ring_pb2.AssignPartitionResponse)
-        """Gives a seat that is empty, or whose owner is gone, to a node of that zone."""
+        """Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone."""
         self.unassign_partition = Unary(caller, "/takt.admin.v1.RingService/UnassignPartition", takt.admin.v1.ring_pb2.UnassignPartitionRequest, takt.admin.v1.ring_pb2.UnassignPartitionResponse)
-        """Empties a seat whose owner is gone."""
+        """Removes a partition's assignment in a zone whose owner is gone."""
         self.hand_over_partition = Unary(caller, "/takt.admin.v1.RingService/HandOverPartition", takt.admin.v1.ring_pb2.HandOverPartitionRequest, takt.admin.v1.ring_pb2.HandOverPartitionResponse)
-        """Begins to hand a partition over to another node of the owner's zone. It is done when that node is ready."""
+        """Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
+        ready."""
         self.cancel_handover = Unary(caller, "/takt.admin.v1.RingService/CancelHandover", takt.admin.v1.ring_pb2.CancelHandoverRequest, takt.admin.v1.ring_pb2.CancelHandoverResponse)
-        """Leaves a partition with the owner it was about to leave."""
+        """Cancels a handover. The partition stays with its current owner."""
         self.preview_plan = Unary(caller, "/takt.admin.v1.RingService/PreviewPlan", takt.admin.v1.ring_pb2.PreviewPlanRequest, takt.admin.v1.ring_pb2.PreviewPlanResponse)
-        """What the control plane would do next if no node said anything new, and writes nothing."""
+        """Returns the steps that the control plane would take next, given the nodes' current state. Changes nothing."""
         self.get_tenant_shard = Unary(caller, "/takt.admin.v1.RingService/GetTenantShard", takt.admin.v1.ring_pb2.GetTenantShardRequest, takt.admin.v1.ring_pb2.GetTenantShardResponse)
-        """The partitions that a tenant's spans go to, or may have gone to."""
+        """Returns the partitions that receive a tenant's spans, or may have received them."""
 
 
 class SessionService:
     def __init__(self, caller: Caller) -> None:
         self.who_am_i = Unary(caller, "/takt.admin.v1.SessionService/WhoAmI", takt.admin.v1.session_pb2.WhoAmIRequest, takt.admin.v1.session_pb2.WhoAmIResponse)
-        """Who the caller is, and what it may do."""
+        """Returns the caller's identity and permissions."""
         self.list_sign_ins = Unary(caller, "/takt.admin.v1.SessionService/ListSignIns", takt.admin.v1.session_pb2.ListSignInsRequest, takt.admin.v1.session_pb2.ListSignInsResponse)
-        """With whom people can sign in. Answered without a credential."""
+        """Lists the OIDC providers that users can sign in with. Requires no authentication."""
         self.exchange_code = Unary(caller, "/takt.admin.v1.SessionService/ExchangeCode", takt.admin.v1.session_pb2.ExchangeCodeRequest, takt.admin.v1.session_pb2.ExchangeCodeResponse)
-        """Trades the code that a provider sent back with somebody for the token to call with. The code is of use only together with
-        its verifier (RFC 7636). Answered without a credential."""
+        """Exchanges an OIDC authorization code and its PKCE verifier (RFC 7636) for a token. Requires no authentication."""
 
 
 class StatusService:
     def __init__(self, caller: Caller) -> None:
         self.get_status = Unary(caller, "/takt.admin.v1.StatusService/GetStatus", takt.admin.v1.status_pb2.GetStatusRequest, takt.admin.v1.status_pb2.GetStatusResponse)
-        """Shows how far this node is, and whom it follows."""
+        """Returns this node's revision, the current leader and the voters."""
         self.watch_status = Stream(caller, "/takt.admin.v1.StatusService/WatchStatus", takt.admin.v1.status_pb2.WatchStatusRequest, takt.admin.v1.status_pb2.WatchStatusResponse)
-        """Tells how far this node is, from now on, and of which kinds the things are that have changed: whoever shows some asks for
-        them again."""
+        """Streams this node's revision and the kinds of resources that changed, so that a client knows what to reload."""
 
 
 class TenantService:
     def __init__(self, caller: Caller) -> None:
         self.create_tenant = Unary(caller, "/takt.admin.v1.TenantService/CreateTenant", takt.admin.v1.tenants_pb2.CreateTenantRequest, takt.admin.v1.tenants_pb2.CreateTenantResponse)
-        """Lets a tenant in."""
+        """Creates a tenant."""
         self.get_tenant = Unary(caller, "/takt.admin.v1.TenantService/GetTenant", takt.admin.v1.tenants_pb2.GetTenantRequest, takt.admin.v1.tenants_pb2.GetTenantResponse)
-        """Shows one tenant."""
+        """Returns one tenant."""
         self.list_tenants = Paged(caller, "/takt.admin.v1.TenantService/ListTenants", takt.admin.v1.tenants_pb2.ListTenantsRequest, takt.admin.v1.tenants_pb2.ListTenantsResponse, takt.admin.v1.tenants_pb2.Tenant)
-        """Shows every tenant, or those that the filters leave."""
+        """Lists tenants, optionally filtered."""
         self.update_tenant = Unary(caller, "/takt.admin.v1.TenantService/UpdateTenant", takt.admin.v1.tenants_pb2.UpdateTenantRequest, takt.admin.v1.tenants_pb2.UpdateTenantResponse)
-        """Changes what is named in the request and leaves the rest."""
+        """Updates the fields that the request sets. Other fields stay unchanged."""
         self.suspend_tenant = Unary(caller, "/takt.admin.v1.TenantService/SuspendTenant", takt.admin.v1.tenants_pb2.SuspendTenantRequest, takt.admin.v1.tenants_pb2.SuspendTenantResponse)
-        """Stops a tenant from writing; it may still read."""
+        """Suspends a tenant: it can still read but cannot write."""
         self.resume_tenant = Unary(caller, "/takt.admin.v1.TenantService/ResumeTenant", takt.admin.v1.tenants_pb2.ResumeTenantRequest, takt.admin.v1.tenants_pb2.ResumeTenantResponse)
-        """Lets a suspended tenant write again."""
+        """Resumes a suspended tenant, so that it can write again."""
         self.delete_tenant = Unary(caller, "/takt.admin.v1.TenantService/DeleteTenant", takt.admin.v1.tenants_pb2.DeleteTenantRequest, takt.admin.v1.tenants_pb2.DeleteTenantResponse)
-        """Takes a tenant out: it may neither write nor read, its overrides are cleared, and workers purge its
-        blocks. Its id is not given out again."""
+        """Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
+        cannot be reused."""
         self.undelete_tenant = Unary(caller, "/takt.admin.v1.TenantService/UndeleteTenant", takt.admin.v1.tenants_pb2.UndeleteTenantRequest, takt.admin.v1.tenants_pb2.UndeleteTenantResponse)
-        """Takes a deletion back, as long as nothing was purged. What went with it (overrides, policies, a
-        suspension) does not come back."""
+        """Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored."""
 
 
 class Services:
     def __init__(self, caller: Caller) -> None:
         self.access_policy = AccessPolicyService(caller)
-        """Who may do what: access policies."""
+        """Manages access policies, which define what callers may do."""
         self.token = TokenService(caller)
-        """The tokens of access policies."""
+        """Manages API tokens. Each token grants the permissions of one access policy."""
         self.oidc_issuer = OidcIssuerService(caller)
-        """Who else may say who somebody is: OpenID Connect."""
+        """Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts."""
         self.attention = AttentionService(caller)
-        """What somebody should look at."""
+        """Reports problems that need an operator's attention."""
         self.audit = AuditService(caller)
-        """What was done, and what was refused."""
+        """Reads the audit log of changes and of rejected requests."""
         self.cluster = ClusterService(caller)
-        """The nodes that keep the control log, and which of them may vote.
+        """Manages the members of the control-plane cluster: the nodes that store the control log and vote.
 
-        Changes go to the leader, whichever node is asked; all but BootstrapCluster, which is about the node that is asked."""
+        Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it."""
         self.cost = CostService(caller)
-        """What a month costs, tenant by tenant."""
+        """Reports monthly costs per tenant."""
         self.decision = DecisionService(caller)
-        """Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
-        blocks, and `takt sampling explain --brief` asks it."""
+        """Manages segments of sampling decisions that external programs have registered.
+
+        Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
+        --brief`."""
         self.job = JobService(caller)
-        """Work for workers: compaction, retention, redaction and the like.
+        """Manages background jobs such as compaction, retention and redaction.
 
-        A job waits for its turn, is leased to a worker, and ends done, cancelled or poisoned; an attempt that does not
-        work is followed by another after a while, until there were too many."""
+        A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
+        after a delay. A job that uses up its attempts is poisoned."""
         self.ledger = LedgerService(caller)
-        """What was used, and the books. Amounts are micro-units: millionths of the unit of their currency; a debit is positive.
-        Periods are months in UTC, as in `2026-11`."""
+        """Reads usage and manages the double-entry ledger.
+
+        Amounts are in micro-units (millionths of the currency unit), and debits are positive. Periods are months in UTC,
+        such as `2026-11`."""
         self.billing = BillingService(caller)
-        """Prices, credits and invoices. Amounts are micro-units, as in the ledger: 8900000 is 8.90."""
+        """Manages rate cards, billing terms, credits, commitments and invoices.
+
+        The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90."""
         self.licence = LicenceService(caller)
-        """Licences: signed envelopes, verified offline and merged. Whatever they say, ingest and reads go on."""
+        """Manages licences.
+
+        Licences are signed, verified offline and combined. They never block ingestion or queries."""
         self.log = LogService(caller)
-        """The control log itself: what was decided, what stood at any revision, and all of it as one file. Works at every node."""
+        """Reads and backs up the control log, which records every control-plane change. Any node can serve these calls."""
         self.node = NodeService(caller)
-        """The processes that take part.
+        """Manages the nodes (Takt processes) of the installation.
 
-        Nodes join by themselves: they say that they live to whichever replica of the control plane they follow."""
+        Nodes join automatically by sending heartbeats to the control-plane replica that they follow."""
         self.operation = OperationService(caller)
-        """What takes longer than a call: the deletion of a tenant, a job, the draining of a node.
+        """Tracks long-running operations: tenant deletions, jobs and node drains.
 
-        An operation begins with the call that decides it (`DeleteTenant`, `CreateJobs`, `DrainNode`) and is a way to look at what
-        that is about; it is called off there too (`UndeleteTenant`, `CancelJob`, `ResumeNode`)."""
+        `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
+        `ResumeNode`."""
         self.overrides = OverridesService(caller)
-        """What tenants may do. Four layers, the upper wins field by field: what a tenant set for itself, what was
-        set for the tenant, the defaults, and what Takt was started with."""
+        """Manages per-tenant limits and settings (overrides).
+
+        There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
+        overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration."""
         self.policy = PolicyService(caller)
-        """Which traces of a tenant are kept.
+        """Manages sampling policies, which decide which of a tenant's traces are kept.
 
-        The policies of a tenant are a set without an order: a trace is kept if any policy keeps it, unless one of
-        type `drop` matches it, which always wins. While no policy has a say (there is none, or all are shadows) every
-        trace is kept; from the first one on, what no policy keeps is dropped."""
+        A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
+        If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
+        policy keeps are dropped."""
         self.resource = ResourceService(caller)
-        """Everything the control plane keeps, whatever its kind: followed as it changes, and looked back on."""
+        """Watches control-plane resources of any kind and reads their change history."""
         self.ring = RingService(caller)
-        """Partitions of the journal and who owns them.
+        """Manages journal partitions and their owners.
 
-        There is a ring for each purpose. A partition is pending until it has owners, active while it takes writes and
-        reads, inactive while it takes reads only, and is removed once everything in it is in the object store. The
-        control plane brings a ring to what its spec says by itself; the calls that change one partition are for
-        people who know better."""
+        There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
+        reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
+        plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+        intervention."""
         self.session = SessionService(caller)
-        """Who calls, and how one becomes somebody: what a console has to know before it can offer anything."""
+        """Signs users in and reports the caller's identity and permissions."""
         self.status = StatusService(caller)
-        """How the node that is asked stands."""
+        """Reports the control-plane status of the node that you call."""
         self.tenant = TenantService(caller)
-        """Who may use this installation.
+        """Manages the tenants of this installation.
 
-        Every refusal carries `google.rpc.ErrorInfo` with domain `takt` and a stable reason."""
+        Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code."""

@@ -21,17 +21,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How much of a span is hidden.
+// How much to hide when a trace contains restricted spans.
 type RedactionMode int32
 
 const (
-	// As ATTRIBUTES.
+	// Same as ATTRIBUTES.
 	RedactionMode_REDACTION_MODE_UNSPECIFIED RedactionMode = 0
-	// They keep ids, name, kind, times and status.
+	// Restricted spans keep only their IDs, name, kind, times and status.
 	RedactionMode_REDACTION_MODE_ATTRIBUTES RedactionMode = 1
-	// They are left out.
+	// Restricted spans are omitted.
 	RedactionMode_REDACTION_MODE_SPANS RedactionMode = 2
-	// The trace is not found.
+	// The whole trace is reported as not found.
 	RedactionMode_REDACTION_MODE_HIDE RedactionMode = 3
 )
 
@@ -78,15 +78,15 @@ func (RedactionMode) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_access_proto_rawDescGZIP(), []int{0}
 }
 
-// What becomes of a span that says something else.
+// The action for a span whose attribute has a value that is not allowed.
 type StampAction int32
 
 const (
-	// As REJECT.
+	// Same as REJECT.
 	StampAction_STAMP_ACTION_UNSPECIFIED StampAction = 0
-	// The value is replaced.
+	// Replace the value.
 	StampAction_STAMP_ACTION_OVERWRITE StampAction = 1
-	// The span is refused.
+	// Reject the span.
 	StampAction_STAMP_ACTION_REJECT StampAction = 2
 )
 
@@ -131,15 +131,15 @@ func (StampAction) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_access_proto_rawDescGZIP(), []int{1}
 }
 
-// What somebody may do, where, and from where.
+// Defines what a caller may do, on which tenants, and from which networks.
 type AccessPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 3 to 64 of a-z, 0-9, - and _; it never changes.
+	// Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
 	Name string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Spec *AccessPolicySpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -203,25 +203,25 @@ func (x *AccessPolicy) GetVersion() uint64 {
 	return 0
 }
 
-// What people say of a policy.
+// The editable settings of an access policy.
 type AccessPolicySpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What people call it.
+	// Human-readable name.
 	DisplayName string `protobuf:"bytes,1,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// What is allowed: names from ListScopes.
+	// Permissions that the policy grants. ListScopes returns the valid names.
 	Scopes []string `protobuf:"bytes,2,rep,name=scopes,proto3" json:"scopes,omitempty"`
-	// Whose data it is allowed on.
+	// Tenants, and spans within them, that the policy gives access to.
 	Realms []*Realm `protobuf:"bytes,3,rep,name=realms,proto3" json:"realms,omitempty"`
-	// Where callers may come from, such as 10.0.0.0/8; empty is everywhere.
+	// Networks that callers may connect from, such as 10.0.0.0/8. If empty, any address is allowed.
 	Networks []string `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
-	// From then on it allows nothing. Unix nanoseconds.
+	// Time at which the policy stops granting access, in Unix nanoseconds.
 	ExpiresAt *uint64 `protobuf:"fixed64,5,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
-	// Switched off: it allows nothing.
+	// If true, the policy is disabled and grants nothing.
 	Inactive bool `protobuf:"varint,6,opt,name=inactive,proto3" json:"inactive,omitempty"`
-	// For people and for filters; they allow nothing.
+	// Labels for organising and filtering. They do not affect permissions.
 	Labels    map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Redaction *Redaction        `protobuf:"bytes,8,opt,name=redaction,proto3" json:"redaction,omitempty"`
-	// What is enforced on spans sent under this policy.
+	// Resource attributes that Takt enforces on spans sent under this policy.
 	Stamps        []*Stamp `protobuf:"bytes,9,rep,name=stamps,proto3" json:"stamps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -320,16 +320,16 @@ func (x *AccessPolicySpec) GetStamps() []*Stamp {
 	return nil
 }
 
-// Whose data, and which of it.
+// A tenant that an access policy covers, and the spans in it that are visible.
 type Realm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A tenant, or * for every one, also those that come later.
+	// A tenant ID, or * for all current and future tenants.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A span is seen if one of these selects it, such as { resource.team = "a", span.level >= 3 };
-	// empty selects all. A condition on an attribute that a span does not have is false, unless the name is
-	// followed by a question mark.
+	// A span is visible if it matches one of these selectors, such as { resource.team = "a", span.level >= 3 }. If empty,
+	// all spans match. A condition on a missing attribute is false, unless the attribute name is followed by a question
+	// mark.
 	Allow []string `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
-	// And if none of these does.
+	// A span is hidden if it matches one of these selectors, even if it matches `allow`.
 	Deny          []string `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -386,12 +386,12 @@ func (x *Realm) GetDeny() []string {
 	return nil
 }
 
-// What becomes of spans that must not be seen when their trace is asked for.
+// Controls how a trace is returned when it contains spans that the caller may not see.
 type Redaction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is hidden of spans that may be seen in part.
+	// How much to hide when a trace contains restricted spans.
 	Mode RedactionMode `protobuf:"varint,1,opt,name=mode,proto3,enum=takt.admin.v1.RedactionMode" json:"mode,omitempty"`
-	// Attributes that stay visible on them, such as resource.service.name.
+	// Attributes that stay visible on restricted spans, such as resource.service.name.
 	Reveal        []string `protobuf:"bytes,2,rep,name=reveal,proto3" json:"reveal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -441,12 +441,12 @@ func (x *Redaction) GetReveal() []string {
 	return nil
 }
 
-// A resource attribute that what is sent must carry.
+// A resource attribute that incoming spans must have.
 type Stamp struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The attribute.
+	// Name of the attribute.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Which values are right; the first is put where there is none.
+	// Allowed values. If the attribute is missing, Takt sets it to the first value.
 	Values        []string    `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	Otherwise     StampAction `protobuf:"varint,3,opt,name=otherwise,proto3,enum=takt.admin.v1.StampAction" json:"otherwise,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -706,11 +706,11 @@ func (x *GetAccessPolicyResponse) GetAccessPolicy() *AccessPolicy {
 
 type ListAccessPoliciesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most and by default 1000.
+	// Maximum number of results per page. The default and maximum is 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only policies whose realms reach this tenant.
+	// Return only access policies that cover this tenant.
 	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -770,7 +770,7 @@ func (x *ListAccessPoliciesRequest) GetTenant() string {
 type ListAccessPoliciesResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	AccessPolicies []*AccessPolicy        `protobuf:"bytes,1,rep,name=access_policies,json=accessPolicies,proto3" json:"access_policies,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1108,12 +1108,12 @@ func (x *ListScopesResponse) GetScopes() []*AccessScope {
 	return nil
 }
 
-// One thing a policy can allow.
+// A permission that an access policy can grant.
 type AccessScope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As it is written in a policy.
+	// Name of the scope, as written in an access policy.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What it allows.
+	// Description of what the scope allows.
 	Meaning       string `protobuf:"bytes,2,opt,name=meaning,proto3" json:"meaning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1163,30 +1163,30 @@ func (x *AccessScope) GetMeaning() string {
 	return ""
 }
 
-// A token, without its secret.
+// An API token, without its secret.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 3 to 64 of a-z, 0-9, - and _; it never changes.
+	// Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// A UUID that no other token ever has.
+	// UUID of the token. It is never reused.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// What people call it.
+	// Human-readable name.
 	DisplayName string `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// The access policy it stands for.
+	// Name of the access policy whose permissions the token grants.
 	Policy string `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The first characters of the secret.
 	Prefix string `protobuf:"bytes,5,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// From then on it opens nothing.
+	// Time at which the token expires, in Unix nanoseconds.
 	ExpiresAt *uint64 `protobuf:"fixed64,7,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
-	// Present when it is revoked.
+	// Time at which the token was revoked, in Unix nanoseconds. Absent if it is not revoked.
 	RevokedAt *uint64 `protobuf:"fixed64,8,opt,name=revoked_at,json=revokedAt,proto3,oneof" json:"revoked_at,omitempty"`
-	// Why it was revoked.
+	// Reason for the revocation.
 	RevokeReason string `protobuf:"bytes,9,opt,name=revoke_reason,json=revokeReason,proto3" json:"revoke_reason,omitempty"`
-	// Where the newest day it was used on began, as far as that is recorded.
+	// Start of the last day on which use of the token was recorded, in Unix nanoseconds.
 	LastUsedAt *uint64 `protobuf:"fixed64,10,opt,name=last_used_at,json=lastUsedAt,proto3,oneof" json:"last_used_at,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,11,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1304,9 +1304,9 @@ type CreateTokenRequest struct {
 	Change      *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	DisplayName string                 `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// The access policy it is to stand for.
+	// Name of the access policy whose permissions the token grants.
 	Policy string `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
-	// From then on it opens nothing; it does not end if nothing is said. Unix nanoseconds.
+	// Time at which the token expires, in Unix nanoseconds. If unset, it never expires.
 	ExpiresAt     *uint64 `protobuf:"fixed64,5,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1381,8 +1381,8 @@ type CreateTokenResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Token   *Token                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Keep it well: it is not shown again. Empty on a dry run, and when the command is sent again and the token is older
-	// than ten minutes, revoked, or was used.
+	// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a repeated command
+	// if the token is older than ten minutes, revoked or already used.
 	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1529,11 +1529,11 @@ func (x *GetTokenResponse) GetToken() *Token {
 
 type ListTokensRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most and by default 1000.
+	// Maximum number of results per page. The default and maximum is 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only the tokens of this access policy.
+	// Return only tokens of this access policy.
 	Policy        string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1593,7 +1593,7 @@ func (x *ListTokensRequest) GetPolicy() string {
 type ListTokensResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tokens []*Token               `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1647,7 +1647,7 @@ type RevokeTokenRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Shown to whoever asks why it stopped working.
+	// Reason for the revocation, shown with the revoked token.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1855,12 +1855,12 @@ func (x *DeleteTokenResponse) GetOutcome() *Outcome {
 // An OpenID Connect issuer.
 type OidcIssuer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 3 to 64 of a-z, 0-9, - and _; it never changes.
+	// Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
 	Name string          `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Spec *OidcIssuerSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1924,26 +1924,26 @@ func (x *OidcIssuer) GetVersion() uint64 {
 	return 0
 }
 
-// What people say of an issuer.
+// The editable settings of an OIDC issuer.
 type OidcIssuerSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What people call it.
+	// Human-readable name.
 	DisplayName string `protobuf:"bytes,1,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// What its tokens say in iss, exactly.
+	// Exact value of the `iss` claim in the issuer's tokens.
 	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// One of these must be in aud.
+	// Accepted audiences. A token's `aud` claim must contain one of them.
 	Audiences []string `protobuf:"bytes,3,rep,name=audiences,proto3" json:"audiences,omitempty"`
-	// Where its public keys are.
+	// URL of the issuer's public keys (JWKS).
 	JwksUrl string `protobuf:"bytes,4,opt,name=jwks_url,json=jwksUrl,proto3" json:"jwks_url,omitempty"`
-	// What its tokens may be signed with: RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA.
+	// Accepted signature algorithms: RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA.
 	Algorithms []string `protobuf:"bytes,5,rep,name=algorithms,proto3" json:"algorithms,omitempty"`
-	// Claims that must have exactly this value.
+	// Claims that a token must have, with their exact values.
 	Required map[string]string `protobuf:"bytes,6,rep,name=required,proto3" json:"required,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Which access policies follow from which claims; all that fit count.
+	// Rules that map claims to access policies. All matching rules apply.
 	Mappings []*ClaimMapping `protobuf:"bytes,7,rep,name=mappings,proto3" json:"mappings,omitempty"`
-	// How long after it was issued a token is taken; 0 is the longest there is, a day.
+	// Maximum age of a token since it was issued, in seconds. 0 means the upper limit of one day.
 	MaxAgeSeconds uint32 `protobuf:"varint,8,opt,name=max_age_seconds,json=maxAgeSeconds,proto3" json:"max_age_seconds,omitempty"`
-	// Switched off: its tokens are not taken.
+	// If true, the issuer is disabled and its tokens are rejected.
 	Inactive      bool `protobuf:"varint,9,opt,name=inactive,proto3" json:"inactive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2042,14 +2042,14 @@ func (x *OidcIssuerSpec) GetInactive() bool {
 	return false
 }
 
-// From a claim to an access policy.
+// Maps a claim of an OIDC token to an access policy.
 type ClaimMapping struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A claim that is a text or a list of texts; dots reach into objects.
+	// Name of a claim that is a string or a list of strings. Use dots for nested claims.
 	Claim string `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
 	// A regular expression that the whole value must match.
 	Pattern string `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`
-	// The access policy that follows; empty: the first group of the pattern names it.
+	// Access policy to grant. If empty, the first capture group of the pattern is the policy name.
 	Policy        string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2308,9 +2308,9 @@ func (x *GetOidcIssuerResponse) GetOidcIssuer() *OidcIssuer {
 
 type ListOidcIssuersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most and by default 1000.
+	// Maximum number of results per page. The default and maximum is 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2363,7 +2363,7 @@ func (x *ListOidcIssuersRequest) GetPageToken() string {
 type ListOidcIssuersResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	OidcIssuers []*OidcIssuer          `protobuf:"bytes,1,rep,name=oidc_issuers,json=oidcIssuers,proto3" json:"oidc_issuers,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

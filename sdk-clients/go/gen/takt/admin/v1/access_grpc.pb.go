@@ -31,19 +31,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Who may do what: access policies.
+// Manages access policies, which define what callers may do.
 type AccessPolicyServiceClient interface {
-	// Makes a policy. It allows nothing to anybody until there is a token or an issuer's claim that leads to it.
+	// Creates an access policy. It has no effect until a token or an OIDC claim mapping refers to it.
 	CreateAccessPolicy(ctx context.Context, in *CreateAccessPolicyRequest, opts ...grpc.CallOption) (*CreateAccessPolicyResponse, error)
-	// A policy by its name.
+	// Returns an access policy by name.
 	GetAccessPolicy(ctx context.Context, in *GetAccessPolicyRequest, opts ...grpc.CallOption) (*GetAccessPolicyResponse, error)
-	// Policies in the order of their names.
+	// Lists access policies, sorted by name.
 	ListAccessPolicies(ctx context.Context, in *ListAccessPoliciesRequest, opts ...grpc.CallOption) (*ListAccessPoliciesResponse, error)
-	// Replaces what is said in a policy. Tokens that stand for it mean the new policy from then on.
+	// Replaces the settings of an access policy. The change also applies to its existing tokens.
 	UpdateAccessPolicy(ctx context.Context, in *UpdateAccessPolicyRequest, opts ...grpc.CallOption) (*UpdateAccessPolicyResponse, error)
-	// Deletes a policy and all its tokens.
+	// Deletes an access policy and all its tokens.
 	DeleteAccessPolicy(ctx context.Context, in *DeleteAccessPolicyRequest, opts ...grpc.CallOption) (*DeleteAccessPolicyResponse, error)
-	// Every scope there is, and what it allows.
+	// Lists all scopes and what each one allows.
 	ListScopes(ctx context.Context, in *ListScopesRequest, opts ...grpc.CallOption) (*ListScopesResponse, error)
 }
 
@@ -119,19 +119,19 @@ func (c *accessPolicyServiceClient) ListScopes(ctx context.Context, in *ListScop
 // All implementations must embed UnimplementedAccessPolicyServiceServer
 // for forward compatibility.
 //
-// Who may do what: access policies.
+// Manages access policies, which define what callers may do.
 type AccessPolicyServiceServer interface {
-	// Makes a policy. It allows nothing to anybody until there is a token or an issuer's claim that leads to it.
+	// Creates an access policy. It has no effect until a token or an OIDC claim mapping refers to it.
 	CreateAccessPolicy(context.Context, *CreateAccessPolicyRequest) (*CreateAccessPolicyResponse, error)
-	// A policy by its name.
+	// Returns an access policy by name.
 	GetAccessPolicy(context.Context, *GetAccessPolicyRequest) (*GetAccessPolicyResponse, error)
-	// Policies in the order of their names.
+	// Lists access policies, sorted by name.
 	ListAccessPolicies(context.Context, *ListAccessPoliciesRequest) (*ListAccessPoliciesResponse, error)
-	// Replaces what is said in a policy. Tokens that stand for it mean the new policy from then on.
+	// Replaces the settings of an access policy. The change also applies to its existing tokens.
 	UpdateAccessPolicy(context.Context, *UpdateAccessPolicyRequest) (*UpdateAccessPolicyResponse, error)
-	// Deletes a policy and all its tokens.
+	// Deletes an access policy and all its tokens.
 	DeleteAccessPolicy(context.Context, *DeleteAccessPolicyRequest) (*DeleteAccessPolicyResponse, error)
-	// Every scope there is, and what it allows.
+	// Lists all scopes and what each one allows.
 	ListScopes(context.Context, *ListScopesRequest) (*ListScopesResponse, error)
 	mustEmbedUnimplementedAccessPolicyServiceServer()
 }
@@ -338,18 +338,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The tokens of access policies.
+// Manages API tokens. Each token grants the permissions of one access policy.
 type TokenServiceClient interface {
-	// Makes a token. Its secret is in the answer and nowhere else, ever. Whoever sends the same command again within ten
-	// minutes gets a new secret, unless the token was used; the one before opens nothing any more.
+	// Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
+	// token has not been used, the server returns a new secret and invalidates the previous one.
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenResponse, error)
-	// A token by its name, without its secret.
+	// Returns a token by name, without its secret.
 	GetToken(ctx context.Context, in *GetTokenRequest, opts ...grpc.CallOption) (*GetTokenResponse, error)
-	// Tokens in the order of their names.
+	// Lists tokens, sorted by name.
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
-	// Ends a token for good; it stays to be seen until it is deleted.
+	// Revokes a token permanently. It stays listed until you delete it.
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
-	// Ends a token and forgets it.
+	// Invalidates a token and deletes its record.
 	DeleteToken(ctx context.Context, in *DeleteTokenRequest, opts ...grpc.CallOption) (*DeleteTokenResponse, error)
 }
 
@@ -415,18 +415,18 @@ func (c *tokenServiceClient) DeleteToken(ctx context.Context, in *DeleteTokenReq
 // All implementations must embed UnimplementedTokenServiceServer
 // for forward compatibility.
 //
-// The tokens of access policies.
+// Manages API tokens. Each token grants the permissions of one access policy.
 type TokenServiceServer interface {
-	// Makes a token. Its secret is in the answer and nowhere else, ever. Whoever sends the same command again within ten
-	// minutes gets a new secret, unless the token was used; the one before opens nothing any more.
+	// Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
+	// token has not been used, the server returns a new secret and invalidates the previous one.
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenResponse, error)
-	// A token by its name, without its secret.
+	// Returns a token by name, without its secret.
 	GetToken(context.Context, *GetTokenRequest) (*GetTokenResponse, error)
-	// Tokens in the order of their names.
+	// Lists tokens, sorted by name.
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
-	// Ends a token for good; it stays to be seen until it is deleted.
+	// Revokes a token permanently. It stays listed until you delete it.
 	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
-	// Ends a token and forgets it.
+	// Invalidates a token and deletes its record.
 	DeleteToken(context.Context, *DeleteTokenRequest) (*DeleteTokenResponse, error)
 	mustEmbedUnimplementedTokenServiceServer()
 }
@@ -608,17 +608,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Who else may say who somebody is: OpenID Connect.
+// Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
 type OidcIssuerServiceClient interface {
-	// Makes an issuer; its tokens are taken from then on.
+	// Registers an OIDC issuer. Takt then accepts its tokens.
 	CreateOidcIssuer(ctx context.Context, in *CreateOidcIssuerRequest, opts ...grpc.CallOption) (*CreateOidcIssuerResponse, error)
-	// An issuer by its name.
+	// Returns an OIDC issuer by name.
 	GetOidcIssuer(ctx context.Context, in *GetOidcIssuerRequest, opts ...grpc.CallOption) (*GetOidcIssuerResponse, error)
-	// Issuers in the order of their names.
+	// Lists OIDC issuers, sorted by name.
 	ListOidcIssuers(ctx context.Context, in *ListOidcIssuersRequest, opts ...grpc.CallOption) (*ListOidcIssuersResponse, error)
-	// Replaces what is said of an issuer.
+	// Replaces the settings of an OIDC issuer.
 	UpdateOidcIssuer(ctx context.Context, in *UpdateOidcIssuerRequest, opts ...grpc.CallOption) (*UpdateOidcIssuerResponse, error)
-	// Forgets an issuer; its tokens are not taken any more.
+	// Deletes an OIDC issuer. Takt no longer accepts its tokens.
 	DeleteOidcIssuer(ctx context.Context, in *DeleteOidcIssuerRequest, opts ...grpc.CallOption) (*DeleteOidcIssuerResponse, error)
 }
 
@@ -684,17 +684,17 @@ func (c *oidcIssuerServiceClient) DeleteOidcIssuer(ctx context.Context, in *Dele
 // All implementations must embed UnimplementedOidcIssuerServiceServer
 // for forward compatibility.
 //
-// Who else may say who somebody is: OpenID Connect.
+// Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
 type OidcIssuerServiceServer interface {
-	// Makes an issuer; its tokens are taken from then on.
+	// Registers an OIDC issuer. Takt then accepts its tokens.
 	CreateOidcIssuer(context.Context, *CreateOidcIssuerRequest) (*CreateOidcIssuerResponse, error)
-	// An issuer by its name.
+	// Returns an OIDC issuer by name.
 	GetOidcIssuer(context.Context, *GetOidcIssuerRequest) (*GetOidcIssuerResponse, error)
-	// Issuers in the order of their names.
+	// Lists OIDC issuers, sorted by name.
 	ListOidcIssuers(context.Context, *ListOidcIssuersRequest) (*ListOidcIssuersResponse, error)
-	// Replaces what is said of an issuer.
+	// Replaces the settings of an OIDC issuer.
 	UpdateOidcIssuer(context.Context, *UpdateOidcIssuerRequest) (*UpdateOidcIssuerResponse, error)
-	// Forgets an issuer; its tokens are not taken any more.
+	// Deletes an OIDC issuer. Takt no longer accepts its tokens.
 	DeleteOidcIssuer(context.Context, *DeleteOidcIssuerRequest) (*DeleteOidcIssuerResponse, error)
 	mustEmbedUnimplementedOidcIssuerServiceServer()
 }

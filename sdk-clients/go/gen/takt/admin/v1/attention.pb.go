@@ -59,9 +59,9 @@ func (*GetAttentionRequest) Descriptor() ([]byte, []int) {
 
 type GetAttentionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The grave first; none is the good news.
+	// Problems, critical ones first. Empty if nothing needs attention.
 	Needs []*Need `protobuf:"bytes,1,rep,name=needs,proto3" json:"needs,omitempty"`
-	// What is odd about sampling policies, by tenant. Whose are well is left out.
+	// Warnings about sampling policies, by tenant. Tenants without warnings are omitted.
 	OddPolicySets []*OddPolicySet `protobuf:"bytes,2,rep,name=odd_policy_sets,json=oddPolicySets,proto3" json:"odd_policy_sets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -111,18 +111,18 @@ func (x *GetAttentionResponse) GetOddPolicySets() []*OddPolicySet {
 	return nil
 }
 
-// Something that a person has to do.
+// A problem that needs action from an operator.
 type Need struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it is about; without a name, several of the kind.
+	// The affected resource. If it has no name, several resources of that kind are affected.
 	Subject *Subject `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
-	// Something is broken or lost as long as nobody does it.
+	// True if the problem is critical: something is broken or being lost until it is fixed.
 	Grave bool `protobuf:"varint,2,opt,name=grave,proto3" json:"grave,omitempty"`
-	// For people, as in `Node takt-3 is lost`.
+	// Human-readable summary, such as `Node takt-3 is lost`.
 	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`
-	// Why, or what there is to know before one does it.
+	// The cause, or what to know before you act.
 	Why string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
-	// Unix nanoseconds; 0 is not known.
+	// Time at which the problem began, in Unix nanoseconds. 0 if unknown.
 	Since         uint64 `protobuf:"fixed64,5,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -193,7 +193,7 @@ func (x *Need) GetSince() uint64 {
 	return 0
 }
 
-// The policies of a tenant that are valid and may yet be wrong.
+// Warnings about a tenant's sampling policies, which are valid but may not work as intended.
 type OddPolicySet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`

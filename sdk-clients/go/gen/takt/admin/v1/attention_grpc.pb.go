@@ -26,9 +26,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What somebody should look at.
+// Reports problems that need an operator's attention.
 type AttentionServiceClient interface {
-	// What needs a person now, as far as the caller may see it. Works at every node.
+	// Returns the current problems that the caller is allowed to see. Any node can serve this call.
 	GetAttention(ctx context.Context, in *GetAttentionRequest, opts ...grpc.CallOption) (*GetAttentionResponse, error)
 }
 
@@ -54,9 +54,9 @@ func (c *attentionServiceClient) GetAttention(ctx context.Context, in *GetAttent
 // All implementations must embed UnimplementedAttentionServiceServer
 // for forward compatibility.
 //
-// What somebody should look at.
+// Reports problems that need an operator's attention.
 type AttentionServiceServer interface {
-	// What needs a person now, as far as the caller may see it. Works at every node.
+	// Returns the current problems that the caller is allowed to see. Any node can serve this call.
 	GetAttention(context.Context, *GetAttentionRequest) (*GetAttentionResponse, error)
 	mustEmbedUnimplementedAttentionServiceServer()
 }

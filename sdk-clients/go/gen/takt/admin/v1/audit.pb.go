@@ -23,19 +23,21 @@ const (
 
 type ListEntriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Entries looked through for one page, at most and by default 1000; a page may hold fewer or none.
+	// Number of entries to scan for one page; the default and maximum is 1000. After filtering, a page may have fewer
+	// entries or none.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only what this principal did, such as token:ci; an address after it, token:ci@10.0.0.1, must fit too.
+	// Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
+	// too.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Only from this moment on; unix nanoseconds.
+	// Return only changes at or after this time, in Unix nanoseconds.
 	From *uint64 `protobuf:"fixed64,4,opt,name=from,proto3,oneof" json:"from,omitempty"`
-	// Only before this moment; unix nanoseconds.
+	// Return only changes before this time, in Unix nanoseconds.
 	To *uint64 `protobuf:"fixed64,5,opt,name=to,proto3,oneof" json:"to,omitempty"`
-	// Only events about things of these kinds; none is all.
+	// Return only events about these resource kinds. If empty, all kinds are included.
 	Resources []Resource `protobuf:"varint,6,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only events about this tenant.
+	// Return only events about this tenant.
 	Tenant        string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -123,11 +125,11 @@ func (x *ListEntriesRequest) GetTenant() string {
 type ListEntriesResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Entries []*AuditEntry          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Empty when everything there is was looked through.
+	// Token for the next page. Empty when all entries have been scanned.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// What happened before this revision is no longer kept.
+	// Entries before this revision are no longer retained.
 	KeptAfter uint64 `protobuf:"varint,3,opt,name=kept_after,json=keptAfter,proto3" json:"kept_after,omitempty"`
-	// Before this revision only what people decided and what is about money is kept, and no longer what nodes reported.
+	// Before this revision, only changes by users and billing events are retained; reports from nodes are not.
 	AllKeptAfter  uint64 `protobuf:"varint,4,opt,name=all_kept_after,json=allKeptAfter,proto3" json:"all_kept_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -193,7 +195,7 @@ func (x *ListEntriesResponse) GetAllKeptAfter() uint64 {
 
 type ListRefusalsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most and by default 1000.
+	// Maximum number of results. The default and maximum is 1000.
 	PageSize      uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -236,22 +238,22 @@ func (x *ListRefusalsRequest) GetPageSize() uint32 {
 	return 0
 }
 
-// A call that was refused, or a change that was only tried.
+// A rejected request or a dry run.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unix nanoseconds.
+	// Time of the request, in Unix nanoseconds.
 	At uint64 `protobuf:"fixed64,1,opt,name=at,proto3" json:"at,omitempty"`
-	// Who called, as far as that was known.
+	// The caller, if known.
 	Principal string `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"`
-	// Where the call came from.
+	// Network address of the caller.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// What was called.
+	// The method that was called.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
-	// The gRPC status code it got; 0 for a dry run that was not refused.
+	// The gRPC status code of the response. 0 for a successful dry run.
 	Code uint32 `protobuf:"varint,5,opt,name=code,proto3" json:"code,omitempty"`
-	// A stable reason, more exact than the caller was told; `DRY_RUN` for a dry run that was not refused.
+	// Stable reason code, more specific than the one returned to the caller. `DRY_RUN` for a successful dry run.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The tenant it was about, as far as that was known.
+	// The tenant that the request was about, if known.
 	Tenant        string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -339,7 +341,7 @@ func (x *Refusal) GetTenant() string {
 type ListRefusalsResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Refusals []*Refusal             `protobuf:"bytes,1,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	// How many were refused since this node started; older ones than those kept are only counted.
+	// Number of rejected requests since this node started, including older ones that are no longer listed.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

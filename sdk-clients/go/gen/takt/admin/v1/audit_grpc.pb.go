@@ -27,12 +27,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What was done, and what was refused.
+// Reads the audit log of changes and of rejected requests.
 type AuditServiceClient interface {
-	// Decisions, from the control log: who, when, from where, which events. Oldest first.
+	// Lists changes from the control log, oldest first, with their actor, time, source address and events.
 	ListEntries(ctx context.Context, in *ListEntriesRequest, opts ...grpc.CallOption) (*ListEntriesResponse, error)
-	// Calls this node refused lately, and changes that were only tried on it, newest first. They are kept in memory, and each
-	// is also a line of the log.
+	// Lists recent rejected requests and dry runs on this node, newest first. The node keeps them in memory and also
+	// writes each one to its process log.
 	ListRefusals(ctx context.Context, in *ListRefusalsRequest, opts ...grpc.CallOption) (*ListRefusalsResponse, error)
 }
 
@@ -68,12 +68,12 @@ func (c *auditServiceClient) ListRefusals(ctx context.Context, in *ListRefusalsR
 // All implementations must embed UnimplementedAuditServiceServer
 // for forward compatibility.
 //
-// What was done, and what was refused.
+// Reads the audit log of changes and of rejected requests.
 type AuditServiceServer interface {
-	// Decisions, from the control log: who, when, from where, which events. Oldest first.
+	// Lists changes from the control log, oldest first, with their actor, time, source address and events.
 	ListEntries(context.Context, *ListEntriesRequest) (*ListEntriesResponse, error)
-	// Calls this node refused lately, and changes that were only tried on it, newest first. They are kept in memory, and each
-	// is also a line of the log.
+	// Lists recent rejected requests and dry runs on this node, newest first. The node keeps them in memory and also
+	// writes each one to its process log.
 	ListRefusals(context.Context, *ListRefusalsRequest) (*ListRefusalsResponse, error)
 	mustEmbedUnimplementedAuditServiceServer()
 }

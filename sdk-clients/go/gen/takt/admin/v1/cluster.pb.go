@@ -21,16 +21,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What a member does.
+// The role of a cluster member.
 type ClusterRole int32
 
 const (
 	ClusterRole_CLUSTER_ROLE_UNSPECIFIED ClusterRole = 0
-	// It votes, and decides now.
+	// The voter that currently leads the cluster.
 	ClusterRole_CLUSTER_ROLE_LEADER ClusterRole = 1
-	// It votes and follows.
+	// A voter that follows the leader.
 	ClusterRole_CLUSTER_ROLE_VOTER ClusterRole = 2
-	// It receives the log and does not count.
+	// A member that receives the log but does not vote.
 	ClusterRole_CLUSTER_ROLE_LEARNER ClusterRole = 3
 )
 
@@ -77,20 +77,20 @@ func (ClusterRole) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// The nodes that keep the control log.
+// The control-plane cluster: the nodes that store the control log.
 type Cluster struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID; empty while the node belongs to no cluster.
+	// UUID of the cluster. Empty while the node belongs to no cluster.
 	Cluster string `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// The node that answers.
+	// ID of the node that served the request.
 	Node uint64 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Rises with every election.
+	// Current Raft term. It increases with every election.
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// Who leads; absent while nobody does.
+	// Node ID of the leader. Absent while there is no leader.
 	Leader *uint64 `protobuf:"varint,4,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
-	// Events above this level are not written, because some voter may not understand them.
+	// Feature level of the cluster. Events above this level are not written, because a voter might not support them.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
-	// By node.
+	// Members, sorted by node ID.
 	Members       []*ClusterMember `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -168,21 +168,21 @@ func (x *Cluster) GetMembers() []*ClusterMember {
 	return nil
 }
 
-// A node of the cluster, as the one that was asked knows it.
+// A cluster member, as seen by the node that served the request.
 type ClusterMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its number; `control.node_id` in its configuration.
+	// Node ID: `control.node_id` in the member's configuration.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Where the other nodes reach it.
+	// Address at which other nodes reach the member.
 	Address string      `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	Role    ClusterRole `protobuf:"varint,3,opt,name=role,proto3,enum=takt.admin.v1.ClusterRole" json:"role,omitempty"`
-	// It answered. What follows is what it said.
+	// True if the member responded. It then reported `level`, `revision` and `applied`.
 	Answers bool `protobuf:"varint,4,opt,name=answers,proto3" json:"answers,omitempty"`
-	// The highest level of events it understands.
+	// Highest feature level that the member supports.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
-	// How many events it has applied.
+	// Number of events that the member has applied.
 	Revision uint64 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The index of the newest log entry it has applied.
+	// Index of the last Raft log entry that the member has applied.
 	Applied       uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -429,7 +429,7 @@ func (x *BootstrapClusterResponse) GetCluster() *Cluster {
 
 type AddMemberRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `host:port`, where the other nodes reach it: its `control.listen_address`.
+	// The `host:port` at which other nodes reach the new member: its `control.listen_address`.
 	Address       string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -518,7 +518,7 @@ func (x *AddMemberResponse) GetCluster() *Cluster {
 
 type PromoteMemberRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A learner.
+	// Node ID of the learner to promote.
 	Node          uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -607,7 +607,7 @@ func (x *PromoteMemberResponse) GetCluster() *Cluster {
 
 type RemoveMemberRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whom to let go.
+	// Node ID of the member to remove.
 	Node          uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -696,7 +696,7 @@ func (x *RemoveMemberResponse) GetCluster() *Cluster {
 
 type TransferLeaderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who shall lead: a voter.
+	// Node ID of the voter to make leader.
 	Node          uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

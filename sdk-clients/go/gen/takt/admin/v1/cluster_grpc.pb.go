@@ -31,23 +31,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The nodes that keep the control log, and which of them may vote.
+// Manages the members of the control-plane cluster: the nodes that store the control log and vote.
 //
-// Changes go to the leader, whichever node is asked; all but BootstrapCluster, which is about the node that is asked.
+// Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
 type ClusterServiceClient interface {
-	// Who belongs to the cluster and how each of them is, as the node that is asked sees it. Answers when nobody leads, too.
+	// Returns the cluster's members and their status, as seen by the node that you call. Also works without a leader.
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*GetClusterResponse, error)
-	// Makes the node that is asked the first voter of a new cluster; the others then join it. Refused on a node that
-	// belongs to a cluster.
+	// Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
+	// already belongs to a cluster.
 	BootstrapCluster(ctx context.Context, in *BootstrapClusterRequest, opts ...grpc.CallOption) (*BootstrapClusterResponse, error)
-	// Takes in the node at an address. It receives the log, and votes once it is promoted. A node that is started with
-	// `control.join` does both by itself; this is for one that was removed, or lost its disk.
+	// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
+	// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
 	AddMember(ctx context.Context, in *AddMemberRequest, opts ...grpc.CallOption) (*AddMemberResponse, error)
-	// Lets a member vote. Waits a little until it has caught up.
+	// Promotes a learner to a voter, after waiting briefly for it to catch up.
 	PromoteMember(ctx context.Context, in *PromoteMemberRequest, opts ...grpc.CallOption) (*PromoteMemberResponse, error)
-	// Lets a member go. Stop its process then: it does not come back by itself.
+	// Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically.
 	RemoveMember(ctx context.Context, in *RemoveMemberRequest, opts ...grpc.CallOption) (*RemoveMemberResponse, error)
-	// Makes another voter lead, for instance before the one that leads is stopped.
+	// Transfers leadership to another voter, for example before you stop the leader.
 	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 }
 
@@ -123,23 +123,23 @@ func (c *clusterServiceClient) TransferLeader(ctx context.Context, in *TransferL
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// The nodes that keep the control log, and which of them may vote.
+// Manages the members of the control-plane cluster: the nodes that store the control log and vote.
 //
-// Changes go to the leader, whichever node is asked; all but BootstrapCluster, which is about the node that is asked.
+// Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
 type ClusterServiceServer interface {
-	// Who belongs to the cluster and how each of them is, as the node that is asked sees it. Answers when nobody leads, too.
+	// Returns the cluster's members and their status, as seen by the node that you call. Also works without a leader.
 	GetCluster(context.Context, *GetClusterRequest) (*GetClusterResponse, error)
-	// Makes the node that is asked the first voter of a new cluster; the others then join it. Refused on a node that
-	// belongs to a cluster.
+	// Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
+	// already belongs to a cluster.
 	BootstrapCluster(context.Context, *BootstrapClusterRequest) (*BootstrapClusterResponse, error)
-	// Takes in the node at an address. It receives the log, and votes once it is promoted. A node that is started with
-	// `control.join` does both by itself; this is for one that was removed, or lost its disk.
+	// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
+	// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
 	AddMember(context.Context, *AddMemberRequest) (*AddMemberResponse, error)
-	// Lets a member vote. Waits a little until it has caught up.
+	// Promotes a learner to a voter, after waiting briefly for it to catch up.
 	PromoteMember(context.Context, *PromoteMemberRequest) (*PromoteMemberResponse, error)
-	// Lets a member go. Stop its process then: it does not come back by itself.
+	// Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically.
 	RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberResponse, error)
-	// Makes another voter lead, for instance before the one that leads is stopped.
+	// Transfers leadership to another voter, for example before you stop the leader.
 	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -22,17 +22,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What every request that changes something has in common.
+// Options that all mutating requests share.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID, best a random one; who sends the same request with the same id again gets the events of the first time, as
-	// long as it is among the last 65,536 commands, and sees what it is about as it stands now. With another request, or of somebody else, it is refused with
-	// `COMMAND_ID_REUSED`. Left empty, the server makes one up and a retry is another command.
+	// Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
+	// commands, the server returns the original events and the current state of the resource. Reusing the ID for a
+	// different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
+	// so a retry counts as a new command.
 	CommandId string `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
-	// Decide and answer with the events that would be written, and write nothing.
+	// Validate the request and return the events that it would write, without writing anything.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Refused with `VERSION_MISMATCH` unless what is changed has this version; where something is made, or added to
-	// what is there, there is none, and it is refused with `IF_MATCH_UNFIT`.
+	// Apply the change only if the resource has this version; otherwise fail with `VERSION_MISMATCH`. Requests that
+	// create or append something have no version to compare, and fail with `IF_MATCH_UNFIT` if this is set.
 	IfMatch       *uint64 `protobuf:"varint,3,opt,name=if_match,json=ifMatch,proto3,oneof" json:"if_match,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -89,20 +90,22 @@ func (x *Change) GetIfMatch() uint64 {
 	return 0
 }
 
-// What became of a change.
+// The result of a mutating request.
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many events the control plane had decided after it.
+	// Revision of the control log (its total number of events) after the change.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Nothing was written.
+	// True if this was a dry run and nothing was written.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// What it came to; empty when it was so already.
+	// Events that the change produced. Empty if nothing had to change.
 	Events []*v1.Event `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
-	// A command of this id was carried out before, and this is what it came to then; without events if the history
-	// does not go back so far.
+	// True if a command with this ID already ran, so this is its original result. `events` is empty if the history no
+	// longer reaches back to that command.
 	Repeated bool `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// The events as sentences, one for each.
-	Sentences     []string `protobuf:"bytes,5,rep,name=sentences,proto3" json:"sentences,omitempty"`
+	// A human-readable sentence for each event.
+	Sentences []string `protobuf:"bytes,5,rep,name=sentences,proto3" json:"sentences,omitempty"`
+	// Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +175,13 @@ func (x *Outcome) GetSentences() []string {
 	return nil
 }
 
+func (x *Outcome) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_takt_admin_v1_common_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_common_proto_rawDesc = "" +
@@ -182,13 +192,14 @@ const file_takt_admin_v1_common_proto_rawDesc = "" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1e\n" +
 	"\bif_match\x18\x03 \x01(\x04H\x00R\aifMatch\x88\x01\x01B\v\n" +
-	"\t_if_match\"\xac\x01\n" +
+	"\t_if_match\"\xc8\x01\n" +
 	"\aOutcome\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x122\n" +
 	"\x06events\x18\x03 \x03(\v2\x1a.takt.control.log.v1.EventR\x06events\x12\x1a\n" +
 	"\brepeated\x18\x04 \x01(\bR\brepeated\x12\x1c\n" +
-	"\tsentences\x18\x05 \x03(\tR\tsentencesB\xad\x01\n" +
+	"\tsentences\x18\x05 \x03(\tR\tsentences\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarningsB\xad\x01\n" +
 	"\x11com.takt.admin.v1B\vCommonProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (

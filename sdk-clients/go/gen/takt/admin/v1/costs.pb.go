@@ -23,13 +23,13 @@ const (
 
 type ListCostsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// A month in UTC, as in `2026-11`; empty is the one that is now.
+	// Month in UTC, such as `2026-11`. Defaults to the current month.
 	Period string `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`
-	// Also whose it was, where tenants tell their costs apart.
+	// Include a breakdown by cost attribution labels, for tenants that use them.
 	Parts         bool `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -95,9 +95,9 @@ func (x *ListCostsRequest) GetParts() bool {
 
 type ListCostsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By tenant; who used nothing and owes nothing is left out.
+	// Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
 	Costs []*Cost `protobuf:"bytes,1,rep,name=costs,proto3" json:"costs,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -147,21 +147,21 @@ func (x *ListCostsResponse) GetNextPageToken() string {
 	return ""
 }
 
-// What a tenant's month comes to. Amounts are micro-units: millionths of the unit of their currency.
+// A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
 type Cost struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Bytes of spans that were acknowledged.
+	// Size of the acknowledged spans, in bytes.
 	ReceivedBytes uint64 `protobuf:"varint,2,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
-	// Three capital letters, as in ISO 4217; empty: no prices are agreed, and there are no amounts.
+	// ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// What the invoice comes to, with credits and tax.
+	// Invoice total, including credits and tax.
 	Total int64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
-	// What usage costs, with what it falls short of the minimum, before credits and tax.
+	// Cost of usage, including any top-up to the minimum fee, before credits and tax.
 	Usage int64 `protobuf:"varint,5,opt,name=usage,proto3" json:"usage,omitempty"`
-	// Whose it was (`cost_attribution.dimensions`), if that was asked for. What is left of `usage` is of no one in particular.
+	// Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
 	Parts []*CostPart `protobuf:"bytes,6,rep,name=parts,proto3" json:"parts,omitempty"`
-	// What `usage` comes to if the month goes on as it has begun. Only of the month that is now, from its fourth day on.
+	// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
 	Forecast      *int64 `protobuf:"varint,7,opt,name=forecast,proto3,oneof" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -246,13 +246,14 @@ func (x *Cost) GetForecast() int64 {
 	return 0
 }
 
-// What usage with the same labels costs.
+// The cost of usage with one set of cost attribution labels.
 type CostPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Values by label; empty is nobody's in particular.
+	// Cost attribution labels and their values. Empty for unattributed usage.
 	Labels        map[string]string `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	ReceivedBytes uint64            `protobuf:"varint,2,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
-	Amount        int64             `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Cost of this usage, in micro-units.
+	Amount        int64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

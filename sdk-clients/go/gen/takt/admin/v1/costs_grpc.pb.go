@@ -26,9 +26,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What a month costs, tenant by tenant.
+// Reports monthly costs per tenant.
 type CostServiceClient interface {
-	// What each tenant has used in a month, and what that comes to by the prices that hold; nothing is written.
+	// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
 	ListCosts(ctx context.Context, in *ListCostsRequest, opts ...grpc.CallOption) (*ListCostsResponse, error)
 }
 
@@ -54,9 +54,9 @@ func (c *costServiceClient) ListCosts(ctx context.Context, in *ListCostsRequest,
 // All implementations must embed UnimplementedCostServiceServer
 // for forward compatibility.
 //
-// What a month costs, tenant by tenant.
+// Reports monthly costs per tenant.
 type CostServiceServer interface {
-	// What each tenant has used in a month, and what that comes to by the prices that hold; nothing is written.
+	// Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
 	ListCosts(context.Context, *ListCostsRequest) (*ListCostsResponse, error)
 	mustEmbedUnimplementedCostServiceServer()
 }

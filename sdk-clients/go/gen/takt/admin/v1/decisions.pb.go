@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Whether a segment is in use.
+// Whether a segment is live or retired.
 type SegmentState int32
 
 const (
 	SegmentState_SEGMENT_STATE_UNSPECIFIED SegmentState = 0
-	// In use.
+	// The segment is in use.
 	SegmentState_SEGMENT_STATE_LIVE SegmentState = 1
-	// Out of use; its object waits to be deleted.
+	// The segment is no longer used, and its object is waiting to be deleted.
 	SegmentState_SEGMENT_STATE_RETIRED SegmentState = 2
 )
 
@@ -74,23 +74,23 @@ func (SegmentState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{0}
 }
 
-// Where the decisions about some traces of a tenant are found.
+// A stored object that records the sampling decisions for some of a tenant's traces.
 type Segment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose traces it is about.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A UUID.
+	// UUID of the segment.
 	Id   string          `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Spec *v1.SegmentSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Unix nanoseconds.
+	// Registration time, in Unix nanoseconds.
 	RegisteredAt uint64 `protobuf:"fixed64,4,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	// Whether it is in use.
+	// Whether the segment is live or retired.
 	State SegmentState `protobuf:"varint,5,opt,name=state,proto3,enum=takt.admin.v1.SegmentState" json:"state,omitempty"`
-	// Why it is out of use, if it is.
+	// Reason for the retirement, if the segment is retired.
 	RetireReason v1.RetireReason `protobuf:"varint,6,opt,name=retire_reason,json=retireReason,proto3,enum=takt.control.log.v1.RetireReason" json:"retire_reason,omitempty"`
-	// Since when it is out of use (Unix nanoseconds), if it is.
+	// Time of the retirement in Unix nanoseconds, if the segment is retired.
 	RetiredAt uint64 `protobuf:"fixed64,7,opt,name=retired_at,json=retiredAt,proto3" json:"retired_at,omitempty"`
-	// Changes with every change of the segment; send it back as `change.if_match`.
+	// Version of the segment. Pass it as `change.if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -185,19 +185,19 @@ func (x *Segment) GetVersion() uint64 {
 type ListSegmentsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only in this state.
+	// Return only segments in this state.
 	State SegmentState `protobuf:"varint,4,opt,name=state,proto3,enum=takt.admin.v1.SegmentState" json:"state,omitempty"`
-	// Only with traces at this time or later (Unix nanoseconds).
+	// Return only segments with traces at or after this time, in Unix nanoseconds.
 	TracesFrom *uint64 `protobuf:"fixed64,5,opt,name=traces_from,json=tracesFrom,proto3,oneof" json:"traces_from,omitempty"`
-	// Only with traces at this time or earlier (Unix nanoseconds).
+	// Return only segments with traces at or before this time, in Unix nanoseconds.
 	TracesTo *uint64 `protobuf:"fixed64,6,opt,name=traces_to,json=tracesTo,proto3,oneof" json:"traces_to,omitempty"`
-	// Only about this partition.
+	// Return only segments that cover this partition.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Only with decisions of this policy.
+	// Return only segments with decisions by the policy with this ID.
 	Policy        *uint32 `protobuf:"varint,8,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -291,9 +291,9 @@ func (x *ListSegmentsRequest) GetPolicy() uint32 {
 
 type ListSegmentsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By id.
+	// Segments, sorted by ID.
 	Segments []*Segment `protobuf:"bytes,1,rep,name=segments,proto3" json:"segments,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,7 +346,7 @@ func (x *ListSegmentsResponse) GetNextPageToken() string {
 type GetSegmentRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A UUID.
+	// UUID of the segment.
 	Segment       string `protobuf:"bytes,2,opt,name=segment,proto3" json:"segment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -444,7 +444,7 @@ type RetireSegmentRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A UUID.
+	// UUID of the segment.
 	Segment       string `protobuf:"bytes,3,opt,name=segment,proto3" json:"segment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

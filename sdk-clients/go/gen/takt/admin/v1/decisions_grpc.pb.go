@@ -28,15 +28,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
-// blocks, and `takt sampling explain --brief` asks it.
+// Manages segments of sampling decisions that external programs have registered.
+//
+// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
+// --brief`.
 type DecisionServiceClient interface {
-	// The segments of a tenant, page by page.
+	// Lists a tenant's decision segments.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
-	// One segment.
+	// Returns one decision segment.
 	GetSegment(ctx context.Context, in *GetSegmentRequest, opts ...grpc.CallOption) (*GetSegmentResponse, error)
-	// Takes a segment out of use before its time; a worker then deletes its object. What it says about traces is
-	// lost. `change.if_match` is the version of the segment.
+	// Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
+	// `change.if_match` is the version of the segment.
 	RetireSegment(ctx context.Context, in *RetireSegmentRequest, opts ...grpc.CallOption) (*RetireSegmentResponse, error)
 }
 
@@ -82,15 +84,17 @@ func (c *decisionServiceClient) RetireSegment(ctx context.Context, in *RetireSeg
 // All implementations must embed UnimplementedDecisionServiceServer
 // for forward compatibility.
 //
-// Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
-// blocks, and `takt sampling explain --brief` asks it.
+// Manages segments of sampling decisions that external programs have registered.
+//
+// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
+// --brief`.
 type DecisionServiceServer interface {
-	// The segments of a tenant, page by page.
+	// Lists a tenant's decision segments.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)
-	// One segment.
+	// Returns one decision segment.
 	GetSegment(context.Context, *GetSegmentRequest) (*GetSegmentResponse, error)
-	// Takes a segment out of use before its time; a worker then deletes its object. What it says about traces is
-	// lost. `change.if_match` is the version of the segment.
+	// Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
+	// `change.if_match` is the version of the segment.
 	RetireSegment(context.Context, *RetireSegmentRequest) (*RetireSegmentResponse, error)
 	mustEmbedUnimplementedDecisionServiceServer()
 }

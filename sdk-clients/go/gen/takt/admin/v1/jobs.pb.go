@@ -22,20 +22,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How far a job is.
+// The state of a job.
 type JobState int32
 
 const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
-	// For its turn, or for the time of its next attempt.
+	// Queued, or waiting for its next attempt.
 	JobState_JOB_STATE_WAITING JobState = 1
-	// A worker has it.
+	// A worker is running the job.
 	JobState_JOB_STATE_LEASED JobState = 2
-	// Carried out.
+	// Completed successfully.
 	JobState_JOB_STATE_DONE JobState = 3
-	// Given up: somebody has to look at it.
+	// No longer retried because it failed; an operator needs to investigate.
 	JobState_JOB_STATE_POISONED JobState = 4
-	// Called off.
+	// Cancelled before it completed.
 	JobState_JOB_STATE_CANCELLED JobState = 5
 )
 
@@ -86,48 +86,48 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_jobs_proto_rawDescGZIP(), []int{0}
 }
 
-// Work that some worker carries out.
+// A background job that a worker runs.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID.
+	// UUID of the job.
 	Job string `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Whose data it works on.
+	// Tenant whose data the job works on.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// As `compaction`.
+	// Kind of job, such as `compaction`.
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// How far it is.
+	// Current state of the job.
 	State JobState `protobuf:"varint,4,opt,name=state,proto3,enum=takt.admin.v1.JobState" json:"state,omitempty"`
-	// Jobs that belong together; may be empty.
+	// Optional name that groups related jobs.
 	Batch string `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Higher goes first; 0 to 9.
+	// Priority from 0 to 9. Jobs with a higher priority run first.
 	Priority uint32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
-	// What is to be done.
+	// The work to do.
 	Payload *v1.JobPayload `protobuf:"bytes,7,opt,name=payload,proto3" json:"payload,omitempty"`
-	// Not leased before, in Unix nanoseconds.
+	// Earliest start time, in Unix nanoseconds.
 	NotBefore uint64 `protobuf:"fixed64,8,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	// How often it was leased.
+	// Number of attempts so far.
 	Attempts uint32 `protobuf:"varint,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// How often it may be leased before it is given up.
+	// Maximum number of attempts before the job is poisoned.
 	MaxAttempts uint32 `protobuf:"varint,10,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	PlannedAt uint64 `protobuf:"fixed64,11,opt,name=planned_at,json=plannedAt,proto3" json:"planned_at,omitempty"`
-	// When it came to stand so.
+	// Time at which the job entered its current state, in Unix nanoseconds.
 	Since uint64 `protobuf:"fixed64,12,opt,name=since,proto3" json:"since,omitempty"`
-	// What the last attempt that did not work said.
+	// Error from the last failed attempt.
 	Error string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
-	// Who has it.
+	// Worker that is running the job.
 	Worker string `protobuf:"bytes,14,opt,name=worker,proto3" json:"worker,omitempty"`
-	// The fencing token of the lease: what a worker with an older one says is refused.
+	// Fencing token of the lease. Reports from a worker with an older token are rejected.
 	Fence uint64 `protobuf:"varint,15,opt,name=fence,proto3" json:"fence,omitempty"`
-	// When the lease ends.
+	// Time at which the lease expires, in Unix nanoseconds.
 	ExpiresAt uint64 `protobuf:"fixed64,16,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// How many units of work are done, and of how many.
+	// Number of completed units of work, out of `total`.
 	Done uint64 `protobuf:"varint,17,opt,name=done,proto3" json:"done,omitempty"`
-	// See `done`.
+	// Total number of units of work.
 	Total uint64 `protobuf:"varint,18,opt,name=total,proto3" json:"total,omitempty"`
-	// What came of it.
+	// Result of the completed job.
 	Result *v1.JobResult `protobuf:"bytes,19,opt,name=result,proto3" json:"result,omitempty"`
-	// Changes with every change of the job; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,20,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -303,18 +303,18 @@ func (x *Job) GetVersion() uint64 {
 	return 0
 }
 
-// A job to be planned.
+// A job to create.
 type JobDraft struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Payload *v1.JobPayload         `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
-	// Jobs that belong together; may be empty.
+	// Optional name that groups related jobs.
 	Batch string `protobuf:"bytes,3,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Higher goes first; 0 to 9.
+	// Priority from 0 to 9. Jobs with a higher priority run first.
 	Priority uint32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Not leased before, in Unix nanoseconds; 0: at once.
+	// Earliest start time, in Unix nanoseconds. 0 means immediately.
 	NotBefore uint64 `protobuf:"fixed64,5,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	// From 1 to 100; 0 is 5.
+	// Maximum number of attempts, from 1 to 100. 0 means the default of 5.
 	MaxAttempts   uint32 `protobuf:"varint,6,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,17 +482,17 @@ func (x *GetJobResponse) GetJob() *Job {
 
 type ListJobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only this tenant's; empty: all.
+	// Return only this tenant's jobs.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only these; empty: all.
+	// Return only jobs in these states.
 	States []JobState `protobuf:"varint,2,rep,packed,name=states,proto3,enum=takt.admin.v1.JobState" json:"states,omitempty"`
-	// Only these, as `compaction`; empty: all.
+	// Return only jobs of these kinds, such as `compaction`.
 	Kinds []string `protobuf:"bytes,3,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	// Only those of this batch; empty: all.
+	// Return only jobs in this batch.
 	Batch string `protobuf:"bytes,4,opt,name=batch,proto3" json:"batch,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -572,9 +572,9 @@ func (x *ListJobsRequest) GetPageToken() string {
 
 type ListJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By id.
+	// Jobs, sorted by ID.
 	Jobs []*Job `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,7 +626,7 @@ func (x *ListJobsResponse) GetNextPageToken() string {
 
 type ListBacklogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only this tenant's; empty: all.
+	// Return only this tenant's backlog.
 	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -671,7 +671,7 @@ func (x *ListBacklogsRequest) GetTenant() string {
 
 type ListBacklogsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The largest first.
+	// Backlogs, largest first.
 	Backlogs      []*Backlog `protobuf:"bytes,1,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -714,17 +714,17 @@ func (x *ListBacklogsResponse) GetBacklogs() []*Backlog {
 	return nil
 }
 
-// Blocks of a tenant that wait to be merged, or are being merged.
+// A tenant's blocks that are waiting for compaction or being compacted.
 type Backlog struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Merges that are planned or under way.
+	// Number of queued or running compaction jobs.
 	Jobs uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// How many blocks they are about.
+	// Number of blocks in these jobs.
 	Blocks uint64 `protobuf:"varint,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	// What they take in the object store.
+	// Size of these blocks in the object store, in bytes.
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// How long the one that waits longest has waited.
+	// Longest waiting time in the backlog, in hours.
 	Hours         uint64 `protobuf:"varint,5,opt,name=hours,proto3" json:"hours,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -798,7 +798,7 @@ func (x *Backlog) GetHours() uint64 {
 type CreateJobsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	// All of them are planned, or none.
+	// Jobs to create. Either all are created or none.
 	Jobs          []*JobDraft `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -851,7 +851,7 @@ func (x *CreateJobsRequest) GetJobs() []*JobDraft {
 type CreateJobsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// In the order of the request. Empty when the command had been carried out before.
+	// The new jobs, in request order. Empty if this command already ran.
 	Jobs          []*Job `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -905,17 +905,18 @@ type RedactTracesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// In hexadecimal; at most 10,000. Or none, and a query.
+	// Hexadecimal IDs of the traces to remove, at most 10,000. Set either this or `query`.
 	TraceIds []string `protobuf:"bytes,3,rep,name=trace_ids,json=traceIds,proto3" json:"trace_ids,omitempty"`
-	// A TraceQL filter as `{ span.customer = "7" }`: traces in which it finds a span, whole.
+	// A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely.
 	Query string `protobuf:"bytes,4,opt,name=query,proto3" json:"query,omitempty"`
-	// Counts the traces, and leaves them where they are.
+	// Count the matching traces without removing them.
 	CountOnly bool `protobuf:"varint,5,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
-	// With a query: only traces that overlap this time, in Unix nanoseconds; 0 and 0: all.
+	// With `query`, the start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are
+	// both 0, there is no time limit.
 	Start uint64 `protobuf:"fixed64,6,opt,name=start,proto3" json:"start,omitempty"`
-	// See `start`.
+	// With `query`, the end of the time range that traces must overlap, in Unix nanoseconds.
 	End uint64 `protobuf:"fixed64,7,opt,name=end,proto3" json:"end,omitempty"`
-	// Of a tenant with spans in other cells, those of this one; without it such a tenant is refused.
+	// Redact only this cell's data. Required if the tenant also has spans in other cells.
 	HereOnly      bool `protobuf:"varint,8,opt,name=here_only,json=hereOnly,proto3" json:"here_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1010,7 +1011,7 @@ func (x *RedactTracesRequest) GetHereOnly() bool {
 type RedactTracesResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// Empty when the command had been carried out before.
+	// The redaction job. Empty if this command already ran.
 	Job           *Job `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

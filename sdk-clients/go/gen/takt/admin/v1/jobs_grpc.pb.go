@@ -32,25 +32,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Work for workers: compaction, retention, redaction and the like.
+// Manages background jobs such as compaction, retention and redaction.
 //
-// A job waits for its turn, is leased to a worker, and ends done, cancelled or poisoned; an attempt that does not
-// work is followed by another after a while, until there were too many.
+// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
+// after a delay. A job that uses up its attempts is poisoned.
 type JobServiceClient interface {
-	// Shows one job.
+	// Returns one job.
 	GetJob(ctx context.Context, in *GetJobRequest, opts ...grpc.CallOption) (*GetJobResponse, error)
-	// Shows the jobs, or those that the filters leave.
+	// Lists jobs, optionally filtered.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
-	// Says what waits to be merged, by tenant.
+	// Lists the compaction backlog of each tenant.
 	ListBacklogs(ctx context.Context, in *ListBacklogsRequest, opts ...grpc.CallOption) (*ListBacklogsResponse, error)
-	// Plans jobs, all of them or none; at most 1,000.
+	// Creates up to 1,000 jobs atomically.
 	CreateJobs(ctx context.Context, in *CreateJobsRequest, opts ...grpc.CallOption) (*CreateJobsResponse, error)
-	// Takes traces out of everything that is stored of a tenant, recent spans and the journal among it. The result of the
-	// job says how many there were.
+	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
+	// number of traces.
 	RedactTraces(ctx context.Context, in *RedactTracesRequest, opts ...grpc.CallOption) (*RedactTracesResponse, error)
-	// Ends a job before it is done, also under a worker, whose next report is refused.
+	// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
-	// Tries a poisoned job from the start, or one that waits for another attempt at once.
+	// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error)
 }
 
@@ -136,25 +136,25 @@ func (c *jobServiceClient) RetryJob(ctx context.Context, in *RetryJobRequest, op
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
 //
-// Work for workers: compaction, retention, redaction and the like.
+// Manages background jobs such as compaction, retention and redaction.
 //
-// A job waits for its turn, is leased to a worker, and ends done, cancelled or poisoned; an attempt that does not
-// work is followed by another after a while, until there were too many.
+// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
+// after a delay. A job that uses up its attempts is poisoned.
 type JobServiceServer interface {
-	// Shows one job.
+	// Returns one job.
 	GetJob(context.Context, *GetJobRequest) (*GetJobResponse, error)
-	// Shows the jobs, or those that the filters leave.
+	// Lists jobs, optionally filtered.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
-	// Says what waits to be merged, by tenant.
+	// Lists the compaction backlog of each tenant.
 	ListBacklogs(context.Context, *ListBacklogsRequest) (*ListBacklogsResponse, error)
-	// Plans jobs, all of them or none; at most 1,000.
+	// Creates up to 1,000 jobs atomically.
 	CreateJobs(context.Context, *CreateJobsRequest) (*CreateJobsResponse, error)
-	// Takes traces out of everything that is stored of a tenant, recent spans and the journal among it. The result of the
-	// job says how many there were.
+	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
+	// number of traces.
 	RedactTraces(context.Context, *RedactTracesRequest) (*RedactTracesResponse, error)
-	// Ends a job before it is done, also under a worker, whose next report is refused.
+	// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
-	// Tries a poisoned job from the start, or one that waits for another attempt at once.
+	// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
 	RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }

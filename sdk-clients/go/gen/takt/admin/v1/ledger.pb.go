@@ -22,22 +22,22 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What a line of an invoice is about.
+// The kind of an invoice line.
 type InvoiceLineKind int32
 
 const (
 	InvoiceLineKind_INVOICE_LINE_KIND_UNSPECIFIED InvoiceLineKind = 0
-	// A quantity at a price.
+	// A charge for a quantity of usage.
 	InvoiceLineKind_INVOICE_LINE_KIND_USAGE InvoiceLineKind = 1
-	// What usage falls short of the minimum.
+	// The top-up from the usage charges to the minimum fee.
 	InvoiceLineKind_INVOICE_LINE_KIND_MINIMUM InvoiceLineKind = 2
-	// Taken off from a credit.
+	// A deduction paid from a credit.
 	InvoiceLineKind_INVOICE_LINE_KIND_CREDIT InvoiceLineKind = 3
-	// Taken off from a commitment.
+	// A deduction paid from a commitment.
 	InvoiceLineKind_INVOICE_LINE_KIND_COMMITMENT InvoiceLineKind = 4
-	// On what is owed.
+	// Tax on the charges.
 	InvoiceLineKind_INVOICE_LINE_KIND_TAX InvoiceLineKind = 5
-	// What was promised to be used, once.
+	// The one-time charge for a commitment.
 	InvoiceLineKind_INVOICE_LINE_KIND_PURCHASE InvoiceLineKind = 6
 )
 
@@ -90,22 +90,22 @@ func (InvoiceLineKind) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_ledger_proto_rawDescGZIP(), []int{0}
 }
 
-// One tenant's account.
+// A tenant's ledger account.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose account it is.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The number of the last posting.
 	Postings uint64 `protobuf:"varint,2,opt,name=postings,proto3" json:"postings,omitempty"`
 	// The hash of the last posting, in hex.
 	Hash string `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
-	// By account and currency; those of a currency sum to zero.
+	// Balances by ledger account and currency. The balances in each currency sum to zero.
 	Balances []*v1.EntryLine `protobuf:"bytes,4,rep,name=balances,proto3" json:"balances,omitempty"`
-	// Empty: no period is closed.
+	// The last closed period. Empty if no period is closed.
 	ClosedThrough string `protobuf:"bytes,5,opt,name=closed_through,json=closedThrough,proto3" json:"closed_through,omitempty"`
-	// What was agreed, earliest first.
+	// The tenant's billing terms, earliest first.
 	Terms []*DatedTerms `protobuf:"bytes,6,rep,name=terms,proto3" json:"terms,omitempty"`
-	// Changes with every change of the account; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -190,10 +190,10 @@ func (x *Account) GetVersion() uint64 {
 	return 0
 }
 
-// What was agreed with a tenant, from a period on.
+// A tenant's billing terms and the period in which they take effect.
 type DatedTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first period they hold in.
+	// First month in which this applies, such as `2026-11`.
 	From          string    `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	Terms         *v1.Terms `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -244,16 +244,16 @@ func (x *DatedTerms) GetTerms() *v1.Terms {
 	return nil
 }
 
-// What a tenant used in a period.
+// A tenant's usage in one period.
 type Usage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A month in UTC, as in `2026-11`.
+	// Billing period: a month in UTC, such as `2026-11`.
 	Period string `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
-	// Nothing is counted in it any more; what comes late counts in the next.
+	// True if the period is closed. Usage that is reported later counts towards the next period.
 	Closed bool `protobuf:"varint,2,opt,name=closed,proto3" json:"closed,omitempty"`
-	// By dimension.
+	// Quantity used, by dimension.
 	Quantities map[string]uint64 `protobuf:"bytes,3,rep,name=quantities,proto3" json:"quantities,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Whose it was, where the tenant tells its costs apart (`cost_attribution.dimensions`): the parts of a dimension sum to it.
+	// Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
 	Parts         []*UsagePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -317,14 +317,14 @@ func (x *Usage) GetParts() []*UsagePart {
 	return nil
 }
 
-// What of a tenant's usage has the same labels.
+// The part of a tenant's usage that has one set of cost attribution labels.
 type UsagePart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As `received_bytes`.
+	// Usage dimension, such as `received_bytes`.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// Values by label; empty is nobody's in particular.
+	// Cost attribution labels and their values. Empty for unattributed usage.
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// How much.
+	// Quantity used.
 	Quantity      uint64 `protobuf:"varint,3,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,16 +381,16 @@ func (x *UsagePart) GetQuantity() uint64 {
 	return 0
 }
 
-// Prices, by the period they begin in.
+// A named set of price lists, each with a start date.
 type RateCard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the rate card.
 	Card string `protobuf:"bytes,1,opt,name=card,proto3" json:"card,omitempty"`
-	// Three capital letters, as in ISO 4217; it never changes.
+	// ISO 4217 currency code, such as `EUR`. It cannot be changed.
 	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
-	// Earliest first.
+	// Price lists, earliest first.
 	Prices []*DatedPrices `protobuf:"bytes,3,rep,name=prices,proto3" json:"prices,omitempty"`
-	// Changes with every change of the card; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,12 +454,12 @@ func (x *RateCard) GetVersion() uint64 {
 	return 0
 }
 
-// What a rate card says from a period on.
+// A rate card's price list and the date on which it takes effect.
 type DatedPrices struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first day they hold on: `2026-11` is the first of a month, `2026-11-15` one within it.
+	// First day on which the prices apply: `2026-11` for the first of a month, or a day such as `2026-11-15`.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// What things cost.
+	// The price list.
 	List          *v1.PriceList `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -509,22 +509,22 @@ func (x *DatedPrices) GetList() *v1.PriceList {
 	return nil
 }
 
-// What a tenant may use without paying, as granted or paid ahead.
+// A granted or prepaid amount that is deducted from a tenant's usage charges.
 type Credit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID.
+	// UUID of the credit.
 	Credit string `protobuf:"bytes,1,opt,name=credit,proto3" json:"credit,omitempty"`
-	// Whose it is.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// What was granted.
+	// Amount and conditions of the credit.
 	Grant *v1.CreditGrant `protobuf:"bytes,3,opt,name=grant,proto3" json:"grant,omitempty"`
-	// Not used up.
+	// Unused amount, in micro-units.
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
-	// Unix nanoseconds.
+	// Time at which the credit was granted, in Unix nanoseconds.
 	GrantedAt uint64 `protobuf:"fixed64,5,opt,name=granted_at,json=grantedAt,proto3" json:"granted_at,omitempty"`
-	// Whether it can still be used.
+	// Whether the credit can still be used.
 	Standing v1.CreditStanding `protobuf:"varint,6,opt,name=standing,proto3,enum=takt.control.log.v1.CreditStanding" json:"standing,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -609,28 +609,28 @@ func (x *Credit) GetVersion() uint64 {
 	return 0
 }
 
-// What a tenant promised to spend over some periods.
+// An amount that a tenant has committed to spend over a range of periods.
 type Commitment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID.
+	// UUID of the commitment.
 	Commitment string `protobuf:"bytes,1,opt,name=commitment,proto3" json:"commitment,omitempty"`
-	// Whose it is.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Three capital letters, as in ISO 4217.
+	// ISO 4217 currency code, such as `EUR`.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// What was promised, in micro-units.
+	// Committed amount, in micro-units.
 	Amount int64 `protobuf:"varint,4,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Not used up.
+	// Unused amount, in micro-units.
 	Remaining int64 `protobuf:"varint,5,opt,name=remaining,proto3" json:"remaining,omitempty"`
-	// The first period it covers, as in `2026-11`.
+	// First month that the commitment covers, such as `2026-11`.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
-	// The last period it covers.
+	// Last month that the commitment covers.
 	Through string `protobuf:"bytes,7,opt,name=through,proto3" json:"through,omitempty"`
-	// What it is for.
+	// Free-text reason, kept for the record.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version uint64 `protobuf:"varint,9,opt,name=version,proto3" json:"version,omitempty"`
-	// No invoice has asked for it yet.
+	// True if no invoice has billed the commitment yet.
 	Unbilled      bool `protobuf:"varint,10,opt,name=unbilled,proto3" json:"unbilled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -736,36 +736,36 @@ func (x *Commitment) GetUnbilled() bool {
 	return false
 }
 
-// What a tenant owes for a period.
+// A tenant's invoice for one period.
 type Invoice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID.
+	// UUID of the invoice.
 	Invoice string `protobuf:"bytes,1,opt,name=invoice,proto3" json:"invoice,omitempty"`
-	// Whose it is.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// What it is for, as in `2026-11`.
+	// The invoiced month, such as `2026-11`.
 	Period string `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`
-	// Three capital letters, as in ISO 4217.
+	// ISO 4217 currency code, such as `EUR`.
 	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
-	// The rate card that it was made with.
+	// Rate card that the invoice was calculated with.
 	Card string `protobuf:"bytes,5,opt,name=card,proto3" json:"card,omitempty"`
-	// What it is made up of.
+	// Line items.
 	Lines []*InvoiceLine `protobuf:"bytes,6,rep,name=lines,proto3" json:"lines,omitempty"`
-	// The sum of the lines.
+	// Sum of the lines, in micro-units.
 	Total int64 `protobuf:"varint,7,opt,name=total,proto3" json:"total,omitempty"`
-	// How far it is.
+	// Status of the invoice.
 	Standing v1.InvoiceStanding `protobuf:"varint,8,opt,name=standing,proto3,enum=takt.control.log.v1.InvoiceStanding" json:"standing,omitempty"`
-	// Without holes over all tenants; 0 on a draft, also once it is voided.
+	// Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
 	Number uint64 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`
-	// Unix nanoseconds; 0 is not yet.
+	// Time at which the invoice was drafted, in Unix nanoseconds. 0 if it has not been drafted.
 	DraftedAt uint64 `protobuf:"fixed64,10,opt,name=drafted_at,json=draftedAt,proto3" json:"drafted_at,omitempty"`
-	// Unix nanoseconds; 0 is not yet. From then on it does not change.
+	// Time at which the invoice was finalised, in Unix nanoseconds. 0 if it is not final.
 	FinalisedAt uint64 `protobuf:"fixed64,11,opt,name=finalised_at,json=finalisedAt,proto3" json:"finalised_at,omitempty"`
-	// When it was paid, voided or written off.
+	// Time at which the invoice was paid, voided or written off, in Unix nanoseconds.
 	SettledAt uint64 `protobuf:"fixed64,12,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
-	// Of the payment; or why it was voided or written off.
+	// The payment reference, or the reason why the invoice was voided or written off.
 	Reference string `protobuf:"bytes,13,opt,name=reference,proto3" json:"reference,omitempty"`
-	// Changes with every change; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,14,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -902,30 +902,30 @@ func (x *Invoice) GetVersion() uint64 {
 // A line of an invoice.
 type InvoiceLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it is about.
+	// The kind of line.
 	Kind InvoiceLineKind `protobuf:"varint,1,opt,name=kind,proto3,enum=takt.admin.v1.InvoiceLineKind" json:"kind,omitempty"`
 	// The SKU, or the id of the credit or commitment.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Usage only, and so the next four.
+	// Usage dimension. Only usage lines have `dimension`, `tier`, `quantity`, `unit` and `unit_price`.
 	Dimension string `protobuf:"bytes,3,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// Counts from 0.
+	// Index of the price tier, starting at 0.
 	Tier uint32 `protobuf:"varint,4,opt,name=tier,proto3" json:"tier,omitempty"`
-	// How much was used in the tier.
+	// Quantity used in this tier.
 	Quantity uint64 `protobuf:"varint,5,opt,name=quantity,proto3" json:"quantity,omitempty"`
-	// The quantity the unit price is for.
+	// Quantity that the unit price applies to.
 	Unit uint64 `protobuf:"varint,6,opt,name=unit,proto3" json:"unit,omitempty"`
-	// In micro-units.
+	// Price per unit, in micro-units.
 	UnitPrice int64 `protobuf:"varint,7,opt,name=unit_price,json=unitPrice,proto3" json:"unit_price,omitempty"`
-	// What it adds to the total; credits and commitments take off.
+	// Amount of the line, in micro-units. Deductions from credits and commitments reduce the total.
 	Amount int64 `protobuf:"varint,8,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Whose it is, where the tenant tells its costs apart: they sum to the line. Lists leave them out, and so do months of which
-	// no usage is kept.
+	// Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
+	// months whose usage is no longer retained.
 	Parts []*InvoicePart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
-	// The first day of the price, as in `2026-11-15`, if it began within the month.
+	// First day of the price, such as `2026-11-15`, if it took effect during the month.
 	From string `protobuf:"bytes,10,opt,name=from,proto3" json:"from,omitempty"`
-	// Tax only: its rate, in millionths.
+	// On tax lines, the tax rate in parts per million.
 	TaxPpm uint32 `protobuf:"varint,11,opt,name=tax_ppm,json=taxPpm,proto3" json:"tax_ppm,omitempty"`
-	// Tax only: what is taxed, in micro-units.
+	// On tax lines, the taxable amount in micro-units.
 	TaxBase       int64 `protobuf:"varint,12,opt,name=tax_base,json=taxBase,proto3" json:"tax_base,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1045,14 +1045,14 @@ func (x *InvoiceLine) GetTaxBase() int64 {
 	return 0
 }
 
-// What usage with the same labels brought to a line of an invoice.
+// The part of an invoice line that has one set of cost attribution labels.
 type InvoicePart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Values by label; empty is nobody's in particular.
+	// Cost attribution labels and their values. Empty for unattributed usage.
 	Labels map[string]string `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// How much was used.
+	// Quantity used.
 	Quantity uint64 `protobuf:"varint,2,opt,name=quantity,proto3" json:"quantity,omitempty"`
-	// In micro-units.
+	// Amount, in micro-units.
 	Amount        int64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1111,9 +1111,9 @@ func (x *InvoicePart) GetAmount() int64 {
 
 type ListAccountsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1165,9 +1165,9 @@ func (x *ListAccountsRequest) GetPageToken() string {
 
 type ListAccountsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By tenant.
+	// Accounts, sorted by tenant.
 	Accounts []*Account `protobuf:"bytes,1,rep,name=accounts,proto3" json:"accounts,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1308,7 +1308,7 @@ func (x *GetAccountResponse) GetAccount() *Account {
 type GetUsageRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: every period that is kept.
+	// Empty: all retained periods. Otherwise, one month in UTC, such as `2026-11`.
 	Period        string `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1360,9 +1360,9 @@ func (x *GetUsageRequest) GetPeriod() string {
 
 type GetUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Earliest first.
+	// Usage per period, earliest first.
 	Usage []*Usage `protobuf:"bytes,1,rep,name=usage,proto3" json:"usage,omitempty"`
-	// How the month that is now stands against what the overrides `budget.*` expect of it.
+	// The current month's usage compared with the `budget.*` overrides.
 	Budgets       []*Budget `protobuf:"bytes,2,rep,name=budgets,proto3" json:"budgets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1412,16 +1412,16 @@ func (x *GetUsageResponse) GetBudgets() []*Budget {
 	return nil
 }
 
-// What a month is expected to bring, and what it brings.
+// A monthly budget and the usage against it.
 type Budget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `received_bytes`, or the currency of an amount in micro-units.
+	// Unit of the budget: `received_bytes`, or a currency code for an amount in micro-units.
 	Of string `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"`
-	// What the month is expected to bring.
+	// The budget for the month.
 	Budget uint64 `protobuf:"varint,2,opt,name=budget,proto3" json:"budget,omitempty"`
-	// What it has brought so far.
+	// Usage so far this month.
 	Used uint64 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
-	// What it comes to if it goes on like this; absent in its first three days.
+	// Projected usage at the end of the month. Absent during the first three days.
 	Forecast      *uint64 `protobuf:"varint,4,opt,name=forecast,proto3,oneof" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1488,11 +1488,11 @@ func (x *Budget) GetForecast() uint64 {
 type ListPostingsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Of this period only.
+	// Return only postings in this month, such as `2026-11`.
 	Period string `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1558,9 +1558,9 @@ func (x *ListPostingsRequest) GetPageToken() string {
 
 type ListPostingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By number.
+	// Postings, sorted by number.
 	Postings []*v1.Posting `protobuf:"bytes,1,rep,name=postings,proto3" json:"postings,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1614,7 +1614,7 @@ type ClosePeriodRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A month in UTC, as in `2026-10`.
+	// The month to close, in UTC, such as `2026-10`.
 	Period        string `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1727,9 +1727,9 @@ type PostAdjustmentRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Debits and credits, equal in each currency.
+	// Debit and credit lines. They must balance in each currency.
 	Lines []*v1.EntryLine `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
-	// Why.
+	// Explanation of the adjustment.
 	Memo          string `protobuf:"bytes,4,opt,name=memo,proto3" json:"memo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1849,11 +1849,11 @@ type CorrectEntryRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The number of the posting to take back.
+	// Number of the posting to reverse.
 	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	// What it should have been; empty: nothing.
+	// Lines of the replacement entry. If empty, the posting is only reversed.
 	Lines []*v1.EntryLine `protobuf:"bytes,4,rep,name=lines,proto3" json:"lines,omitempty"`
-	// Why.
+	// Explanation of the correction.
 	Memo          string `protobuf:"bytes,5,opt,name=memo,proto3" json:"memo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1979,9 +1979,9 @@ func (x *CorrectEntryResponse) GetAccount() *Account {
 type RetireUsageSourceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	// Who measured, and never will again.
+	// Name of the usage source to retire.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// The last epoch it may have had.
+	// Last epoch that the source may have used.
 	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2084,9 +2084,9 @@ func (x *RetireUsageSourceResponse) GetOutcome() *Outcome {
 
 type ListRateCardsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2138,9 +2138,9 @@ func (x *ListRateCardsRequest) GetPageToken() string {
 
 type ListRateCardsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// Rate cards, sorted by name.
 	Cards []*RateCard `protobuf:"bytes,1,rep,name=cards,proto3" json:"cards,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2282,11 +2282,11 @@ type UpdateRateCardRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Card   string                 `protobuf:"bytes,2,opt,name=card,proto3" json:"card,omitempty"`
-	// Three capital letters, as in ISO 4217; for ever.
+	// ISO 4217 currency code, such as `EUR`. It cannot be changed later.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// The first day the prices hold on: `2026-11` is the first of a month, `2026-11-15` one within it, which is still to come.
+	// First day on which the prices apply: `2026-11` for the first of a month, or a future day such as `2026-11-15`.
 	From string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
-	// What things cost from then on.
+	// The price list that applies from that day on.
 	List          *v1.PriceList `protobuf:"bytes,5,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2509,7 +2509,7 @@ type SetTermsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The first period they hold in.
+	// First month in which the terms apply, such as `2026-11`.
 	From          string    `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	Terms         *v1.Terms `protobuf:"bytes,4,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2578,7 +2578,7 @@ type SetTermsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Account *Account               `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// Months that are over and have no invoice, as in `2026-11`: each gets one by this.
+	// Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
 	ToBill        []string `protobuf:"bytes,3,rep,name=to_bill,json=toBill,proto3" json:"to_bill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2639,7 +2639,7 @@ type GrantCreditRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// What is granted.
+	// Amount and conditions of the credit.
 	Grant         *v1.CreditGrant `protobuf:"bytes,3,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2750,11 +2750,11 @@ func (x *GrantCreditResponse) GetCredit() *Credit {
 
 type ListCreditsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: those of all tenants, for who may see them.
+	// Empty: all tenants, if the caller has permission. Otherwise, the tenant whose credits to list.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2813,9 +2813,9 @@ func (x *ListCreditsRequest) GetPageToken() string {
 
 type ListCreditsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By tenant and id.
+	// Credits, sorted by tenant and ID.
 	Credits []*Credit `protobuf:"bytes,1,rep,name=credits,proto3" json:"credits,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2990,10 +2990,10 @@ type CreateCommitmentRequest struct {
 	Change   *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant   string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Currency string                 `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// What is promised, in micro-units.
+	// Committed amount, in micro-units.
 	Amount int64  `protobuf:"varint,4,opt,name=amount,proto3" json:"amount,omitempty"`
 	From   string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
-	// The last period it covers.
+	// Last month that the commitment covers.
 	Through       string `protobuf:"bytes,6,opt,name=through,proto3" json:"through,omitempty"`
 	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3245,11 +3245,11 @@ func (x *VoidCommitmentResponse) GetOutcome() *Outcome {
 
 type ListCommitmentsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: those of all tenants, for who may see them.
+	// Empty: all tenants, if the caller has permission. Otherwise, the tenant whose commitments to list.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3308,9 +3308,9 @@ func (x *ListCommitmentsRequest) GetPageToken() string {
 
 type ListCommitmentsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By tenant and id.
+	// Commitments, sorted by tenant and ID.
 	Commitments []*Commitment `protobuf:"bytes,1,rep,name=commitments,proto3" json:"commitments,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3362,15 +3362,15 @@ func (x *ListCommitmentsResponse) GetNextPageToken() string {
 
 type ListInvoicesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: those of all tenants, for who may see them.
+	// Empty: all tenants, if the caller has permission. Otherwise, the tenant whose invoices to list.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only those of this month, as in `2026-11`.
+	// Return only invoices for this month, such as `2026-11`.
 	Period string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
-	// Only those that stand so; none is all.
+	// Return only invoices with one of these statuses.
 	Standings     []v1.InvoiceStanding `protobuf:"varint,5,rep,packed,name=standings,proto3,enum=takt.control.log.v1.InvoiceStanding" json:"standings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3443,13 +3443,13 @@ func (x *ListInvoicesRequest) GetStandings() []v1.InvoiceStanding {
 
 type ListInvoicesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By tenant and id.
+	// Invoices, sorted by tenant and ID.
 	Invoices []*Invoice `protobuf:"bytes,1,rep,name=invoices,proto3" json:"invoices,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// How many there are on all pages.
+	// Number of matching invoices across all pages.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	// What they come to, by currency, in micro-units.
+	// Sum of the matching invoices by currency, in micro-units.
 	Sums          map[string]int64 `protobuf:"bytes,4,rep,name=sums,proto3" json:"sums,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3613,9 +3613,10 @@ type PreviewInvoiceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Period string                 `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
-	// Empty: by the card agreed to. Otherwise by this one, to see what would be paid.
+	// Empty: the rate card in the tenant's terms. Otherwise, the name of another rate card to preview with.
 	Card string `protobuf:"bytes,3,opt,name=card,proto3" json:"card,omitempty"`
-	// Quantities by dimension, as `kept_bytes`: priced instead of all that was used, by the prices that the month begins with.
+	// Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
+	// start of the month apply.
 	Usage         map[string]uint64 `protobuf:"bytes,4,rep,name=usage,proto3" json:"usage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3952,7 +3953,7 @@ type PayInvoiceRequest struct {
 	Change  *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant  string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Invoice string                 `protobuf:"bytes,3,opt,name=invoice,proto3" json:"invoice,omitempty"`
-	// Of the payment.
+	// Payment reference.
 	Reference     string `protobuf:"bytes,4,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

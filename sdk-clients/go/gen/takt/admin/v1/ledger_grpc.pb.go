@@ -33,25 +33,27 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What was used, and the books. Amounts are micro-units: millionths of the unit of their currency; a debit is positive.
-// Periods are months in UTC, as in `2026-11`.
+// Reads usage and manages the double-entry ledger.
+//
+// Amounts are in micro-units (millionths of the currency unit), and debits are positive. Periods are months in UTC,
+// such as `2026-11`.
 type LedgerServiceClient interface {
-	// Shows the accounts of the books and what stands on them.
+	// Lists the tenants' ledger accounts and their balances.
 	ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error)
-	// Shows one account.
+	// Returns a tenant's ledger account.
 	GetAccount(ctx context.Context, in *GetAccountRequest, opts ...grpc.CallOption) (*GetAccountResponse, error)
-	// What a tenant used, by period and dimension.
+	// Returns a tenant's usage by period and dimension.
 	GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error)
-	// The last 128 entries of a tenant, with their place in its chain of hashes. Older ones, and usage posting by posting,
-	// are in the history.
+	// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
+	// postings are in the history.
 	ListPostings(ctx context.Context, in *ListPostingsRequest, opts ...grpc.CallOption) (*ListPostingsResponse, error)
-	// Takes no more usage for a period that is over; what comes late counts in the next one.
+	// Closes a period that has ended. Usage that is reported later counts towards the next period.
 	ClosePeriod(ctx context.Context, in *ClosePeriodRequest, opts ...grpc.CallOption) (*ClosePeriodResponse, error)
-	// Posts an entry by hand. Debits equal credits, currency by currency.
+	// Posts a manual ledger entry. Debits must equal credits in each currency.
 	PostAdjustment(ctx context.Context, in *PostAdjustmentRequest, opts ...grpc.CallOption) (*PostAdjustmentResponse, error)
-	// Takes back an entry by hand by one that reverses it, and posts what it should have been, if anything.
+	// Reverses a manual ledger entry and optionally posts a replacement.
 	CorrectEntry(ctx context.Context, in *CorrectEntryRequest, opts ...grpc.CallOption) (*CorrectEntryResponse, error)
-	// A source of usage is no more: what is kept of it is dropped, and it may not post for past epochs.
+	// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
 	RetireUsageSource(ctx context.Context, in *RetireUsageSourceRequest, opts ...grpc.CallOption) (*RetireUsageSourceResponse, error)
 }
 
@@ -147,25 +149,27 @@ func (c *ledgerServiceClient) RetireUsageSource(ctx context.Context, in *RetireU
 // All implementations must embed UnimplementedLedgerServiceServer
 // for forward compatibility.
 //
-// What was used, and the books. Amounts are micro-units: millionths of the unit of their currency; a debit is positive.
-// Periods are months in UTC, as in `2026-11`.
+// Reads usage and manages the double-entry ledger.
+//
+// Amounts are in micro-units (millionths of the currency unit), and debits are positive. Periods are months in UTC,
+// such as `2026-11`.
 type LedgerServiceServer interface {
-	// Shows the accounts of the books and what stands on them.
+	// Lists the tenants' ledger accounts and their balances.
 	ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error)
-	// Shows one account.
+	// Returns a tenant's ledger account.
 	GetAccount(context.Context, *GetAccountRequest) (*GetAccountResponse, error)
-	// What a tenant used, by period and dimension.
+	// Returns a tenant's usage by period and dimension.
 	GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error)
-	// The last 128 entries of a tenant, with their place in its chain of hashes. Older ones, and usage posting by posting,
-	// are in the history.
+	// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
+	// postings are in the history.
 	ListPostings(context.Context, *ListPostingsRequest) (*ListPostingsResponse, error)
-	// Takes no more usage for a period that is over; what comes late counts in the next one.
+	// Closes a period that has ended. Usage that is reported later counts towards the next period.
 	ClosePeriod(context.Context, *ClosePeriodRequest) (*ClosePeriodResponse, error)
-	// Posts an entry by hand. Debits equal credits, currency by currency.
+	// Posts a manual ledger entry. Debits must equal credits in each currency.
 	PostAdjustment(context.Context, *PostAdjustmentRequest) (*PostAdjustmentResponse, error)
-	// Takes back an entry by hand by one that reverses it, and posts what it should have been, if anything.
+	// Reverses a manual ledger entry and optionally posts a replacement.
 	CorrectEntry(context.Context, *CorrectEntryRequest) (*CorrectEntryResponse, error)
-	// A source of usage is no more: what is kept of it is dropped, and it may not post for past epochs.
+	// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
 	RetireUsageSource(context.Context, *RetireUsageSourceRequest) (*RetireUsageSourceResponse, error)
 	mustEmbedUnimplementedLedgerServiceServer()
 }
@@ -436,47 +440,55 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Prices, credits and invoices. Amounts are micro-units, as in the ledger: 8900000 is 8.90.
+// Manages rate cards, billing terms, credits, commitments and invoices.
+//
+// The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90.
 type BillingServiceClient interface {
-	// Shows what usage costs: every rate card.
+	// Lists all rate cards. A rate card defines the prices of usage.
 	ListRateCards(ctx context.Context, in *ListRateCardsRequest, opts ...grpc.CallOption) (*ListRateCardsResponse, error)
-	// Shows one rate card.
+	// Returns one rate card.
 	GetRateCard(ctx context.Context, in *GetRateCardRequest, opts ...grpc.CallOption) (*GetRateCardResponse, error)
-	// Sets the prices of a card from a month on, or from a day to come; the first makes the card. The list replaces the one that
-	// began then. Drafts that it changes are made anew; refused with `PERIOD_BILLED` where an invoice is final.
+	// Sets a rate card's prices from a month or a future day, and creates the card if needed.
+	//
+	// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
+	// `PERIOD_BILLED` if an affected invoice is final.
 	UpdateRateCard(ctx context.Context, in *UpdateRateCardRequest, opts ...grpc.CallOption) (*UpdateRateCardResponse, error)
-	// Refused with `RATE_CARD_IN_USE` while a tenant has terms on it.
+	// Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it.
 	DeleteRateCard(ctx context.Context, in *DeleteRateCardRequest, opts ...grpc.CallOption) (*DeleteRateCardResponse, error)
-	// Sets what was agreed with a tenant from a period on, as a whole. Months that are over get an invoice, and drafts are made anew;
-	// refused with `PERIOD_BILLED` where an invoice is final.
+	// Replaces a tenant's billing terms from a given period on.
+	//
+	// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
+	// final.
 	SetTerms(ctx context.Context, in *SetTermsRequest, opts ...grpc.CallOption) (*SetTermsResponse, error)
-	// Gives a tenant an amount that pays for usage before money does.
+	// Grants a tenant a credit, which is deducted from its usage charges.
 	GrantCredit(ctx context.Context, in *GrantCreditRequest, opts ...grpc.CallOption) (*GrantCreditResponse, error)
-	// Shows what a tenant was given, or what all were, and what is left of it.
+	// Lists the credits of one tenant or all tenants, with their remaining amounts.
 	ListCredits(ctx context.Context, in *ListCreditsRequest, opts ...grpc.CallOption) (*ListCreditsResponse, error)
-	// Takes back what is left of a credit.
+	// Voids the remaining amount of a credit.
 	VoidCredit(ctx context.Context, in *VoidCreditRequest, opts ...grpc.CallOption) (*VoidCreditResponse, error)
-	// A tenant promises to use an amount: its first invoice asks for it, and what it uses burns it down.
+	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
+	// down.
 	CreateCommitment(ctx context.Context, in *CreateCommitmentRequest, opts ...grpc.CallOption) (*CreateCommitmentResponse, error)
-	// Takes back a commitment that no final invoice has asked for.
+	// Voids a commitment that no final invoice has billed yet.
 	VoidCommitment(ctx context.Context, in *VoidCommitmentRequest, opts ...grpc.CallOption) (*VoidCommitmentResponse, error)
-	// Shows what a tenant promised to use, or what all did.
+	// Lists the spending commitments of one tenant or all tenants.
 	ListCommitments(ctx context.Context, in *ListCommitmentsRequest, opts ...grpc.CallOption) (*ListCommitmentsResponse, error)
-	// Shows invoices: of a tenant, or of all.
+	// Lists the invoices of one tenant or all tenants.
 	ListInvoices(ctx context.Context, in *ListInvoicesRequest, opts ...grpc.CallOption) (*ListInvoicesResponse, error)
-	// Shows one invoice with its lines.
+	// Returns one invoice with its lines.
 	GetInvoice(ctx context.Context, in *GetInvoiceRequest, opts ...grpc.CallOption) (*GetInvoiceResponse, error)
-	// What a period costs as its usage stands; nothing is written. Who may see every card may try another.
+	// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
+	// preview with a different card.
 	PreviewInvoice(ctx context.Context, in *PreviewInvoiceRequest, opts ...grpc.CallOption) (*PreviewInvoiceResponse, error)
-	// Drafts the invoice of a closed period, anew if there is a draft already.
+	// Drafts the invoice for a closed period, replacing any existing draft.
 	DraftInvoice(ctx context.Context, in *DraftInvoiceRequest, opts ...grpc.CallOption) (*DraftInvoiceResponse, error)
-	// Gives a draft its number; it never changes again.
+	// Finalises a draft invoice. It gets an invoice number, and its content can no longer change.
 	FinaliseInvoice(ctx context.Context, in *FinaliseInvoiceRequest, opts ...grpc.CallOption) (*FinaliseInvoiceResponse, error)
-	// Books that an invoice was paid, once: another reference is refused with `INVOICE_SETTLED`.
+	// Records the payment of an invoice. A second payment with a different reference fails with `INVOICE_SETTLED`.
 	PayInvoice(ctx context.Context, in *PayInvoiceRequest, opts ...grpc.CallOption) (*PayInvoiceResponse, error)
-	// Books that an invoice will not be paid.
+	// Writes off an invoice that will not be paid.
 	WriteOffInvoice(ctx context.Context, in *WriteOffInvoiceRequest, opts ...grpc.CallOption) (*WriteOffInvoiceResponse, error)
-	// Takes an invoice back, with the credits it used. The month gets another only by `DraftInvoice`.
+	// Voids an invoice and restores the credits that it used. To invoice the month again, call `DraftInvoice`.
 	VoidInvoice(ctx context.Context, in *VoidInvoiceRequest, opts ...grpc.CallOption) (*VoidInvoiceResponse, error)
 }
 
@@ -682,47 +694,55 @@ func (c *billingServiceClient) VoidInvoice(ctx context.Context, in *VoidInvoiceR
 // All implementations must embed UnimplementedBillingServiceServer
 // for forward compatibility.
 //
-// Prices, credits and invoices. Amounts are micro-units, as in the ledger: 8900000 is 8.90.
+// Manages rate cards, billing terms, credits, commitments and invoices.
+//
+// The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90.
 type BillingServiceServer interface {
-	// Shows what usage costs: every rate card.
+	// Lists all rate cards. A rate card defines the prices of usage.
 	ListRateCards(context.Context, *ListRateCardsRequest) (*ListRateCardsResponse, error)
-	// Shows one rate card.
+	// Returns one rate card.
 	GetRateCard(context.Context, *GetRateCardRequest) (*GetRateCardResponse, error)
-	// Sets the prices of a card from a month on, or from a day to come; the first makes the card. The list replaces the one that
-	// began then. Drafts that it changes are made anew; refused with `PERIOD_BILLED` where an invoice is final.
+	// Sets a rate card's prices from a month or a future day, and creates the card if needed.
+	//
+	// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
+	// `PERIOD_BILLED` if an affected invoice is final.
 	UpdateRateCard(context.Context, *UpdateRateCardRequest) (*UpdateRateCardResponse, error)
-	// Refused with `RATE_CARD_IN_USE` while a tenant has terms on it.
+	// Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it.
 	DeleteRateCard(context.Context, *DeleteRateCardRequest) (*DeleteRateCardResponse, error)
-	// Sets what was agreed with a tenant from a period on, as a whole. Months that are over get an invoice, and drafts are made anew;
-	// refused with `PERIOD_BILLED` where an invoice is final.
+	// Replaces a tenant's billing terms from a given period on.
+	//
+	// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
+	// final.
 	SetTerms(context.Context, *SetTermsRequest) (*SetTermsResponse, error)
-	// Gives a tenant an amount that pays for usage before money does.
+	// Grants a tenant a credit, which is deducted from its usage charges.
 	GrantCredit(context.Context, *GrantCreditRequest) (*GrantCreditResponse, error)
-	// Shows what a tenant was given, or what all were, and what is left of it.
+	// Lists the credits of one tenant or all tenants, with their remaining amounts.
 	ListCredits(context.Context, *ListCreditsRequest) (*ListCreditsResponse, error)
-	// Takes back what is left of a credit.
+	// Voids the remaining amount of a credit.
 	VoidCredit(context.Context, *VoidCreditRequest) (*VoidCreditResponse, error)
-	// A tenant promises to use an amount: its first invoice asks for it, and what it uses burns it down.
+	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
+	// down.
 	CreateCommitment(context.Context, *CreateCommitmentRequest) (*CreateCommitmentResponse, error)
-	// Takes back a commitment that no final invoice has asked for.
+	// Voids a commitment that no final invoice has billed yet.
 	VoidCommitment(context.Context, *VoidCommitmentRequest) (*VoidCommitmentResponse, error)
-	// Shows what a tenant promised to use, or what all did.
+	// Lists the spending commitments of one tenant or all tenants.
 	ListCommitments(context.Context, *ListCommitmentsRequest) (*ListCommitmentsResponse, error)
-	// Shows invoices: of a tenant, or of all.
+	// Lists the invoices of one tenant or all tenants.
 	ListInvoices(context.Context, *ListInvoicesRequest) (*ListInvoicesResponse, error)
-	// Shows one invoice with its lines.
+	// Returns one invoice with its lines.
 	GetInvoice(context.Context, *GetInvoiceRequest) (*GetInvoiceResponse, error)
-	// What a period costs as its usage stands; nothing is written. Who may see every card may try another.
+	// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
+	// preview with a different card.
 	PreviewInvoice(context.Context, *PreviewInvoiceRequest) (*PreviewInvoiceResponse, error)
-	// Drafts the invoice of a closed period, anew if there is a draft already.
+	// Drafts the invoice for a closed period, replacing any existing draft.
 	DraftInvoice(context.Context, *DraftInvoiceRequest) (*DraftInvoiceResponse, error)
-	// Gives a draft its number; it never changes again.
+	// Finalises a draft invoice. It gets an invoice number, and its content can no longer change.
 	FinaliseInvoice(context.Context, *FinaliseInvoiceRequest) (*FinaliseInvoiceResponse, error)
-	// Books that an invoice was paid, once: another reference is refused with `INVOICE_SETTLED`.
+	// Records the payment of an invoice. A second payment with a different reference fails with `INVOICE_SETTLED`.
 	PayInvoice(context.Context, *PayInvoiceRequest) (*PayInvoiceResponse, error)
-	// Books that an invoice will not be paid.
+	// Writes off an invoice that will not be paid.
 	WriteOffInvoice(context.Context, *WriteOffInvoiceRequest) (*WriteOffInvoiceResponse, error)
-	// Takes an invoice back, with the credits it used. The month gets another only by `DraftInvoice`.
+	// Voids an invoice and restores the credits that it used. To invoice the month again, call `DraftInvoice`.
 	VoidInvoice(context.Context, *VoidInvoiceRequest) (*VoidInvoiceResponse, error)
 	mustEmbedUnimplementedBillingServiceServer()
 }

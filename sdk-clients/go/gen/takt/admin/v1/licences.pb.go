@@ -22,20 +22,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What all licences together come to.
+// The combined status of all licences.
 type LicenceState int32
 
 const (
 	LicenceState_LICENCE_STATE_UNSPECIFIED LicenceState = 0
-	// The open edition: there is no licence, and nothing is restricted.
+	// No licence is installed. This is the open edition, and nothing is restricted.
 	LicenceState_LICENCE_STATE_UNLICENSED LicenceState = 1
-	// There is a licence, and it lasts.
+	// A valid licence is installed.
 	LicenceState_LICENCE_STATE_VALID LicenceState = 2
-	// The best licence ends within 30 days.
+	// The best installed licence expires within 30 days.
 	LicenceState_LICENCE_STATE_EXPIRING LicenceState = 3
-	// The best licence is over, and everything still works.
+	// The best installed licence has expired and is in its grace period. Everything still works.
 	LicenceState_LICENCE_STATE_GRACE LicenceState = 4
-	// All licences are over: no new tenants or policies; ingest and reads go on.
+	// All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
 	LicenceState_LICENCE_STATE_DEGRADED LicenceState = 5
 )
 
@@ -86,22 +86,22 @@ func (LicenceState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_licences_proto_rawDescGZIP(), []int{0}
 }
 
-// A licence that was added.
+// An installed licence.
 type Licence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its id, as whoever issued it gave it.
+	// ID of the licence, assigned by its issuer.
 	Licence string `protobuf:"bytes,1,opt,name=licence,proto3" json:"licence,omitempty"`
-	// What it says.
+	// The terms stated in the licence.
 	Claims *v1.LicenceClaims `protobuf:"bytes,2,opt,name=claims,proto3" json:"claims,omitempty"`
-	// The keys that vouch for it, the root first.
+	// The chain of signing keys, root first.
 	Signers []string `protobuf:"bytes,3,rep,name=signers,proto3" json:"signers,omitempty"`
-	// As it stands now.
+	// Current status of the licence.
 	Standing v1.LicenceStanding `protobuf:"varint,4,opt,name=standing,proto3,enum=takt.control.log.v1.LicenceStanding" json:"standing,omitempty"`
-	// Unix nanoseconds.
+	// Time at which the licence was added, in Unix nanoseconds.
 	AddedAt uint64 `protobuf:"fixed64,5,opt,name=added_at,json=addedAt,proto3" json:"added_at,omitempty"`
-	// The envelope it came in.
+	// The signed licence as it was submitted.
 	Envelope string `protobuf:"bytes,6,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	// Changes with every change of the licence; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -188,9 +188,9 @@ func (x *Licence) GetVersion() uint64 {
 
 type ListLicencesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -242,9 +242,9 @@ func (x *ListLicencesRequest) GetPageToken() string {
 
 type ListLicencesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By id.
+	// Licences, sorted by ID.
 	Licences []*Licence `protobuf:"bytes,1,rep,name=licences,proto3" json:"licences,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -385,9 +385,9 @@ func (x *GetLicenceResponse) GetLicence() *Licence {
 type AddLicenceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	// A JWS in compact form: `header.payload.signature`.
+	// The signed licence, as a JWS in compact form: `header.payload.signature`.
 	Envelope string `protobuf:"bytes,2,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	// The id of another licence that goes with this one's coming.
+	// ID of another licence to remove when this one is added.
 	Replaces      string `protobuf:"bytes,3,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -500,7 +500,7 @@ type RemoveLicenceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Change  *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Licence string                 `protobuf:"bytes,2,opt,name=licence,proto3" json:"licence,omitempty"`
-	// Why; it stands in the audit log.
+	// Reason for the removal, recorded in the audit log.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -604,7 +604,7 @@ func (x *RemoveLicenceResponse) GetOutcome() *Outcome {
 type AddRevocationsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	// A JWS in compact form, signed by a root.
+	// The revocation list, as a JWS in compact form signed by a root key.
 	Envelope      string `protobuf:"bytes,2,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -657,7 +657,7 @@ func (x *AddRevocationsRequest) GetEnvelope() string {
 type AddRevocationsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// The epoch of the list that holds now.
+	// Epoch of the revocation list now in effect.
 	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -746,16 +746,17 @@ func (*GetLicenceStatusRequest) Descriptor() ([]byte, []int) {
 type GetLicenceStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State LicenceState           `protobuf:"varint,1,opt,name=state,proto3,enum=takt.admin.v1.LicenceState" json:"state,omitempty"`
-	// Of the licences that hold.
+	// Editions of the licences in effect.
 	Editions []string `protobuf:"bytes,2,rep,name=editions,proto3" json:"editions,omitempty"`
-	// Of any licence that counts.
+	// Features that any licence in effect grants.
 	Features []string `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`
-	// Summed over the licences that count; what none names is without limit.
+	// Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
 	Limits map[string]uint64 `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Unix nanoseconds; 0 is none.
+	// End of support, in Unix nanoseconds. 0 if there is none.
 	SupportUntil uint64            `protobuf:"fixed64,5,opt,name=support_until,json=supportUntil,proto3" json:"support_until,omitempty"`
 	Warnings     []*LicenceWarning `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The time that counts for licences: the clock, or, if that was set back, what is known to have happened.
+	// Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
+	// known to have passed.
 	Now           uint64 `protobuf:"fixed64,7,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -840,12 +841,12 @@ func (x *GetLicenceStatusResponse) GetNow() uint64 {
 	return 0
 }
 
-// A licence that somebody should look after.
+// A licence that needs attention.
 type LicenceWarning struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Licence  string                 `protobuf:"bytes,1,opt,name=licence,proto3" json:"licence,omitempty"`
 	Standing v1.LicenceStanding     `protobuf:"varint,2,opt,name=standing,proto3,enum=takt.control.log.v1.LicenceStanding" json:"standing,omitempty"`
-	// Unix nanoseconds.
+	// Expiry time, in Unix nanoseconds.
 	Expires       uint64 `protobuf:"fixed64,3,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

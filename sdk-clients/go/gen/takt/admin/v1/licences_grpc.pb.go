@@ -31,19 +31,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Licences: signed envelopes, verified offline and merged. Whatever they say, ingest and reads go on.
+// Manages licences.
+//
+// Licences are signed, verified offline and combined. They never block ingestion or queries.
 type LicenceServiceClient interface {
-	// Shows every licence, and what became of it.
+	// Lists all licences and their status.
 	ListLicences(ctx context.Context, in *ListLicencesRequest, opts ...grpc.CallOption) (*ListLicencesResponse, error)
-	// Shows one licence.
+	// Returns one licence.
 	GetLicence(ctx context.Context, in *GetLicenceRequest, opts ...grpc.CallOption) (*GetLicenceResponse, error)
-	// Adds a licence, or renews the one of the same id. What it says of products, cluster, time and keys is checked.
+	// Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
+	// signing keys.
 	AddLicence(ctx context.Context, in *AddLicenceRequest, opts ...grpc.CallOption) (*AddLicenceResponse, error)
-	// Takes a licence out, and what it alone allowed.
+	// Removes a licence and the entitlements that no other licence grants.
 	RemoveLicence(ctx context.Context, in *RemoveLicenceRequest, opts ...grpc.CallOption) (*RemoveLicenceResponse, error)
-	// Takes in a signed list of licences and keys that no longer count.
+	// Installs a signed list of revoked licences and keys.
 	AddRevocations(ctx context.Context, in *AddRevocationsRequest, opts ...grpc.CallOption) (*AddRevocationsResponse, error)
-	// What all licences together come to now.
+	// Returns the combined status and entitlements of all licences.
 	GetLicenceStatus(ctx context.Context, in *GetLicenceStatusRequest, opts ...grpc.CallOption) (*GetLicenceStatusResponse, error)
 }
 
@@ -119,19 +122,22 @@ func (c *licenceServiceClient) GetLicenceStatus(ctx context.Context, in *GetLice
 // All implementations must embed UnimplementedLicenceServiceServer
 // for forward compatibility.
 //
-// Licences: signed envelopes, verified offline and merged. Whatever they say, ingest and reads go on.
+// Manages licences.
+//
+// Licences are signed, verified offline and combined. They never block ingestion or queries.
 type LicenceServiceServer interface {
-	// Shows every licence, and what became of it.
+	// Lists all licences and their status.
 	ListLicences(context.Context, *ListLicencesRequest) (*ListLicencesResponse, error)
-	// Shows one licence.
+	// Returns one licence.
 	GetLicence(context.Context, *GetLicenceRequest) (*GetLicenceResponse, error)
-	// Adds a licence, or renews the one of the same id. What it says of products, cluster, time and keys is checked.
+	// Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
+	// signing keys.
 	AddLicence(context.Context, *AddLicenceRequest) (*AddLicenceResponse, error)
-	// Takes a licence out, and what it alone allowed.
+	// Removes a licence and the entitlements that no other licence grants.
 	RemoveLicence(context.Context, *RemoveLicenceRequest) (*RemoveLicenceResponse, error)
-	// Takes in a signed list of licences and keys that no longer count.
+	// Installs a signed list of revoked licences and keys.
 	AddRevocations(context.Context, *AddRevocationsRequest) (*AddRevocationsResponse, error)
-	// What all licences together come to now.
+	// Returns the combined status and entitlements of all licences.
 	GetLicenceStatus(context.Context, *GetLicenceStatusRequest) (*GetLicenceStatusResponse, error)
 	mustEmbedUnimplementedLicenceServiceServer()
 }

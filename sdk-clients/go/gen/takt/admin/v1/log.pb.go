@@ -23,13 +23,13 @@ const (
 
 type ShowLogRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only later decisions; 0 is all that are kept.
+	// Return only changes after this revision. 0 returns all retained changes.
 	AfterRevision uint64 `protobuf:"varint,1,opt,name=after_revision,json=afterRevision,proto3" json:"after_revision,omitempty"`
-	// Only decisions about things of these kinds; none is all.
+	// Return only changes to these resource kinds.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only decisions about things of this tenant.
+	// Return only changes to this tenant's resources.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Go on with every new decision, without an end.
+	// Keep the stream open and send new changes as they happen.
 	Follow        bool `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -139,13 +139,13 @@ func (x *ShowLogResponse) GetEntry() *AuditEntry {
 
 type AtRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Decisions are wholes: within one, what stood before it.
+	// Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Only these kinds; none is all.
+	// Return only resources of these kinds.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only what is this tenant's.
+	// Return only this tenant's resources.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only what has this name.
+	// Return only resources with this name.
 	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -211,9 +211,9 @@ func (x *AtRequest) GetName() string {
 
 type AtResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The end of the last decision at or before the one asked for.
+	// Revision that was read: the end of the last change at or before the requested revision.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Unix nanoseconds.
+	// Time of that revision, in Unix nanoseconds.
 	DecidedAt     uint64   `protobuf:"fixed64,2,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
 	Things        []*Thing `protobuf:"bytes,3,rep,name=things,proto3" json:"things,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -271,7 +271,7 @@ func (x *AtResponse) GetThings() []*Thing {
 	return nil
 }
 
-// A thing as it stood.
+// A resource as it was at a revision.
 type Thing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Subject       *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
@@ -326,15 +326,15 @@ func (x *Thing) GetRow() *Row {
 
 type DiffRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The earlier of the two.
+	// The earlier revision.
 	FromRevision uint64 `protobuf:"varint,1,opt,name=from_revision,json=fromRevision,proto3" json:"from_revision,omitempty"`
-	// Not before `from_revision`; 0 is the newest.
+	// The later revision; it must not be before `from_revision`. 0 means the latest revision.
 	ToRevision uint64 `protobuf:"varint,2,opt,name=to_revision,json=toRevision,proto3" json:"to_revision,omitempty"`
-	// Only these kinds; none is all.
+	// Return only resources of these kinds.
 	Resources []Resource `protobuf:"varint,3,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only what is this tenant's.
+	// Return only this tenant's resources.
 	Tenant string `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only what has this name.
+	// Return only resources with this name.
 	Name          string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,9 +408,9 @@ func (x *DiffRequest) GetName() string {
 type DiffResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Subject *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
-	// Absent when it was not there.
+	// The resource at the earlier revision. Absent if it did not exist.
 	Before *Row `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"`
-	// Absent when it is not there any more.
+	// The resource at the later revision. Absent if it no longer existed.
 	After         *Row `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -505,7 +505,7 @@ func (*BackupRequest) Descriptor() ([]byte, []int) {
 
 type BackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next bytes of the file.
+	// The next chunk of the backup file.
 	Piece         []byte `protobuf:"bytes,1,opt,name=piece,proto3" json:"piece,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,16 +29,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The control log itself: what was decided, what stood at any revision, and all of it as one file. Works at every node.
+// Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
 type LogServiceClient interface {
-	// Every decision after a revision, oldest first.
+	// Streams all changes after a revision, oldest first.
 	ShowLog(ctx context.Context, in *ShowLogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowLogResponse], error)
-	// What stood at a revision, as far back as the log is kept.
+	// Returns the state of resources at a past revision, as far back as the log is retained.
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AtResponse], error)
-	// What stands differently at two revisions.
+	// Returns the resources that differ between two revisions.
 	Diff(ctx context.Context, in *DiffRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DiffResponse], error)
-	// The whole log as the bytes of one file, which `takt ctl log restore` makes a log of again. A file without its
-	// end is refused, so an answer that broke off does no harm.
+	// Streams a backup of the whole control log as one file. Restore it with `takt ctl log restore`, which rejects
+	// incomplete files.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 }
 
@@ -130,16 +130,16 @@ type LogService_BackupClient = grpc.ServerStreamingClient[BackupResponse]
 // All implementations must embed UnimplementedLogServiceServer
 // for forward compatibility.
 //
-// The control log itself: what was decided, what stood at any revision, and all of it as one file. Works at every node.
+// Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
 type LogServiceServer interface {
-	// Every decision after a revision, oldest first.
+	// Streams all changes after a revision, oldest first.
 	ShowLog(*ShowLogRequest, grpc.ServerStreamingServer[ShowLogResponse]) error
-	// What stood at a revision, as far back as the log is kept.
+	// Returns the state of resources at a past revision, as far back as the log is retained.
 	At(*AtRequest, grpc.ServerStreamingServer[AtResponse]) error
-	// What stands differently at two revisions.
+	// Returns the resources that differ between two revisions.
 	Diff(*DiffRequest, grpc.ServerStreamingServer[DiffResponse]) error
-	// The whole log as the bytes of one file, which `takt ctl log restore` makes a log of again. A file without its
-	// end is refused, so an answer that broke off does no harm.
+	// Streams a backup of the whole control log as one file. Restore it with `takt ctl log restore`, which rejects
+	// incomplete files.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	mustEmbedUnimplementedLogServiceServer()
 }

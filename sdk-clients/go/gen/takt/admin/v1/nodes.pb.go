@@ -21,18 +21,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How a node stands.
+// The state of a node.
 type NodeState int32
 
 const (
 	NodeState_NODE_STATE_UNSPECIFIED NodeState = 0
-	// It takes part.
+	// The node is active.
 	NodeState_NODE_STATE_JOINED NodeState = 1
-	// It takes part and gets nothing new.
+	// The node is active but gets no new work.
 	NodeState_NODE_STATE_DRAINING NodeState = 2
-	// It went on purpose.
+	// The node left deliberately.
 	NodeState_NODE_STATE_LEFT NodeState = 3
-	// It was not heard of any more.
+	// The node stopped sending heartbeats.
 	NodeState_NODE_STATE_LOST NodeState = 4
 )
 
@@ -81,30 +81,30 @@ func (NodeState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_nodes_proto_rawDescGZIP(), []int{0}
 }
 
-// A process that takes part.
+// A Takt process in the installation.
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Which process of that name.
+	// Number that distinguishes runs of the node with this name.
 	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// How it stands.
+	// Current state of the node.
 	State NodeState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.NodeState" json:"state,omitempty"`
-	// As `ingester`, `querier`, `worker`.
+	// Roles of the node, such as `ingester`, `querier` or `worker`.
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
-	// Where it stands: what fails together.
+	// Availability zone (failure domain) of the node.
 	Zone string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
-	// The version of its binary.
+	// Version of the node's binary.
 	Build string `protobuf:"bytes,6,opt,name=build,proto3" json:"build,omitempty"`
-	// The newest set of events it understands.
+	// Highest feature level (set of control log events) that the node supports.
 	FeatureLevel uint32 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	// Where others reach it.
+	// Address at which other nodes reach this node.
 	Address string `protobuf:"bytes,8,opt,name=address,proto3" json:"address,omitempty"`
-	// When it came to stand so, in Unix nanoseconds.
+	// Time at which the node entered its current state, in Unix nanoseconds.
 	Since uint64 `protobuf:"fixed64,9,opt,name=since,proto3" json:"since,omitempty"`
-	// When this process joined.
+	// Time at which this process joined, in Unix nanoseconds.
 	JoinedAt uint64 `protobuf:"fixed64,10,opt,name=joined_at,json=joinedAt,proto3" json:"joined_at,omitempty"`
-	// Changes with every change of the node; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,11,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -217,20 +217,20 @@ func (x *Node) GetVersion() uint64 {
 	return 0
 }
 
-// Something that one node at a time has.
+// An exclusive right that one node has at a time.
 type Lease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is had.
+	// Name of the lease.
 	Lease string `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	// Who has it.
+	// Node that owns the lease.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Which run of that node.
+	// The run of that node that owns the lease.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The fencing token.
 	Fence uint64 `protobuf:"varint,4,opt,name=fence,proto3" json:"fence,omitempty"`
-	// Unix nanoseconds.
+	// Time at which the lease was granted, in Unix nanoseconds.
 	GrantedAt uint64 `protobuf:"fixed64,5,opt,name=granted_at,json=grantedAt,proto3" json:"granted_at,omitempty"`
-	// Changes with every change.
+	// Version of the lease. It changes with every update.
 	Version       uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -398,15 +398,15 @@ func (x *GetNodeResponse) GetNode() *Node {
 
 type ListNodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only these; empty: all.
+	// Return only nodes in these states.
 	States []NodeState `protobuf:"varint,1,rep,packed,name=states,proto3,enum=takt.admin.v1.NodeState" json:"states,omitempty"`
-	// Only nodes with this role; empty: all.
+	// Return only nodes with this role.
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// Only nodes of this zone; empty: all.
+	// Return only nodes in this zone.
 	Zone string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -479,9 +479,9 @@ func (x *ListNodesRequest) GetPageToken() string {
 
 type ListNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// Nodes, sorted by name.
 	Nodes []*Node `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -837,11 +837,11 @@ func (x *ForgetNodeResponse) GetOutcome() *Outcome {
 
 type ListLeasesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only what this node holds; empty: all.
+	// Return only leases that this node owns.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -900,9 +900,9 @@ func (x *ListLeasesRequest) GetPageToken() string {
 
 type ListLeasesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// Leases, sorted by name.
 	Leases []*Lease `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

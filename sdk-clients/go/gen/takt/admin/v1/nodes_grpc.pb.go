@@ -31,21 +31,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The processes that take part.
+// Manages the nodes (Takt processes) of the installation.
 //
-// Nodes join by themselves: they say that they live to whichever replica of the control plane they follow.
+// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
 type NodeServiceClient interface {
-	// Shows one node, and what it holds.
+	// Returns one node.
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*GetNodeResponse, error)
-	// Shows every node that is known, lost ones included.
+	// Lists all known nodes, including lost ones.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
-	// It gives away what it has and takes nothing new, also after a restart.
+	// Drains a node: it hands over its work and gets no new work, even after a restart.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// Ends a drain.
+	// Stops draining a node, so that it gets work again.
 	ResumeNode(ctx context.Context, in *ResumeNodeRequest, opts ...grpc.CallOption) (*ResumeNodeResponse, error)
-	// A node that is gone will not come back. Refused while it owns partitions.
+	// Removes the record of a node that is permanently gone. Fails while the node owns partitions.
 	ForgetNode(ctx context.Context, in *ForgetNodeRequest, opts ...grpc.CallOption) (*ForgetNodeResponse, error)
-	// What only one node does at a time, and which.
+	// Lists leases and their owners. A lease gives one node at a time the right to run a task.
 	ListLeases(ctx context.Context, in *ListLeasesRequest, opts ...grpc.CallOption) (*ListLeasesResponse, error)
 }
 
@@ -121,21 +121,21 @@ func (c *nodeServiceClient) ListLeases(ctx context.Context, in *ListLeasesReques
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// The processes that take part.
+// Manages the nodes (Takt processes) of the installation.
 //
-// Nodes join by themselves: they say that they live to whichever replica of the control plane they follow.
+// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
 type NodeServiceServer interface {
-	// Shows one node, and what it holds.
+	// Returns one node.
 	GetNode(context.Context, *GetNodeRequest) (*GetNodeResponse, error)
-	// Shows every node that is known, lost ones included.
+	// Lists all known nodes, including lost ones.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
-	// It gives away what it has and takes nothing new, also after a restart.
+	// Drains a node: it hands over its work and gets no new work, even after a restart.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// Ends a drain.
+	// Stops draining a node, so that it gets work again.
 	ResumeNode(context.Context, *ResumeNodeRequest) (*ResumeNodeResponse, error)
-	// A node that is gone will not come back. Refused while it owns partitions.
+	// Removes the record of a node that is permanently gone. Fails while the node owns partitions.
 	ForgetNode(context.Context, *ForgetNodeRequest) (*ForgetNodeResponse, error)
-	// What only one node does at a time, and which.
+	// Lists leases and their owners. A lease gives one node at a time the right to run a task.
 	ListLeases(context.Context, *ListLeasesRequest) (*ListLeasesResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

@@ -21,16 +21,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What an operation does.
+// The kind of a long-running operation.
 type OperationKind int32
 
 const (
 	OperationKind_OPERATION_KIND_UNSPECIFIED OperationKind = 0
-	// A tenant that was deleted is emptied.
+	// Purging the data of a deleted tenant.
 	OperationKind_OPERATION_KIND_TENANT_DELETION OperationKind = 1
-	// A job waits for a worker, or one is at it.
+	// A queued or running job.
 	OperationKind_OPERATION_KIND_JOB OperationKind = 2
-	// A node gives away what it has.
+	// Moving work off a draining node.
 	OperationKind_OPERATION_KIND_NODE_DRAIN OperationKind = 3
 )
 
@@ -77,18 +77,18 @@ func (OperationKind) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_operations_proto_rawDescGZIP(), []int{0}
 }
 
-// How an operation stands.
+// The state of a long-running operation.
 type OperationState int32
 
 const (
 	OperationState_OPERATION_STATE_UNSPECIFIED OperationState = 0
-	// It goes on.
+	// The operation is in progress.
 	OperationState_OPERATION_STATE_RUNNING OperationState = 1
-	// It came to its end.
+	// The operation completed.
 	OperationState_OPERATION_STATE_DONE OperationState = 2
-	// It was given up: somebody has to look at it.
+	// The operation failed; an operator needs to investigate.
 	OperationState_OPERATION_STATE_FAILED OperationState = 3
-	// It was called off.
+	// The operation was cancelled.
 	OperationState_OPERATION_STATE_CANCELLED OperationState = 4
 )
 
@@ -137,26 +137,27 @@ func (OperationState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_operations_proto_rawDescGZIP(), []int{1}
 }
 
-// Something that takes longer than a call.
+// A long-running operation.
 type Operation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kind and what it is about, as `tenant-deletion/shop`, `job/` and its UUID, or `node-drain/ingester-a-0`.
+	// Name of the operation, such as `tenant-deletion/shop`, `node-drain/ingester-a-0`, or `job/` followed by the job's
+	// UUID.
 	Operation string `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
-	// What it does.
+	// Kind of operation.
 	Kind OperationKind `protobuf:"varint,2,opt,name=kind,proto3,enum=takt.admin.v1.OperationKind" json:"kind,omitempty"`
-	// How it stands.
+	// Current state of the operation.
 	State OperationState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.OperationState" json:"state,omitempty"`
-	// Whose data it is about; empty if nobody's.
+	// Tenant whose data the operation affects, if any.
 	Tenant string `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// When it was decided, in Unix nanoseconds; 0 where that is not kept.
+	// Start time, in Unix nanoseconds. 0 if it is not recorded.
 	StartedAt uint64 `protobuf:"fixed64,5,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// When it was over, in Unix nanoseconds; 0: it is not, or that is not kept.
+	// End time, in Unix nanoseconds. 0 if the operation is still running or the time is not recorded.
 	EndedAt uint64 `protobuf:"fixed64,6,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// How many units of work are done: blocks of a tenant, or what the worker of a job counts.
+	// Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
 	Done uint64 `protobuf:"varint,7,opt,name=done,proto3" json:"done,omitempty"`
-	// Of how many; 0 if that is not known.
+	// Total units of work. 0 if unknown.
 	Total uint64 `protobuf:"varint,8,opt,name=total,proto3" json:"total,omitempty"`
-	// What went wrong the last time; empty if nothing did since.
+	// The most recent error. Empty if there was none or the operation has recovered.
 	Error         string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -345,15 +346,15 @@ func (x *GetOperationResponse) GetOperation() *Operation {
 
 type ListOperationsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only this tenant's; empty: all.
+	// Return only this tenant's operations.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only these; empty: all.
+	// Return only operations of these kinds.
 	Kinds []OperationKind `protobuf:"varint,2,rep,packed,name=kinds,proto3,enum=takt.admin.v1.OperationKind" json:"kinds,omitempty"`
-	// Only these; empty: all.
+	// Return only operations in these states.
 	States []OperationState `protobuf:"varint,3,rep,packed,name=states,proto3,enum=takt.admin.v1.OperationState" json:"states,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -426,9 +427,9 @@ func (x *ListOperationsRequest) GetPageToken() string {
 
 type ListOperationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// Operations, sorted by name.
 	Operations []*Operation `protobuf:"bytes,1,rep,name=operations,proto3" json:"operations,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -481,7 +482,7 @@ func (x *ListOperationsResponse) GetNextPageToken() string {
 type WaitOperationRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
-	// At most 30000; 0 is 5000.
+	// Maximum time to wait in milliseconds, up to 30000. 0 means the default of 5000.
 	TimeoutMilliseconds uint32 `protobuf:"varint,2,opt,name=timeout_milliseconds,json=timeoutMilliseconds,proto3" json:"timeout_milliseconds,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -533,7 +534,7 @@ func (x *WaitOperationRequest) GetTimeoutMilliseconds() uint32 {
 
 type WaitOperationResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How it stands; still running if the time was over first.
+	// The operation. Its state is still running if the timeout expired first.
 	Operation     *Operation `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,16 +28,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What takes longer than a call: the deletion of a tenant, a job, the draining of a node.
+// Tracks long-running operations: tenant deletions, jobs and node drains.
 //
-// An operation begins with the call that decides it (`DeleteTenant`, `CreateJobs`, `DrainNode`) and is a way to look at what
-// that is about; it is called off there too (`UndeleteTenant`, `CancelJob`, `ResumeNode`).
+// `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
+// `ResumeNode`.
 type OperationServiceClient interface {
-	// Shows one.
+	// Returns one operation.
 	GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error)
-	// Shows those under way, and those that ended as long as that is kept.
+	// Lists running operations, and finished ones that are still retained.
 	ListOperations(ctx context.Context, in *ListOperationsRequest, opts ...grpc.CallOption) (*ListOperationsResponse, error)
-	// Answers when the operation is over, or with how it stands when the time is.
+	// Waits until an operation finishes or the timeout expires, then returns its state.
 	WaitOperation(ctx context.Context, in *WaitOperationRequest, opts ...grpc.CallOption) (*WaitOperationResponse, error)
 }
 
@@ -83,16 +83,16 @@ func (c *operationServiceClient) WaitOperation(ctx context.Context, in *WaitOper
 // All implementations must embed UnimplementedOperationServiceServer
 // for forward compatibility.
 //
-// What takes longer than a call: the deletion of a tenant, a job, the draining of a node.
+// Tracks long-running operations: tenant deletions, jobs and node drains.
 //
-// An operation begins with the call that decides it (`DeleteTenant`, `CreateJobs`, `DrainNode`) and is a way to look at what
-// that is about; it is called off there too (`UndeleteTenant`, `CancelJob`, `ResumeNode`).
+// `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
+// `ResumeNode`.
 type OperationServiceServer interface {
-	// Shows one.
+	// Returns one operation.
 	GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error)
-	// Shows those under way, and those that ended as long as that is kept.
+	// Lists running operations, and finished ones that are still retained.
 	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)
-	// Answers when the operation is over, or with how it stands when the time is.
+	// Waits until an operation finishes or the timeout expires, then returns its state.
 	WaitOperation(context.Context, *WaitOperationRequest) (*WaitOperationResponse, error)
 	mustEmbedUnimplementedOperationServiceServer()
 }

@@ -21,18 +21,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Which layer a value comes from.
+// The layer that a value comes from.
 type OverrideSource int32
 
 const (
 	OverrideSource_OVERRIDE_SOURCE_UNSPECIFIED OverrideSource = 0
-	// What Takt was started with.
+	// Takt's startup configuration.
 	OverrideSource_OVERRIDE_SOURCE_BUILT_IN OverrideSource = 1
-	// Set for every tenant.
+	// The defaults for all tenants.
 	OverrideSource_OVERRIDE_SOURCE_DEFAULTS OverrideSource = 2
-	// Set for the tenant.
+	// The overrides set for the tenant.
 	OverrideSource_OVERRIDE_SOURCE_TENANT OverrideSource = 3
-	// Set by the tenant for itself.
+	// The overrides that the tenant set for itself.
 	OverrideSource_OVERRIDE_SOURCE_USER_CONFIGURABLE OverrideSource = 4
 )
 
@@ -81,7 +81,7 @@ func (OverrideSource) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_overrides_proto_rawDescGZIP(), []int{0}
 }
 
-// One layer.
+// Selects one layer of overrides.
 type Scope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Scope:
@@ -163,17 +163,17 @@ type isScope_Scope interface {
 }
 
 type Scope_Tenant struct {
-	// What is set for this tenant.
+	// Select the overrides set for this tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3,oneof"`
 }
 
 type Scope_Defaults struct {
-	// What every tenant inherits; must be true.
+	// Select the defaults that every tenant inherits. Must be true if set.
 	Defaults bool `protobuf:"varint,2,opt,name=defaults,proto3,oneof"`
 }
 
 type Scope_UserConfigurable struct {
-	// What this tenant set for itself.
+	// Select the overrides that this tenant set for itself.
 	UserConfigurable string `protobuf:"bytes,3,opt,name=user_configurable,json=userConfigurable,proto3,oneof"`
 }
 
@@ -183,13 +183,13 @@ func (*Scope_Defaults) isScope_Scope() {}
 
 func (*Scope_UserConfigurable) isScope_Scope() {}
 
-// What is set in one layer.
+// The overrides set in one layer.
 type Overrides struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Scope *Scope                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Value by dotted name, as in `ingestion.rate_limit_bytes`.
+	// Values by field name, such as `ingestion.rate_limit_bytes`.
 	Fields map[string]string `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Changes with every change of the layer; send it back as `if_match`. 0 is a layer nobody touched.
+	// Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -246,15 +246,15 @@ func (x *Overrides) GetVersion() uint64 {
 	return 0
 }
 
-// What holds in the end for one field.
+// The effective value of one field.
 type Override struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Dotted, as in `ingestion.rate_limit_bytes`.
+	// Field name, such as `ingestion.rate_limit_bytes`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// As text.
+	// The value, as text.
 	Value  string         `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Source OverrideSource `protobuf:"varint,3,opt,name=source,proto3,enum=takt.admin.v1.OverrideSource" json:"source,omitempty"`
-	// `bytes`, `duration`, `count`, `true or false`…
+	// Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
 	Unit          string `protobuf:"bytes,4,opt,name=unit,proto3" json:"unit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -318,26 +318,26 @@ func (x *Override) GetUnit() string {
 	return ""
 }
 
-// A field that may be set.
+// A field that can be overridden.
 type OverrideField struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Dotted, as in `ingestion.rate_limit_bytes`.
+	// Field name, such as `ingestion.rate_limit_bytes`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What its values count, or how they are written.
+	// Unit or format of the field's values.
 	Unit string `protobuf:"bytes,2,opt,name=unit,proto3" json:"unit,omitempty"`
-	// What it is for.
+	// Description of the field.
 	Doc string `protobuf:"bytes,3,opt,name=doc,proto3" json:"doc,omitempty"`
-	// What holds when nobody sets it; empty when nothing acts on the field yet.
+	// Value that applies when no override sets the field. Empty if Takt does not implement the field.
 	BuiltIn string `protobuf:"bytes,4,opt,name=built_in,json=builtIn,proto3" json:"built_in,omitempty"`
-	// Otherwise it is checked and kept, and nothing acts on it yet.
+	// True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
 	ActedOn bool `protobuf:"varint,5,opt,name=acted_on,json=actedOn,proto3" json:"acted_on,omitempty"`
-	// A tenant may set it for itself.
+	// True if a tenant may set the field for itself.
 	UserConfigurable bool `protobuf:"varint,6,opt,name=user_configurable,json=userConfigurable,proto3" json:"user_configurable,omitempty"`
-	// Within what time its values are counted, as in `second`; empty where that means nothing.
+	// Time unit of a rate, such as `second`. Empty if the field is not a rate.
 	Per string `protobuf:"bytes,7,opt,name=per,proto3" json:"per,omitempty"`
-	// 0 is no bound.
+	// True if 0 means unlimited.
 	ZeroIsUnbounded bool `protobuf:"varint,8,opt,name=zero_is_unbounded,json=zeroIsUnbounded,proto3" json:"zero_is_unbounded,omitempty"`
-	// All values there are; empty where there are more than a few.
+	// The allowed values, if the field has a small fixed set of them.
 	Choices       []string `protobuf:"bytes,9,rep,name=choices,proto3" json:"choices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -483,9 +483,10 @@ func (x *GetOverridesRequest) GetScope() *Scope {
 type GetOverridesResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Overrides *Overrides             `protobuf:"bytes,1,opt,name=overrides,proto3" json:"overrides,omitempty"`
-	// What holds in the end, every field that has a value, and which layer it comes from.
+	// Effective value of every field that has one, and the layer that it comes from.
 	Effective []*Override `protobuf:"bytes,2,rep,name=effective,proto3" json:"effective,omitempty"`
-	// Names set in a layer that this version of Takt does not know or cannot read, and why; they have no effect.
+	// Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
+	// the reason.
 	Ignored       map[string]string `protobuf:"bytes,3,rep,name=ignored,proto3" json:"ignored,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,7 +545,7 @@ func (x *GetOverridesResponse) GetIgnored() map[string]string {
 
 type ListOverrideFieldsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those whose name begins so.
+	// Return only fields whose name starts with this prefix.
 	Prefix        string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -635,9 +636,9 @@ type ChangeOverridesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Scope  *Scope                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Value by dotted name, as in `ingestion.rate_limit_bytes=5MB`.
+	// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
 	Set map[string]string `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// These inherit again.
+	// Fields to clear, so that they inherit their value again.
 	Clear         []string `protobuf:"bytes,4,rep,name=clear,proto3" json:"clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,7 +758,7 @@ type ReplaceOverridesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Scope  *Scope                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Value by dotted name; fields that are not here are cleared.
+	// New values by field name. Fields that are not listed are cleared.
 	Fields        map[string]string `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -870,7 +871,7 @@ type RollbackOverridesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Scope  *Scope                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Refused when it is in the future or forgotten; `takt ctl resource list-history` shows which there are.
+	// Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
 	ToRevision    uint64 `protobuf:"varint,3,opt,name=to_revision,json=toRevision,proto3" json:"to_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

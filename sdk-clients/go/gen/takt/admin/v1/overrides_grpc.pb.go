@@ -30,18 +30,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// What tenants may do. Four layers, the upper wins field by field: what a tenant set for itself, what was
-// set for the tenant, the defaults, and what Takt was started with.
+// Manages per-tenant limits and settings (overrides).
+//
+// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
+// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
 type OverridesServiceClient interface {
-	// Shows a layer, and what holds there in the end.
+	// Returns one layer of overrides and the effective values.
 	GetOverrides(ctx context.Context, in *GetOverridesRequest, opts ...grpc.CallOption) (*GetOverridesResponse, error)
-	// Shows every field that may be set.
+	// Lists the fields that can be overridden.
 	ListOverrideFields(ctx context.Context, in *ListOverrideFieldsRequest, opts ...grpc.CallOption) (*ListOverrideFieldsResponse, error)
-	// Sets and clears fields of a layer and leaves the others; all or nothing.
+	// Atomically sets and clears fields in a layer. Other fields stay unchanged.
 	ChangeOverrides(ctx context.Context, in *ChangeOverridesRequest, opts ...grpc.CallOption) (*ChangeOverridesResponse, error)
-	// Makes a layer have exactly these fields.
+	// Replaces all fields in a layer.
 	ReplaceOverrides(ctx context.Context, in *ReplaceOverridesRequest, opts ...grpc.CallOption) (*ReplaceOverridesResponse, error)
-	// Makes a layer what it was at a revision.
+	// Restores a layer to its state at an earlier revision.
 	RollbackOverrides(ctx context.Context, in *RollbackOverridesRequest, opts ...grpc.CallOption) (*RollbackOverridesResponse, error)
 }
 
@@ -107,18 +109,20 @@ func (c *overridesServiceClient) RollbackOverrides(ctx context.Context, in *Roll
 // All implementations must embed UnimplementedOverridesServiceServer
 // for forward compatibility.
 //
-// What tenants may do. Four layers, the upper wins field by field: what a tenant set for itself, what was
-// set for the tenant, the defaults, and what Takt was started with.
+// Manages per-tenant limits and settings (overrides).
+//
+// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
+// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
 type OverridesServiceServer interface {
-	// Shows a layer, and what holds there in the end.
+	// Returns one layer of overrides and the effective values.
 	GetOverrides(context.Context, *GetOverridesRequest) (*GetOverridesResponse, error)
-	// Shows every field that may be set.
+	// Lists the fields that can be overridden.
 	ListOverrideFields(context.Context, *ListOverrideFieldsRequest) (*ListOverrideFieldsResponse, error)
-	// Sets and clears fields of a layer and leaves the others; all or nothing.
+	// Atomically sets and clears fields in a layer. Other fields stay unchanged.
 	ChangeOverrides(context.Context, *ChangeOverridesRequest) (*ChangeOverridesResponse, error)
-	// Makes a layer have exactly these fields.
+	// Replaces all fields in a layer.
 	ReplaceOverrides(context.Context, *ReplaceOverridesRequest) (*ReplaceOverridesResponse, error)
-	// Makes a layer what it was at a revision.
+	// Restores a layer to its state at an earlier revision.
 	RollbackOverrides(context.Context, *RollbackOverridesRequest) (*RollbackOverridesResponse, error)
 	mustEmbedUnimplementedOverridesServiceServer()
 }

@@ -22,30 +22,30 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What may be wrong with a policy that is valid.
+// The kind of a warning about sampling policies.
 type PolicyOddity int32
 
 const (
 	PolicyOddity_POLICY_ODDITY_UNSPECIFIED PolicyOddity = 0
-	// It breaks a rule and would be refused.
+	// The policy is invalid and would be rejected.
 	PolicyOddity_POLICY_ODDITY_INVALID PolicyOddity = 1
-	// No trace can satisfy it.
+	// No trace can match the policy.
 	PolicyOddity_POLICY_ODDITY_CONTRADICTORY PolicyOddity = 2
-	// Its time is over.
+	// The policy has expired.
 	PolicyOddity_POLICY_ODDITY_EXPIRED PolicyOddity = 3
-	// Another one does the same.
+	// Another policy has the same effect.
 	PolicyOddity_POLICY_ODDITY_DUPLICATE PolicyOddity = 4
-	// A policy that drops takes everything it would keep.
+	// A `drop` policy drops every trace that this policy would keep.
 	PolicyOddity_POLICY_ODDITY_SHADOWED PolicyOddity = 5
-	// Another one keeps everything it keeps, or it keeps nothing.
+	// The policy keeps nothing, or only traces that another policy already keeps.
 	PolicyOddity_POLICY_ODDITY_UNREACHABLE PolicyOddity = 6
-	// It keeps, or drops, every trace or nearly every one.
+	// The policy keeps or drops all or nearly all traces.
 	PolicyOddity_POLICY_ODDITY_BROAD PolicyOddity = 7
-	// A text that looks like a regular expression is compared exactly.
+	// A value looks like a regular expression but is compared literally.
 	PolicyOddity_POLICY_ODDITY_PATTERN_AS_TEXT PolicyOddity = 8
-	// No policy keeps anything, so that every trace is dropped.
+	// No policy keeps any trace, so every trace is dropped.
 	PolicyOddity_POLICY_ODDITY_KEEPS_NOTHING PolicyOddity = 9
-	// Nobody does yet what it asks for. While such a policy has a say, every trace of the tenant is kept.
+	// The policy uses an unsupported feature. While it is in effect, Takt keeps all of the tenant's traces.
 	PolicyOddity_POLICY_ODDITY_NOT_CARRIED_OUT PolicyOddity = 10
 )
 
@@ -106,19 +106,19 @@ func (PolicyOddity) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_policies_proto_rawDescGZIP(), []int{0}
 }
 
-// A rule about which traces of a tenant are kept.
+// A sampling policy: a rule that decides which of a tenant's traces are kept.
 type Policy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose traces it is about.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Its number within the tenant; given once and never to another policy.
+	// Numeric ID of the policy, unique within the tenant and never reused.
 	Id   uint32         `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	Spec *v1.PolicySpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Unix nanoseconds.
+	// Time of the last change, in Unix nanoseconds.
 	ChangedAt uint64 `protobuf:"fixed64,5,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
-	// Changes with every change of the policy; send it back as `change.if_match`.
+	// Version of the policy. Pass it as `change.if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -196,14 +196,15 @@ func (x *Policy) GetVersion() uint64 {
 	return 0
 }
 
-// All policies of a tenant. A trace is kept that any of them keeps, unless one drops it.
+// All sampling policies of a tenant. A trace is kept if any policy keeps it and none drops it.
 type PolicySet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose traces they are about.
+	// Tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// By number.
+	// Policies, sorted by ID.
 	Policies []*Policy `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Changes with every change of any policy; send it back as `change.if_match`. 0: nobody touched it.
+	// Version of the set; 0 if it was never changed. It changes whenever a policy does. Pass it as `change.if_match` to
+	// detect concurrent changes.
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -260,10 +261,10 @@ func (x *PolicySet) GetVersion() uint64 {
 	return 0
 }
 
-// A policy that shall be there.
+// A policy that the new set should contain.
 type WantedPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Which one it is to become; without it, the one of that name, or else a new one.
+	// ID of the existing policy to update. If unset, the policy with the same name is updated, or a new one is created.
 	Id            *uint32        `protobuf:"varint,1,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	Spec          *v1.PolicySpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -314,14 +315,14 @@ func (x *WantedPolicy) GetSpec() *v1.PolicySpec {
 	return nil
 }
 
-// What a replacement came to. Empty when it was so already, or was carried out before under the same command id.
+// The changes made by replacing a policy set. Empty if nothing changed or the command already ran.
 type PolicyDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// New ones.
+	// Policies that were added.
 	Added []*Policy `protobuf:"bytes,1,rep,name=added,proto3" json:"added,omitempty"`
-	// Those that go.
+	// Policies that were removed.
 	Removed []*RemovedPolicy `protobuf:"bytes,2,rep,name=removed,proto3" json:"removed,omitempty"`
-	// Those that stay and differ.
+	// Policies that were modified.
 	Changed       []*ChangedPolicy `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,9 +382,9 @@ func (x *PolicyDifference) GetChanged() []*ChangedPolicy {
 // A policy that is not in the new set.
 type RemovedPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its number.
+	// ID of the removed policy.
 	Id uint32 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Its name.
+	// Name of the removed policy.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -433,12 +434,12 @@ func (x *RemovedPolicy) GetName() string {
 	return ""
 }
 
-// A policy that is in both sets and differs.
+// A policy that differs between the old and the new set.
 type ChangedPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As it is afterwards.
+	// The policy after the change.
 	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The fields of its spec that differ from before.
+	// Fields of the spec that changed.
 	Fields        []v1.PolicyField `protobuf:"varint,2,rep,packed,name=fields,proto3,enum=takt.control.log.v1.PolicyField" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -488,16 +489,16 @@ func (x *ChangedPolicy) GetFields() []v1.PolicyField {
 	return nil
 }
 
-// Something odd about a set. Advice; nothing is refused because of it.
+// A warning about a policy set. Warnings never cause a request to be rejected.
 type PolicyFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is odd.
+	// Kind of warning.
 	Code PolicyOddity `protobuf:"varint,1,opt,name=code,proto3,enum=takt.admin.v1.PolicyOddity" json:"code,omitempty"`
-	// The name of the policy; empty if it is the whole set.
+	// Name of the affected policy. Empty if the warning is about the whole set.
 	Policy string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The name of the policy it is because of, if it is because of one.
+	// Name of another policy that causes the problem, if any.
 	BecauseOf string `protobuf:"bytes,3,opt,name=because_of,json=becauseOf,proto3" json:"because_of,omitempty"`
-	// For people.
+	// Human-readable explanation.
 	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -653,7 +654,7 @@ type ReplacePolicySetRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// All of them; what is not here goes.
+	// The complete new set. Existing policies that are not listed are deleted.
 	Policies      []*WantedPolicy `protobuf:"bytes,3,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -715,7 +716,7 @@ type ReplacePolicySetResponse struct {
 	Outcome    *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Set        *PolicySet             `protobuf:"bytes,2,opt,name=set,proto3" json:"set,omitempty"`
 	Difference *PolicyDifference      `protobuf:"bytes,3,opt,name=difference,proto3" json:"difference,omitempty"`
-	// What is odd about the new set.
+	// Warnings about the new set.
 	Findings      []*PolicyFinding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -782,7 +783,7 @@ func (x *ReplacePolicySetResponse) GetFindings() []*PolicyFinding {
 type LintPolicySetRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Looked at instead of the tenant's own set if any are here. They may be invalid.
+	// Policies to check instead of the tenant's current set. They may be invalid.
 	Policies      []*v1.PolicySpec `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -879,17 +880,17 @@ func (x *LintPolicySetResponse) GetFindings() []*PolicyFinding {
 type ListPoliciesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only of this type, as in `latency`.
+	// Return only policies of this type, such as `latency`.
 	Type string `protobuf:"bytes,4,opt,name=type,proto3" json:"type,omitempty"`
-	// Only of this owner.
+	// Return only policies with this owner.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
-	// Only shadows, or only what has an effect.
+	// If true, return only shadow policies. If false, return only other policies.
 	Shadow *bool `protobuf:"varint,6,opt,name=shadow,proto3,oneof" json:"shadow,omitempty"`
-	// Only with all of these labels.
+	// Return only policies with all of these labels.
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -976,9 +977,9 @@ func (x *ListPoliciesRequest) GetLabels() map[string]string {
 
 type ListPoliciesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By number.
+	// Policies, sorted by ID.
 	Policies []*Policy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1031,7 +1032,7 @@ func (x *ListPoliciesResponse) GetNextPageToken() string {
 type GetPolicyRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// By name or by number.
+	// Name or numeric ID of the policy.
 	Policy        string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1189,7 +1190,7 @@ type CreatePolicyResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Policy  *Policy                `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	// What is odd about the set now.
+	// Warnings about the updated set.
 	Findings      []*PolicyFinding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1250,9 +1251,9 @@ type UpdatePolicyRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// By name or by number.
+	// Name or numeric ID of the policy.
 	Policy string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The whole of it, as it shall be.
+	// The complete new definition of the policy.
 	Spec          *v1.PolicySpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1320,7 +1321,7 @@ type UpdatePolicyResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Policy  *Policy                `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	// What is odd about the set now.
+	// Warnings about the updated set.
 	Findings      []*PolicyFinding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1381,7 +1382,7 @@ type DeletePolicyRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// By name or by number.
+	// Name or numeric ID of the policy.
 	Policy        string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1441,7 +1442,7 @@ func (x *DeletePolicyRequest) GetPolicy() string {
 type DeletePolicyResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// What is left.
+	// The remaining policies.
 	Set           *PolicySet `protobuf:"bytes,2,opt,name=set,proto3" json:"set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1571,12 +1572,12 @@ func (x *ListPolicyTypesResponse) GetTypes() []*PolicyType {
 	return nil
 }
 
-// A type of policy.
+// A type of sampling policy.
 type PolicyType struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in `latency`; the field of `PolicyRule`.
+	// Name of the type, such as `latency`. It is also the field name in `PolicyRule`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What it does, in a sentence.
+	// One-sentence description of the type.
 	Summary       string             `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	Fields        []*PolicyTypeField `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1637,19 +1638,19 @@ func (x *PolicyType) GetFields() []*PolicyTypeField {
 // A field of a policy type.
 type PolicyTypeField struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As it is written.
+	// Name of the field.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// As in `uint64`, `string`, or the name of a message or enum of takt.control.log.v1.
+	// Data type, such as `uint64`, `string`, or the name of a message or enum in takt.control.log.v1.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// It may be given several times.
+	// True if the field is a list.
 	Repeated bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// May be left out.
+	// True if the field can be omitted.
 	Optional bool `protobuf:"varint,4,opt,name=optional,proto3" json:"optional,omitempty"`
-	// What it means.
+	// Description of the field.
 	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
-	// What an enum may be.
+	// Allowed values, if the field is an enum.
 	Values []*PolicyTypeValue `protobuf:"bytes,6,rep,name=values,proto3" json:"values,omitempty"`
-	// What a message is made of; empty where rules stand in rules.
+	// Nested fields, if the field is a message. Empty for nested rules.
 	Fields        []*PolicyTypeField `protobuf:"bytes,7,rep,name=fields,proto3" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1734,12 +1735,12 @@ func (x *PolicyTypeField) GetFields() []*PolicyTypeField {
 	return nil
 }
 
-// A value that a field may have.
+// An allowed value of an enum field.
 type PolicyTypeValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As it is written.
+	// Name of the value.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What it means.
+	// Description of the value.
 	Description   string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1789,18 +1790,18 @@ func (x *PolicyTypeValue) GetDescription() string {
 	return ""
 }
 
-// Policies that a tenant would be better off with.
+// Sampling policies that Takt recommends for a tenant.
 type Recommendation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Says all of it, as `errors` or `slow-2000ms`: the same id always adds the same policies.
+	// ID of the recommendation, such as `errors` or `slow-2000ms`. The same ID always adds the same policies.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// What to do and why, for people.
+	// Human-readable advice and its reason.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// What is added.
+	// Policies that applying the recommendation adds.
 	Policies []*v1.PolicySpec `protobuf:"bytes,3,rep,name=policies,proto3" json:"policies,omitempty"`
-	// What would have been kept with them.
+	// Traces that would have been kept with these policies added.
 	Forecast *TraceCounts `protobuf:"bytes,4,opt,name=forecast,proto3" json:"forecast,omitempty"`
-	// Somebody did not want to hear of its kind.
+	// True if recommendations of this kind were dismissed.
 	Dismissed     bool `protobuf:"varint,5,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1871,18 +1872,18 @@ func (x *Recommendation) GetDismissed() bool {
 	return false
 }
 
-// Some of the traces that were looked at.
+// Totals for a subset of the analysed traces.
 type TraceCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many.
+	// Number of traces.
 	Traces uint64 `protobuf:"varint,1,opt,name=traces,proto3" json:"traces,omitempty"`
-	// Their spans.
+	// Number of spans in these traces.
 	Spans uint64 `protobuf:"varint,2,opt,name=spans,proto3" json:"spans,omitempty"`
-	// Their size as OTLP.
+	// Size of these traces as OTLP, in bytes.
 	Bytes uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Those with a span that failed.
+	// Number of traces with at least one failed span.
 	Errors uint64 `protobuf:"varint,4,opt,name=errors,proto3" json:"errors,omitempty"`
-	// In how many different ways operations call each other in them.
+	// Number of distinct call patterns (which operations call which) in these traces.
 	Patterns      uint64 `protobuf:"varint,5,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1956,7 +1957,7 @@ func (x *TraceCounts) GetPatterns() uint64 {
 type ListRecommendationsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Also those that were dismissed.
+	// Include dismissed recommendations.
 	Dismissed     bool `protobuf:"varint,2,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2008,11 +2009,12 @@ func (x *ListRecommendationsRequest) GetDismissed() bool {
 
 type ListRecommendationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The most pressing first.
+	// Recommendations, most important first.
 	Recommendations []*Recommendation `protobuf:"bytes,1,rep,name=recommendations,proto3" json:"recommendations,omitempty"`
-	// The traces of the last day, kept and dropped. Of very many, all counts are estimated from stretches all over it.
+	// All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
+	// the day.
 	Seen *TraceCounts `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
-	// What the policies of now would keep of that, if they began with nothing learned.
+	// The part of `seen` that the current policies would keep if they started without learned state.
 	Kept          *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2073,7 +2075,7 @@ type ApplyRecommendationRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Its id.
+	// ID of the recommendation.
 	Recommendation string `protobuf:"bytes,3,opt,name=recommendation,proto3" json:"recommendation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2134,7 +2136,7 @@ type ApplyRecommendationResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Set     *PolicySet             `protobuf:"bytes,2,opt,name=set,proto3" json:"set,omitempty"`
-	// What is odd about the set now.
+	// Warnings about the updated set.
 	Findings      []*PolicyFinding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2195,7 +2197,7 @@ type DismissRecommendationRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Its id.
+	// ID of the recommendation.
 	Recommendation string `protobuf:"bytes,3,opt,name=recommendation,proto3" json:"recommendation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -37,37 +37,42 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Which traces of a tenant are kept.
+// Manages sampling policies, which decide which of a tenant's traces are kept.
 //
-// The policies of a tenant are a set without an order: a trace is kept if any policy keeps it, unless one of
-// type `drop` matches it, which always wins. While no policy has a say (there is none, or all are shadows) every
-// trace is kept; from the first one on, what no policy keeps is dropped.
+// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
+// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
+// policy keeps are dropped.
 type PolicyServiceClient interface {
-	// The whole set of a tenant.
+	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(ctx context.Context, in *GetPolicySetRequest, opts ...grpc.CallOption) (*GetPolicySetResponse, error)
-	// Makes the set what is wanted, in one step, and answers with the difference. With `change.dry_run` this is
-	// the plan. `change.if_match` is the version of the set; 0 is a set nobody touched.
+	// Atomically replaces a tenant's policy set and returns the differences.
+	//
+	// Use `change.dry_run` to preview them. `change.if_match` is the version of the set, or 0 if the set was never
+	// changed.
 	ReplacePolicySet(ctx context.Context, in *ReplacePolicySetRequest, opts ...grpc.CallOption) (*ReplacePolicySetResponse, error)
-	// What is odd about a set: the tenant's own, or another one as if it were the tenant's.
+	// Checks the tenant's policy set, or a proposed one, for likely mistakes.
 	LintPolicySet(ctx context.Context, in *LintPolicySetRequest, opts ...grpc.CallOption) (*LintPolicySetResponse, error)
-	// The policies of a tenant, page by page.
+	// Lists a tenant's sampling policies.
 	ListPolicies(ctx context.Context, in *ListPoliciesRequest, opts ...grpc.CallOption) (*ListPoliciesResponse, error)
-	// One policy, by number or by name.
+	// Returns one sampling policy by ID or name.
 	GetPolicy(ctx context.Context, in *GetPolicyRequest, opts ...grpc.CallOption) (*GetPolicyResponse, error)
-	// Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched.
+	// Creates a sampling policy. `change.if_match` is the version of the set, or 0 if the set was never changed.
 	CreatePolicy(ctx context.Context, in *CreatePolicyRequest, opts ...grpc.CallOption) (*CreatePolicyResponse, error)
-	// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+	// Updates a sampling policy.
+	//
+	// The request's `spec` replaces the whole policy; `takt ctl` keeps the current values of fields that you omit.
 	// `change.if_match` is the version of the policy.
 	UpdatePolicy(ctx context.Context, in *UpdatePolicyRequest, opts ...grpc.CallOption) (*UpdatePolicyResponse, error)
-	// Takes a policy away. `change.if_match` is the version of the policy.
+	// Deletes a sampling policy. `change.if_match` is the version of the policy.
 	DeletePolicy(ctx context.Context, in *DeletePolicyRequest, opts ...grpc.CallOption) (*DeletePolicyResponse, error)
-	// Every type of policy and what its fields mean.
+	// Lists the policy types and describes their fields.
 	ListPolicyTypes(ctx context.Context, in *ListPolicyTypesRequest, opts ...grpc.CallOption) (*ListPolicyTypesResponse, error)
-	// What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+	// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
+	// like a query.
 	ListRecommendations(ctx context.Context, in *ListRecommendationsRequest, opts ...grpc.CallOption) (*ListRecommendationsResponse, error)
-	// Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+	// Atomically adds the policies of a recommendation. `change.if_match` is the version of the set.
 	ApplyRecommendation(ctx context.Context, in *ApplyRecommendationRequest, opts ...grpc.CallOption) (*ApplyRecommendationResponse, error)
-	// Has recommendations of its kind left out from now on. They can still be applied.
+	// Hides this recommendation and future ones of the same kind. You can still apply them.
 	DismissRecommendation(ctx context.Context, in *DismissRecommendationRequest, opts ...grpc.CallOption) (*DismissRecommendationResponse, error)
 }
 
@@ -203,37 +208,42 @@ func (c *policyServiceClient) DismissRecommendation(ctx context.Context, in *Dis
 // All implementations must embed UnimplementedPolicyServiceServer
 // for forward compatibility.
 //
-// Which traces of a tenant are kept.
+// Manages sampling policies, which decide which of a tenant's traces are kept.
 //
-// The policies of a tenant are a set without an order: a trace is kept if any policy keeps it, unless one of
-// type `drop` matches it, which always wins. While no policy has a say (there is none, or all are shadows) every
-// trace is kept; from the first one on, what no policy keeps is dropped.
+// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
+// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
+// policy keeps are dropped.
 type PolicyServiceServer interface {
-	// The whole set of a tenant.
+	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(context.Context, *GetPolicySetRequest) (*GetPolicySetResponse, error)
-	// Makes the set what is wanted, in one step, and answers with the difference. With `change.dry_run` this is
-	// the plan. `change.if_match` is the version of the set; 0 is a set nobody touched.
+	// Atomically replaces a tenant's policy set and returns the differences.
+	//
+	// Use `change.dry_run` to preview them. `change.if_match` is the version of the set, or 0 if the set was never
+	// changed.
 	ReplacePolicySet(context.Context, *ReplacePolicySetRequest) (*ReplacePolicySetResponse, error)
-	// What is odd about a set: the tenant's own, or another one as if it were the tenant's.
+	// Checks the tenant's policy set, or a proposed one, for likely mistakes.
 	LintPolicySet(context.Context, *LintPolicySetRequest) (*LintPolicySetResponse, error)
-	// The policies of a tenant, page by page.
+	// Lists a tenant's sampling policies.
 	ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesResponse, error)
-	// One policy, by number or by name.
+	// Returns one sampling policy by ID or name.
 	GetPolicy(context.Context, *GetPolicyRequest) (*GetPolicyResponse, error)
-	// Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched.
+	// Creates a sampling policy. `change.if_match` is the version of the set, or 0 if the set was never changed.
 	CreatePolicy(context.Context, *CreatePolicyRequest) (*CreatePolicyResponse, error)
-	// Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+	// Updates a sampling policy.
+	//
+	// The request's `spec` replaces the whole policy; `takt ctl` keeps the current values of fields that you omit.
 	// `change.if_match` is the version of the policy.
 	UpdatePolicy(context.Context, *UpdatePolicyRequest) (*UpdatePolicyResponse, error)
-	// Takes a policy away. `change.if_match` is the version of the policy.
+	// Deletes a sampling policy. `change.if_match` is the version of the policy.
 	DeletePolicy(context.Context, *DeletePolicyRequest) (*DeletePolicyResponse, error)
-	// Every type of policy and what its fields mean.
+	// Lists the policy types and describes their fields.
 	ListPolicyTypes(context.Context, *ListPolicyTypesRequest) (*ListPolicyTypesResponse, error)
-	// What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+	// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
+	// like a query.
 	ListRecommendations(context.Context, *ListRecommendationsRequest) (*ListRecommendationsResponse, error)
-	// Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+	// Atomically adds the policies of a recommendation. `change.if_match` is the version of the set.
 	ApplyRecommendation(context.Context, *ApplyRecommendationRequest) (*ApplyRecommendationResponse, error)
-	// Has recommendations of its kind left out from now on. They can still be applied.
+	// Hides this recommendation and future ones of the same kind. You can still apply them.
 	DismissRecommendation(context.Context, *DismissRecommendationRequest) (*DismissRecommendationResponse, error)
 	mustEmbedUnimplementedPolicyServiceServer()
 }

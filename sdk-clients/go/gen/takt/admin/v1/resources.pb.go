@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A thing as it stands.
+// The state of one resource.
 type Row struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Row:
@@ -316,7 +316,7 @@ type Row_Credit struct {
 }
 
 type Row_Commitment struct {
-	// Goes by `RESOURCE_CREDIT`, too.
+	// A spending commitment. Its resource kind is `RESOURCE_CREDIT`, as for credits.
 	Commitment *Commitment `protobuf:"bytes,14,opt,name=commitment,proto3,oneof"`
 }
 
@@ -378,16 +378,16 @@ func (*Row_Lease) isRow_Row() {}
 
 func (*Row_Cluster) isRow_Row() {}
 
-// What the cluster is for as long as it lives. Who is in it now is asked with `GetCluster`.
+// The identity of the cluster. For its current members, call `GetCluster`.
 type Founding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A UUID.
+	// UUID of the cluster.
 	Cluster string `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// Unix nanoseconds.
+	// Time at which the cluster was created, in Unix nanoseconds.
 	FoundedAt uint64 `protobuf:"fixed64,2,opt,name=founded_at,json=foundedAt,proto3" json:"founded_at,omitempty"`
-	// Which features all its nodes have.
+	// Feature level that all nodes of the cluster support.
 	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
-	// The revision at which it was founded.
+	// Revision at which the cluster was created.
 	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,12 +451,13 @@ func (x *Founding) GetVersion() uint64 {
 	return 0
 }
 
-// What is set in one layer of the overrides itself. Of the layers of a tenant the later ones, by name, win field by field.
+// The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
+// wins.
 type OverridesLayer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Value by dotted name, as in `ingestion.rate_limit_bytes`.
+	// Values by field name, such as `ingestion.rate_limit_bytes`.
 	Values map[string]string `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Changes with every change of the layer.
+	// Version of the layer. It changes with every update.
 	Version       uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -508,15 +509,15 @@ func (x *OverridesLayer) GetVersion() uint64 {
 
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the caller has is of this revision; 0 has nothing and hears first what there is.
+	// Revision that the client already has. With 0, the stream starts with the full current state.
 	AfterRevision uint64 `protobuf:"varint,1,opt,name=after_revision,json=afterRevision,proto3" json:"after_revision,omitempty"`
-	// Only these kinds; none is all.
+	// Return only resources of these kinds.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only what is this tenant's.
+	// Return only this tenant's resources.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only what has this name.
+	// Return only resources with this name.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// Nothing of what there is, and only what changes from now on. Not together with `after_revision`.
+	// Skip the current state and send only future changes. Cannot be combined with `after_revision`.
 	FromNow       bool `protobuf:"varint,5,opt,name=from_now,json=fromNow,proto3" json:"from_now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -587,18 +588,18 @@ func (x *WatchRequest) GetFromNow() bool {
 	return false
 }
 
-// Heard with every change, and without one every two seconds, so that silence means trouble.
+// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the caller has is of this revision once it took this in; on a part of several, once it has the last.
+	// Revision that the client has after applying this message or, if `more` is set, after applying the last part.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// When the newest decision was made, in Unix nanoseconds.
+	// Time of the latest change, in Unix nanoseconds.
 	DecidedAt uint64 `protobuf:"fixed64,2,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
-	// What follows is everything there is: the caller forgets what it had.
+	// True if a full snapshot follows. The client must discard its previous state.
 	Reset_ bool `protobuf:"varint,3,opt,name=reset,proto3" json:"reset,omitempty"`
-	// There is another part of the same revision to come.
+	// True if another message for the same revision follows.
 	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
-	// What is not as it was; of a thing that changed several times, how it stands now.
+	// The changed resources. A resource that changed several times appears in its current state.
 	Changes       []*ResourceChange `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -669,13 +670,13 @@ func (x *WatchResponse) GetChanges() []*ResourceChange {
 	return nil
 }
 
-// A thing that is not as it was.
+// A change to one resource.
 type ResourceChange struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Subject *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
-	// As it stands now; absent when it is there no more.
+	// Current state of the resource. Absent if it was deleted.
 	Row *Row `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	// All of its kind and tenant is to be forgotten; what there is follows.
+	// If true, the client must discard all resources of this kind and tenant. The current ones follow.
 	All           bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -734,19 +735,20 @@ func (x *ResourceChange) GetAll() bool {
 
 type ListHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only decisions about this one thing. Quick, however long the log.
+	// Return only changes to this resource. This is fast regardless of the log's length.
 	Subject *Subject `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
-	// Only decisions about things of these kinds; none is all. Not together with `subject`.
+	// Return only changes to these resource kinds. Cannot be combined with `subject`.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
-	// Only decisions about things of this tenant. Not together with `subject`.
+	// Return only changes to this tenant's resources. Cannot be combined with `subject`.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most this many; 0 is 100, and 1000 is the most.
+	// Maximum number of results per page, up to 1000. 0 means the default of 100.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Waits until the node that is asked has this revision; say the one a change was answered with to find it here.
+	// Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
+	// change.
 	MinRevision uint64 `protobuf:"varint,6,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
-	// Only decisions that were made by this revision; 0 is all.
+	// Return only changes up to this revision. 0 means no limit.
 	MaxRevision   uint64 `protobuf:"varint,7,opt,name=max_revision,json=maxRevision,proto3" json:"max_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -833,9 +835,9 @@ func (x *ListHistoryRequest) GetMaxRevision() uint64 {
 
 type ListHistoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Newest first. A page may be short, or empty, and still not be the last.
+	// Changes, newest first. A short or empty page is not necessarily the last.
 	Entries []*AuditEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Empty on the last page; older decisions than those on it are not kept.
+	// Token for the next page. Empty on the last page; older changes are not retained.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -885,21 +887,22 @@ func (x *ListHistoryResponse) GetNextPageToken() string {
 	return ""
 }
 
-// One decision.
+// One change recorded in the control log.
 type AuditEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The revision after it.
+	// Revision after the change.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// When it was decided; unix nanoseconds.
+	// Time of the change, in Unix nanoseconds.
 	At uint64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
-	// Who, such as token:ci.
+	// The actor that made the change, such as token:ci.
 	Principal string `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"`
-	// From where; empty for what the control plane did by itself.
+	// Network address of the actor. Empty for automatic changes by the control plane.
 	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
-	// The id of the command, a UUID.
-	CommandId string      `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
-	Events    []*v1.Event `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
-	// The same as sentences, one for each event.
+	// UUID of the command.
+	CommandId string `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	// Events that the change produced.
+	Events []*v1.Event `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
+	// A human-readable sentence for each event.
 	Sentences     []string `protobuf:"bytes,7,rep,name=sentences,proto3" json:"sentences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,12 +27,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Everything the control plane keeps, whatever its kind: followed as it changes, and looked back on.
+// Watches control-plane resources of any kind and reads their change history.
 type ResourceServiceClient interface {
-	// Tells what changed after a revision, and goes on with every change. Rows are told as they stand now: who is
-	// slow hears a row once, not every step in between. Works at every node.
+	// Streams the resources that changed after a revision, then all further changes.
+	//
+	// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
+	// this call.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
-	// Who decided what about a thing and when, newest first. Works at every node.
+	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(ctx context.Context, in *ListHistoryRequest, opts ...grpc.CallOption) (*ListHistoryResponse, error)
 }
 
@@ -77,12 +79,14 @@ func (c *resourceServiceClient) ListHistory(ctx context.Context, in *ListHistory
 // All implementations must embed UnimplementedResourceServiceServer
 // for forward compatibility.
 //
-// Everything the control plane keeps, whatever its kind: followed as it changes, and looked back on.
+// Watches control-plane resources of any kind and reads their change history.
 type ResourceServiceServer interface {
-	// Tells what changed after a revision, and goes on with every change. Rows are told as they stand now: who is
-	// slow hears a row once, not every step in between. Works at every node.
+	// Streams the resources that changed after a revision, then all further changes.
+	//
+	// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
+	// this call.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
-	// Who decided what about a thing and when, newest first. Works at every node.
+	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(context.Context, *ListHistoryRequest) (*ListHistoryResponse, error)
 	mustEmbedUnimplementedResourceServiceServer()
 }

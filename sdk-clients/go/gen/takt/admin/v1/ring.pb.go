@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What a ring is for.
+// The purpose of a ring.
 type RingPurpose int32
 
 const (
 	RingPurpose_RING_PURPOSE_UNSPECIFIED RingPurpose = 0
-	// Spans on their way in: ingesters, or live stores where the journal is Kafka.
+	// Ingestion: ingesters, or live stores if the journal is Kafka.
 	RingPurpose_RING_PURPOSE_INGEST RingPurpose = 1
-	// Block builders, where the journal is Kafka.
+	// Block builders, if the journal is Kafka.
 	RingPurpose_RING_PURPOSE_BUILD RingPurpose = 2
 	// Metrics generators.
 	RingPurpose_RING_PURPOSE_GENERATE RingPurpose = 3
@@ -82,16 +82,16 @@ func (RingPurpose) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_ring_proto_rawDescGZIP(), []int{0}
 }
 
-// What a partition takes.
+// The state of a partition.
 type PartitionState int32
 
 const (
 	PartitionState_PARTITION_STATE_UNSPECIFIED PartitionState = 0
-	// Neither writes nor reads: it waits for owners.
+	// Waiting for owners; serves neither writes nor reads.
 	PartitionState_PARTITION_STATE_PENDING PartitionState = 1
-	// Writes and reads.
+	// Serves writes and reads.
 	PartitionState_PARTITION_STATE_ACTIVE PartitionState = 2
-	// Reads only.
+	// Serves only reads.
 	PartitionState_PARTITION_STATE_INACTIVE PartitionState = 3
 )
 
@@ -138,21 +138,21 @@ func (PartitionState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_ring_proto_rawDescGZIP(), []int{1}
 }
 
-// The partitions of one purpose.
+// The set of partitions for one purpose.
 type Ring struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ring  RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
-	// How it should be.
+	// Desired configuration of the ring.
 	Spec *RingSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// How many partitions wait for owners.
+	// Number of partitions that are waiting for owners.
 	Pending uint32 `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
-	// How many partitions take writes and reads.
+	// Number of partitions that serve writes and reads.
 	Active uint32 `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"`
-	// How many partitions take reads only.
+	// Number of partitions that serve only reads.
 	Inactive uint32 `protobuf:"varint,5,opt,name=inactive,proto3" json:"inactive,omitempty"`
-	// The highest epoch given out.
+	// Highest ownership epoch issued so far.
 	Epoch uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Changes with every change of the spec; send it back as `if_match`.
+	// Version of the spec. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -237,20 +237,21 @@ func (x *Ring) GetVersion() uint64 {
 	return 0
 }
 
-// How the partitions of a purpose should be.
+// The desired configuration of a ring.
 type RingSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many partitions. Absent: as many as the zone with the most nodes has nodes, times `per_node`.
+	// Number of partitions. Defaults to `per_node` times the number of nodes in the largest zone.
 	Partitions *uint32 `protobuf:"varint,1,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`
-	// 0 is 1.
+	// Partitions per node, used if `partitions` is unset. 0 means the default of 1.
 	PerNode uint32 `protobuf:"varint,2,opt,name=per_node,json=perNode,proto3" json:"per_node,omitempty"`
-	// Owners, each in its zone, before a partition takes writes; 0 is 1.
+	// Number of owners, each in a different zone, that a partition needs before it accepts writes. 0 means the default of
+	// 1.
 	MinOwners uint32 `protobuf:"varint,3,opt,name=min_owners,json=minOwners,proto3" json:"min_owners,omitempty"`
-	// How long they have been there by then; absent: 10 seconds.
+	// How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
 	MinWaitMilliseconds *uint64 `protobuf:"varint,4,opt,name=min_wait_milliseconds,json=minWaitMilliseconds,proto3,oneof" json:"min_wait_milliseconds,omitempty"`
-	// How long a partition stays readable after it stopped taking writes; absent: an hour.
+	// How long a partition stays readable after it stops accepting writes. Defaults to one hour.
 	LookbackMilliseconds *uint64 `protobuf:"varint,5,opt,name=lookback_milliseconds,json=lookbackMilliseconds,proto3,oneof" json:"lookback_milliseconds,omitempty"`
-	// How long a lost owner may come back before another gets its partitions; absent: two minutes.
+	// How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
 	ReassignAfterMilliseconds *uint64 `protobuf:"varint,6,opt,name=reassign_after_milliseconds,json=reassignAfterMilliseconds,proto3,oneof" json:"reassign_after_milliseconds,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
@@ -328,23 +329,23 @@ func (x *RingSpec) GetReassignAfterMilliseconds() uint64 {
 	return 0
 }
 
-// A part of the journal and who owns it, zone by zone.
+// A partition of the journal and its owner in each zone.
 type Partition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ring  RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
-	// Its number.
+	// Number of the partition.
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// What it takes.
+	// Current state of the partition.
 	State PartitionState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.PartitionState" json:"state,omitempty"`
-	// When it came to stand so, in Unix nanoseconds.
+	// Time at which the partition entered its current state, in Unix nanoseconds.
 	Since uint64 `protobuf:"fixed64,4,opt,name=since,proto3" json:"since,omitempty"`
-	// Unix nanoseconds.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// By zone.
+	// Assignments, sorted by zone.
 	Seats []*PartitionSeat `protobuf:"bytes,6,rep,name=seats,proto3" json:"seats,omitempty"`
-	// Nothing in it would be missed.
+	// True if the partition is flushed, so that removing it loses no data.
 	Flushed bool `protobuf:"varint,7,opt,name=flushed,proto3" json:"flushed,omitempty"`
-	// Changes with every change of the partition; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -436,16 +437,16 @@ func (x *Partition) GetVersion() uint64 {
 	return 0
 }
 
-// The place of a partition's owner in a zone.
+// The assignment of a partition in one zone.
 type PartitionSeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Nodes of a zone fail together, so a partition has one owner in each.
+	// Availability zone. A partition has one owner in each zone.
 	Zone string `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Who has it; absent: nobody.
+	// Current owner. Absent if the partition is unassigned in this zone.
 	Owner *PartitionHolder `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// Who takes over as soon as it is ready.
+	// Node that becomes the owner as soon as it is ready.
 	Heir *PartitionHolder `protobuf:"bytes,3,opt,name=heir,proto3" json:"heir,omitempty"`
-	// When the owner said that everything is flushed, in Unix nanoseconds; 0: it did not.
+	// Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
 	FlushedAt     uint64 `protobuf:"fixed64,4,opt,name=flushed_at,json=flushedAt,proto3" json:"flushed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -509,14 +510,14 @@ func (x *PartitionSeat) GetFlushedAt() uint64 {
 	return 0
 }
 
-// A node that owns a partition, or is to.
+// A node that owns a partition or is about to own it.
 type PartitionHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// The fencing token.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Unix nanoseconds.
+	// Time of the assignment, in Unix nanoseconds.
 	Since         uint64 `protobuf:"fixed64,3,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -745,7 +746,7 @@ type UpdateRingRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Ring   RingPurpose            `protobuf:"varint,2,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
-	// How it should be.
+	// Desired configuration of the ring.
 	Spec          *RingSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -953,13 +954,13 @@ func (x *GetPartitionResponse) GetPartition() *Partition {
 type ListPartitionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ring  RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
-	// Only these; empty: all.
+	// Return only partitions in these states.
 	States []PartitionState `protobuf:"varint,2,rep,packed,name=states,proto3,enum=takt.admin.v1.PartitionState" json:"states,omitempty"`
-	// Only what this node owns or is about to own; empty: all.
+	// Return only partitions that this node owns or is about to own.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1032,9 +1033,9 @@ func (x *ListPartitionsRequest) GetPageToken() string {
 
 type ListPartitionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By number.
+	// Partitions, sorted by number.
 	Partitions []*Partition `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1171,12 +1172,12 @@ type isAddPartitionsRequest_Which interface {
 }
 
 type AddPartitionsRequest_Number struct {
-	// The only one to add; absent: `count` of them with the lowest free numbers.
+	// Add the single partition with this number. Set either this or `count`.
 	Number uint32 `protobuf:"varint,3,opt,name=number,proto3,oneof"`
 }
 
 type AddPartitionsRequest_Count struct {
-	// At most 256.
+	// Add this many partitions (at most 256), using the lowest free numbers.
 	Count uint32 `protobuf:"varint,4,opt,name=count,proto3,oneof"`
 }
 
@@ -1465,7 +1466,7 @@ type RemovePartitionRequest struct {
 	Change    *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Ring      RingPurpose            `protobuf:"varint,2,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Give up what is not in the object store.
+	// Remove the partition even if data that is not yet in the object store is lost.
 	Abandon       bool `protobuf:"varint,4,opt,name=abandon,proto3" json:"abandon,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1578,7 +1579,7 @@ type AssignPartitionRequest struct {
 	Change    *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Ring      RingPurpose            `protobuf:"varint,2,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Who gets the seat of its zone.
+	// Node that becomes the partition's owner in its zone.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1819,7 +1820,7 @@ type HandOverPartitionRequest struct {
 	Change    *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Ring      RingPurpose            `protobuf:"varint,2,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The node that is to own it.
+	// Node to hand the partition over to.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2093,9 +2094,9 @@ func (*PreviewPlanRequest) Descriptor() ([]byte, []int) {
 
 type PreviewPlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order they would be carried out; more may follow from what comes of them.
+	// Steps in execution order. Their results may lead to further steps.
 	Steps []*PlannedStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// The revision this was planned on.
+	// Revision that the plan is based on.
 	Revision      uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2145,11 +2146,12 @@ func (x *PreviewPlanResponse) GetRevision() uint64 {
 	return 0
 }
 
-// Something the control plane would do next.
+// A step that the control plane would take next.
 type PlannedStep struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Events []*v1.Event            `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	// What each of them says, for people.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Events that the step would write.
+	Events []*v1.Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	// A human-readable sentence for each event.
 	Sentences     []string `protobuf:"bytes,2,rep,name=sentences,proto3" json:"sentences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2203,9 +2205,10 @@ type GetTenantShardRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Ring   RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// How many partitions; 0 is all of them. See the limit `ingestion.tenant_shard_size`.
+	// Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
 	Size uint32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	// Also the partitions that may have taken its spans since then; Unix nanoseconds, 0: only those that do now.
+	// Also include partitions that may have received the tenant's spans since this time, in Unix nanoseconds. 0 returns
+	// only the current ones.
 	Since         uint64 `protobuf:"fixed64,4,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2271,7 +2274,7 @@ func (x *GetTenantShardRequest) GetSince() uint64 {
 
 type GetTenantShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Best first.
+	// Partition numbers, in order of preference.
 	Partitions    []uint32 `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -40,42 +40,43 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Partitions of the journal and who owns them.
+// Manages journal partitions and their owners.
 //
-// There is a ring for each purpose. A partition is pending until it has owners, active while it takes writes and
-// reads, inactive while it takes reads only, and is removed once everything in it is in the object store. The
-// control plane brings a ring to what its spec says by itself; the calls that change one partition are for
-// people who know better.
+// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
+// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
+// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+// intervention.
 type RingServiceClient interface {
-	// The ring and how it should be.
+	// Returns a ring and its desired configuration.
 	GetRing(ctx context.Context, in *GetRingRequest, opts ...grpc.CallOption) (*GetRingResponse, error)
-	// Shows every ring.
+	// Lists all rings.
 	ListRings(ctx context.Context, in *ListRingsRequest, opts ...grpc.CallOption) (*ListRingsResponse, error)
-	// Says how a ring should be, whole; the first call makes the ring.
+	// Replaces the desired configuration of a ring, and creates the ring if needed.
 	UpdateRing(ctx context.Context, in *UpdateRingRequest, opts ...grpc.CallOption) (*UpdateRingResponse, error)
-	// Shows one partition and its owners.
+	// Returns one partition and its owners.
 	GetPartition(ctx context.Context, in *GetPartitionRequest, opts ...grpc.CallOption) (*GetPartitionResponse, error)
-	// Shows the partitions of a ring.
+	// Lists the partitions of a ring.
 	ListPartitions(ctx context.Context, in *ListPartitionsRequest, opts ...grpc.CallOption) (*ListPartitionsResponse, error)
-	// Adds pending partitions: one of a number, or some with the lowest free numbers.
+	// Adds pending partitions: either one with a given number, or several with the lowest free numbers.
 	AddPartitions(ctx context.Context, in *AddPartitionsRequest, opts ...grpc.CallOption) (*AddPartitionsResponse, error)
-	// A pending or inactive partition takes writes from now on.
+	// Activates a pending or inactive partition, so that it accepts writes.
 	ActivatePartition(ctx context.Context, in *ActivatePartitionRequest, opts ...grpc.CallOption) (*ActivatePartitionResponse, error)
-	// An active partition takes reads only from now on; never the last one.
+	// Makes an active partition read-only. The last active partition cannot be deactivated.
 	DeactivatePartition(ctx context.Context, in *DeactivatePartitionRequest, opts ...grpc.CallOption) (*DeactivatePartitionResponse, error)
-	// A pending partition goes at once, an inactive one when it is flushed and nobody reads it any more.
+	// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
 	RemovePartition(ctx context.Context, in *RemovePartitionRequest, opts ...grpc.CallOption) (*RemovePartitionResponse, error)
-	// Gives a seat that is empty, or whose owner is gone, to a node of that zone.
+	// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
 	AssignPartition(ctx context.Context, in *AssignPartitionRequest, opts ...grpc.CallOption) (*AssignPartitionResponse, error)
-	// Empties a seat whose owner is gone.
+	// Removes a partition's assignment in a zone whose owner is gone.
 	UnassignPartition(ctx context.Context, in *UnassignPartitionRequest, opts ...grpc.CallOption) (*UnassignPartitionResponse, error)
-	// Begins to hand a partition over to another node of the owner's zone. It is done when that node is ready.
+	// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
+	// ready.
 	HandOverPartition(ctx context.Context, in *HandOverPartitionRequest, opts ...grpc.CallOption) (*HandOverPartitionResponse, error)
-	// Leaves a partition with the owner it was about to leave.
+	// Cancels a handover. The partition stays with its current owner.
 	CancelHandover(ctx context.Context, in *CancelHandoverRequest, opts ...grpc.CallOption) (*CancelHandoverResponse, error)
-	// What the control plane would do next if no node said anything new, and writes nothing.
+	// Returns the steps that the control plane would take next, given the nodes' current state. Changes nothing.
 	PreviewPlan(ctx context.Context, in *PreviewPlanRequest, opts ...grpc.CallOption) (*PreviewPlanResponse, error)
-	// The partitions that a tenant's spans go to, or may have gone to.
+	// Returns the partitions that receive a tenant's spans, or may have received them.
 	GetTenantShard(ctx context.Context, in *GetTenantShardRequest, opts ...grpc.CallOption) (*GetTenantShardResponse, error)
 }
 
@@ -241,42 +242,43 @@ func (c *ringServiceClient) GetTenantShard(ctx context.Context, in *GetTenantSha
 // All implementations must embed UnimplementedRingServiceServer
 // for forward compatibility.
 //
-// Partitions of the journal and who owns them.
+// Manages journal partitions and their owners.
 //
-// There is a ring for each purpose. A partition is pending until it has owners, active while it takes writes and
-// reads, inactive while it takes reads only, and is removed once everything in it is in the object store. The
-// control plane brings a ring to what its spec says by itself; the calls that change one partition are for
-// people who know better.
+// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
+// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
+// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+// intervention.
 type RingServiceServer interface {
-	// The ring and how it should be.
+	// Returns a ring and its desired configuration.
 	GetRing(context.Context, *GetRingRequest) (*GetRingResponse, error)
-	// Shows every ring.
+	// Lists all rings.
 	ListRings(context.Context, *ListRingsRequest) (*ListRingsResponse, error)
-	// Says how a ring should be, whole; the first call makes the ring.
+	// Replaces the desired configuration of a ring, and creates the ring if needed.
 	UpdateRing(context.Context, *UpdateRingRequest) (*UpdateRingResponse, error)
-	// Shows one partition and its owners.
+	// Returns one partition and its owners.
 	GetPartition(context.Context, *GetPartitionRequest) (*GetPartitionResponse, error)
-	// Shows the partitions of a ring.
+	// Lists the partitions of a ring.
 	ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error)
-	// Adds pending partitions: one of a number, or some with the lowest free numbers.
+	// Adds pending partitions: either one with a given number, or several with the lowest free numbers.
 	AddPartitions(context.Context, *AddPartitionsRequest) (*AddPartitionsResponse, error)
-	// A pending or inactive partition takes writes from now on.
+	// Activates a pending or inactive partition, so that it accepts writes.
 	ActivatePartition(context.Context, *ActivatePartitionRequest) (*ActivatePartitionResponse, error)
-	// An active partition takes reads only from now on; never the last one.
+	// Makes an active partition read-only. The last active partition cannot be deactivated.
 	DeactivatePartition(context.Context, *DeactivatePartitionRequest) (*DeactivatePartitionResponse, error)
-	// A pending partition goes at once, an inactive one when it is flushed and nobody reads it any more.
+	// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
 	RemovePartition(context.Context, *RemovePartitionRequest) (*RemovePartitionResponse, error)
-	// Gives a seat that is empty, or whose owner is gone, to a node of that zone.
+	// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
 	AssignPartition(context.Context, *AssignPartitionRequest) (*AssignPartitionResponse, error)
-	// Empties a seat whose owner is gone.
+	// Removes a partition's assignment in a zone whose owner is gone.
 	UnassignPartition(context.Context, *UnassignPartitionRequest) (*UnassignPartitionResponse, error)
-	// Begins to hand a partition over to another node of the owner's zone. It is done when that node is ready.
+	// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
+	// ready.
 	HandOverPartition(context.Context, *HandOverPartitionRequest) (*HandOverPartitionResponse, error)
-	// Leaves a partition with the owner it was about to leave.
+	// Cancels a handover. The partition stays with its current owner.
 	CancelHandover(context.Context, *CancelHandoverRequest) (*CancelHandoverResponse, error)
-	// What the control plane would do next if no node said anything new, and writes nothing.
+	// Returns the steps that the control plane would take next, given the nodes' current state. Changes nothing.
 	PreviewPlan(context.Context, *PreviewPlanRequest) (*PreviewPlanResponse, error)
-	// The partitions that a tenant's spans go to, or may have gone to.
+	// Returns the partitions that receive a tenant's spans, or may have received them.
 	GetTenantShard(context.Context, *GetTenantShardRequest) (*GetTenantShardResponse, error)
 	mustEmbedUnimplementedRingServiceServer()
 }

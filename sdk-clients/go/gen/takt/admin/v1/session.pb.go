@@ -59,13 +59,13 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type WhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Such as `token:ci`.
+	// Identity of the caller, such as `token:ci`.
 	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
-	// What it may do to the whole installation, such as `tenant:read` or `ledger:write`.
+	// The caller's permissions on the whole installation, such as `tenant:read` or `ledger:write`.
 	May []string `protobuf:"bytes,2,rep,name=may,proto3" json:"may,omitempty"`
-	// What it may do where it is about tenants that it plays a part for.
+	// The caller's permissions on individual tenants.
 	Tenants []*TenantRights `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	// Whose all spans are while tenants are not told apart; empty where they are.
+	// In single-tenant mode, the tenant that owns all spans. Empty in multi-tenant mode.
 	OnlyTenant    string `protobuf:"bytes,4,opt,name=only_tenant,json=onlyTenant,proto3" json:"only_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -129,12 +129,12 @@ func (x *WhoAmIResponse) GetOnlyTenant() string {
 	return ""
 }
 
-// What somebody may do where it is about a tenant.
+// A caller's permissions on a tenant.
 type TenantRights struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: whichever it is.
+	// Empty: the permissions apply to every tenant. Otherwise, the tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Such as `sampling:write`.
+	// Permissions, such as `sampling:write`.
 	May           []string `protobuf:"bytes,2,rep,name=may,proto3" json:"may,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -222,7 +222,7 @@ func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
 
 type ListSignInsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// Providers, sorted by name.
 	SignIns       []*SignIn `protobuf:"bytes,1,rep,name=sign_ins,json=signIns,proto3" json:"sign_ins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -265,16 +265,16 @@ func (x *ListSignInsResponse) GetSignIns() []*SignIn {
 	return nil
 }
 
-// An OIDC provider that people can sign in with.
+// An OIDC provider that users can sign in with.
 type SignIn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the issuer.
 	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// For people.
+	// Human-readable name.
 	DisplayName string `protobuf:"bytes,2,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// Where to send them.
+	// URL to redirect users to for sign-in.
 	AuthorizationEndpoint string `protobuf:"bytes,3,opt,name=authorization_endpoint,json=authorizationEndpoint,proto3" json:"authorization_endpoint,omitempty"`
-	// What the provider calls this installation.
+	// OAuth client ID of this installation at the provider.
 	ClientId      string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -342,11 +342,11 @@ type ExchangeCodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the issuer.
 	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// What the provider sent back.
+	// Authorization code that the provider returned.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// What the challenge was made from.
+	// PKCE code verifier from which the code challenge was derived.
 	CodeVerifier string `protobuf:"bytes,3,opt,name=code_verifier,json=codeVerifier,proto3" json:"code_verifier,omitempty"`
-	// The address they were sent back to.
+	// Redirect URI that was used in the authorization request.
 	RedirectUri   string `protobuf:"bytes,4,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -412,7 +412,7 @@ func (x *ExchangeCodeRequest) GetRedirectUri() string {
 
 type ExchangeCodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A signed token, sent as `authorization: Bearer …` from then on.
+	// A signed token. Send it as `authorization: Bearer …` in later requests.
 	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,14 +28,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Who calls, and how one becomes somebody: what a console has to know before it can offer anything.
+// Signs users in and reports the caller's identity and permissions.
 type SessionServiceClient interface {
-	// Who the caller is, and what it may do.
+	// Returns the caller's identity and permissions.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
-	// With whom people can sign in. Answered without a credential.
+	// Lists the OIDC providers that users can sign in with. Requires no authentication.
 	ListSignIns(ctx context.Context, in *ListSignInsRequest, opts ...grpc.CallOption) (*ListSignInsResponse, error)
-	// Trades the code that a provider sent back with somebody for the token to call with. The code is of use only together with
-	// its verifier (RFC 7636). Answered without a credential.
+	// Exchanges an OIDC authorization code and its PKCE verifier (RFC 7636) for a token. Requires no authentication.
 	ExchangeCode(ctx context.Context, in *ExchangeCodeRequest, opts ...grpc.CallOption) (*ExchangeCodeResponse, error)
 }
 
@@ -81,14 +80,13 @@ func (c *sessionServiceClient) ExchangeCode(ctx context.Context, in *ExchangeCod
 // All implementations must embed UnimplementedSessionServiceServer
 // for forward compatibility.
 //
-// Who calls, and how one becomes somebody: what a console has to know before it can offer anything.
+// Signs users in and reports the caller's identity and permissions.
 type SessionServiceServer interface {
-	// Who the caller is, and what it may do.
+	// Returns the caller's identity and permissions.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
-	// With whom people can sign in. Answered without a credential.
+	// Lists the OIDC providers that users can sign in with. Requires no authentication.
 	ListSignIns(context.Context, *ListSignInsRequest) (*ListSignInsResponse, error)
-	// Trades the code that a provider sent back with somebody for the token to call with. The code is of use only together with
-	// its verifier (RFC 7636). Answered without a credential.
+	// Exchanges an OIDC authorization code and its PKCE verifier (RFC 7636) for a token. Requires no authentication.
 	ExchangeCode(context.Context, *ExchangeCodeRequest) (*ExchangeCodeResponse, error)
 	mustEmbedUnimplementedSessionServiceServer()
 }

@@ -59,16 +59,16 @@ func (*GetStatusRequest) Descriptor() ([]byte, []int) {
 
 type GetStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node that was asked.
+	// ID of the node that served the request.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// How many events have been applied here.
+	// Number of events that this node has applied.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Rises with every election.
+	// Current Raft term. It increases with every election.
 	Term   uint64  `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Leader *uint64 `protobuf:"varint,4,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
-	// By number.
+	// Node IDs of the voters, in ascending order.
 	Voters []uint64 `protobuf:"varint,5,rep,packed,name=voters,proto3" json:"voters,omitempty"`
-	// When the newest decision was made, in Unix nanoseconds.
+	// Time of the latest change, in Unix nanoseconds.
 	DecidedAt     uint64 `protobuf:"fixed64,6,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -182,12 +182,12 @@ func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
 	return file_takt_admin_v1_status_proto_rawDescGZIP(), []int{2}
 }
 
-// Heard with every change, and without one every two seconds, so that silence means trouble.
+// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
 type WatchStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many events have been applied here.
+	// Number of events that this node has applied.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// What is not as it was when this was last heard.
+	// Kinds of resources that changed since the previous message.
 	Changed       []Resource `protobuf:"varint,2,rep,packed,name=changed,proto3,enum=takt.admin.v1.Resource" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

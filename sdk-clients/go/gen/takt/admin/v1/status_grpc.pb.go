@@ -27,12 +27,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// How the node that is asked stands.
+// Reports the control-plane status of the node that you call.
 type StatusServiceClient interface {
-	// Shows how far this node is, and whom it follows.
+	// Returns this node's revision, the current leader and the voters.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
-	// Tells how far this node is, from now on, and of which kinds the things are that have changed: whoever shows some asks for
-	// them again.
+	// Streams this node's revision and the kinds of resources that changed, so that a client knows what to reload.
 	WatchStatus(ctx context.Context, in *WatchStatusRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchStatusResponse], error)
 }
 
@@ -77,12 +76,11 @@ type StatusService_WatchStatusClient = grpc.ServerStreamingClient[WatchStatusRes
 // All implementations must embed UnimplementedStatusServiceServer
 // for forward compatibility.
 //
-// How the node that is asked stands.
+// Reports the control-plane status of the node that you call.
 type StatusServiceServer interface {
-	// Shows how far this node is, and whom it follows.
+	// Returns this node's revision, the current leader and the voters.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
-	// Tells how far this node is, from now on, and of which kinds the things are that have changed: whoever shows some asks for
-	// them again.
+	// Streams this node's revision and the kinds of resources that changed, so that a client knows what to reload.
 	WatchStatus(*WatchStatusRequest, grpc.ServerStreamingServer[WatchStatusResponse]) error
 	mustEmbedUnimplementedStatusServiceServer()
 }

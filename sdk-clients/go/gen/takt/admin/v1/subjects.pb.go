@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The kinds of things the control plane keeps.
+// The kind of a control-plane resource.
 type Resource int32
 
 const (
@@ -122,13 +122,13 @@ func (Resource) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_subjects_proto_rawDescGZIP(), []int{0}
 }
 
-// One thing.
+// Identifies one resource.
 type Subject struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Resource Resource               `protobuf:"varint,1,opt,name=resource,proto3,enum=takt.admin.v1.Resource" json:"resource,omitempty"`
-	// Whose it is; empty when it is nobody's.
+	// Tenant that owns the resource. Empty if it belongs to no tenant.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Its name among its kind (and tenant); empty where there is but one.
+	// Name of the resource, unique within its kind and tenant. Empty if there is only one such resource.
 	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,18 +21,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What a tenant may do.
+// The state of a tenant.
 type TenantState int32
 
 const (
 	TenantState_TENANT_STATE_UNSPECIFIED TenantState = 0
-	// It may write and read.
+	// The tenant can write and read.
 	TenantState_TENANT_STATE_ACTIVE TenantState = 1
-	// It may read and not write.
+	// The tenant can read but not write.
 	TenantState_TENANT_STATE_SUSPENDED TenantState = 2
-	// It may do nothing, and its blocks are being purged.
+	// The tenant has no access, and its blocks are being purged.
 	TenantState_TENANT_STATE_DELETING TenantState = 3
-	// Nothing of it is left but its id.
+	// All data is purged; only the tenant ID remains.
 	TenantState_TENANT_STATE_DELETED TenantState = 4
 )
 
@@ -81,12 +81,12 @@ func (TenantState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{0}
 }
 
-// How a tenant's spans are stored.
+// The storage format of a tenant's blocks.
 type BlockFormat int32
 
 const (
 	BlockFormat_BLOCK_FORMAT_UNSPECIFIED BlockFormat = 0
-	// Takt's own: one row per span.
+	// Takt's native format, with one row per span.
 	BlockFormat_BLOCK_FORMAT_NATIVE BlockFormat = 1
 	// Tempo's vParquet4.
 	BlockFormat_BLOCK_FORMAT_VPARQUET4 BlockFormat = 2
@@ -137,14 +137,14 @@ func (BlockFormat) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{1}
 }
 
-// In which order tenants are listed; those that are alike in it, by id.
+// The sort order of a tenant list. Ties are sorted by ID.
 type TenantOrder int32
 
 const (
 	TenantOrder_TENANT_ORDER_UNSPECIFIED TenantOrder = 0
-	// By name, in capitals or not; the id stands in for a name that is not there.
+	// By display name, ignoring case. Tenants without a display name are sorted by ID.
 	TenantOrder_TENANT_ORDER_NAME TenantOrder = 1
-	// The one that was created last comes first.
+	// By creation time, newest first.
 	TenantOrder_TENANT_ORDER_NEWEST TenantOrder = 2
 )
 
@@ -189,27 +189,27 @@ func (TenantOrder) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_tenants_proto_rawDescGZIP(), []int{2}
 }
 
-// Somebody who uses this installation.
+// A team or customer whose traces and settings are separate from those of others.
 type Tenant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id, as in the header `X-Scope-OrgID`.
+	// Tenant ID, as sent in the `X-Scope-OrgID` header.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// A name for people.
+	// Human-readable name.
 	DisplayName string      `protobuf:"bytes,2,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
 	State       TenantState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.TenantState" json:"state,omitempty"`
-	// Why it is suspended.
+	// Reason for the suspension, if the tenant is suspended.
 	SuspendReason string `protobuf:"bytes,4,opt,name=suspend_reason,json=suspendReason,proto3" json:"suspend_reason,omitempty"`
-	// When it was created.
+	// Creation time, in Unix nanoseconds.
 	CreatedAt uint64 `protobuf:"fixed64,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Changes with every change of the tenant; send it back as `if_match`.
+	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
-	// For people and for finding it again.
+	// Labels for organising and filtering.
 	Labels map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// How its new blocks are written.
+	// Format of the tenant's new blocks.
 	BlockFormat BlockFormat `protobuf:"varint,8,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
-	// Which cell of the installation serves it; empty is any.
+	// Cell of the installation that serves the tenant. If empty, any cell can serve it.
 	Cell string `protobuf:"bytes,9,opt,name=cell,proto3" json:"cell,omitempty"`
-	// How far its deletion has come.
+	// Progress of the tenant's deletion.
 	Purge         *Purge `protobuf:"bytes,10,opt,name=purge,proto3" json:"purge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -315,16 +315,16 @@ func (x *Tenant) GetPurge() *Purge {
 	return nil
 }
 
-// How far the deletion of a tenant has come.
+// The progress of a tenant's deletion.
 type Purge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When the tenant was deleted.
+	// Time at which the tenant was deleted, in Unix nanoseconds.
 	DeletedAt uint64 `protobuf:"fixed64,1,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
-	// How many blocks are deleted.
+	// Number of blocks deleted so far.
 	BlocksPurged uint64 `protobuf:"varint,2,opt,name=blocks_purged,json=blocksPurged,proto3" json:"blocks_purged,omitempty"`
-	// How many bytes of blocks are deleted.
+	// Size of the blocks deleted so far, in bytes.
 	BytesPurged uint64 `protobuf:"varint,3,opt,name=bytes_purged,json=bytesPurged,proto3" json:"bytes_purged,omitempty"`
-	// What went wrong the last time; empty if nothing did since.
+	// The most recent error. Empty if there was none or the purge has recovered.
 	LastFailure   string `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -391,15 +391,15 @@ func (x *Purge) GetLastFailure() string {
 type CreateTenantRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	// Letters, digits and `!-_.*'()`, at most 150.
+	// Tenant ID: up to 150 characters from letters, digits and `!-_.*'()`.
 	Tenant      string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	DisplayName string `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// For people and for filters.
+	// Labels for organising and filtering.
 	Labels map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Unspecified is native.
+	// Format of the tenant's new blocks. Defaults to native.
 	BlockFormat BlockFormat `protobuf:"varint,5,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
 	Cell        string      `protobuf:"bytes,6,opt,name=cell,proto3" json:"cell,omitempty"`
-	// Made suspended: it may not write until it is resumed.
+	// Create the tenant as suspended. It cannot write until you resume it.
 	Suspended     bool `protobuf:"varint,7,opt,name=suspended,proto3" json:"suspended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,21 +626,21 @@ func (x *GetTenantResponse) GetTenant() *Tenant {
 
 type ListTenantsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most this many; 0 is 1000.
+	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// `next_page_token` of the page before.
+	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Those whose id begins so.
+	// Return only tenants whose ID starts with this prefix.
 	Prefix string `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// Those in this state.
+	// Return only tenants in this state.
 	State TenantState `protobuf:"varint,4,opt,name=state,proto3,enum=takt.admin.v1.TenantState" json:"state,omitempty"`
-	// Those with all of these labels.
+	// Return only tenants with all of these labels.
 	Labels map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Those of this cell.
+	// Return only tenants in this cell.
 	Cell string `protobuf:"bytes,6,opt,name=cell,proto3" json:"cell,omitempty"`
-	// Those whose id or name has this in it, in capitals or not.
+	// Return only tenants whose ID or display name contains this text, ignoring case.
 	Search string `protobuf:"bytes,7,opt,name=search,proto3" json:"search,omitempty"`
-	// By id if nothing is said.
+	// Sort order. By default, tenants are sorted by ID.
 	Order         TenantOrder `protobuf:"varint,8,opt,name=order,proto3,enum=takt.admin.v1.TenantOrder" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -734,11 +734,11 @@ func (x *ListTenantsRequest) GetOrder() TenantOrder {
 
 type ListTenantsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order that was asked for.
+	// Tenants, in the requested order.
 	Tenants []*Tenant `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	// Empty on the last page.
+	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// How many there are on all pages.
+	// Number of matching tenants across all pages.
 	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -800,14 +800,15 @@ type UpdateTenantRequest struct {
 	Change      *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant      string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	DisplayName *string                `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3,oneof" json:"display_name,omitempty"`
-	// These are set, the others stay.
+	// Labels to add or update. Other labels stay unchanged.
 	SetLabels map[string]string `protobuf:"bytes,4,rep,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// These are taken off.
+	// Keys of the labels to remove.
 	ClearLabels []string `protobuf:"bytes,5,rep,name=clear_labels,json=clearLabels,proto3" json:"clear_labels,omitempty"`
-	// Unspecified leaves it.
+	// Format of the tenant's new blocks. If unspecified, the format stays unchanged.
 	BlockFormat BlockFormat `protobuf:"varint,6,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
 	Cell        *string     `protobuf:"bytes,7,opt,name=cell,proto3,oneof" json:"cell,omitempty"`
-	// Suspends or resumes it, together with the rest. One that is suspended already keeps its reason.
+	// Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
+	// reason.
 	Suspended     *bool `protobuf:"varint,8,opt,name=suspended,proto3,oneof" json:"suspended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -955,7 +956,7 @@ type SuspendTenantRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Why, for whoever looks it up later.
+	// Reason for the suspension, kept for the record.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -33,27 +33,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Who may use this installation.
+// Manages the tenants of this installation.
 //
-// Every refusal carries `google.rpc.ErrorInfo` with domain `takt` and a stable reason.
+// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
 type TenantServiceClient interface {
-	// Lets a tenant in.
+	// Creates a tenant.
 	CreateTenant(ctx context.Context, in *CreateTenantRequest, opts ...grpc.CallOption) (*CreateTenantResponse, error)
-	// Shows one tenant.
+	// Returns one tenant.
 	GetTenant(ctx context.Context, in *GetTenantRequest, opts ...grpc.CallOption) (*GetTenantResponse, error)
-	// Shows every tenant, or those that the filters leave.
+	// Lists tenants, optionally filtered.
 	ListTenants(ctx context.Context, in *ListTenantsRequest, opts ...grpc.CallOption) (*ListTenantsResponse, error)
-	// Changes what is named in the request and leaves the rest.
+	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(ctx context.Context, in *UpdateTenantRequest, opts ...grpc.CallOption) (*UpdateTenantResponse, error)
-	// Stops a tenant from writing; it may still read.
+	// Suspends a tenant: it can still read but cannot write.
 	SuspendTenant(ctx context.Context, in *SuspendTenantRequest, opts ...grpc.CallOption) (*SuspendTenantResponse, error)
-	// Lets a suspended tenant write again.
+	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(ctx context.Context, in *ResumeTenantRequest, opts ...grpc.CallOption) (*ResumeTenantResponse, error)
-	// Takes a tenant out: it may neither write nor read, its overrides are cleared, and workers purge its
-	// blocks. Its id is not given out again.
+	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
+	// cannot be reused.
 	DeleteTenant(ctx context.Context, in *DeleteTenantRequest, opts ...grpc.CallOption) (*DeleteTenantResponse, error)
-	// Takes a deletion back, as long as nothing was purged. What went with it (overrides, policies, a
-	// suspension) does not come back.
+	// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
 	UndeleteTenant(ctx context.Context, in *UndeleteTenantRequest, opts ...grpc.CallOption) (*UndeleteTenantResponse, error)
 }
 
@@ -149,27 +148,26 @@ func (c *tenantServiceClient) UndeleteTenant(ctx context.Context, in *UndeleteTe
 // All implementations must embed UnimplementedTenantServiceServer
 // for forward compatibility.
 //
-// Who may use this installation.
+// Manages the tenants of this installation.
 //
-// Every refusal carries `google.rpc.ErrorInfo` with domain `takt` and a stable reason.
+// Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
 type TenantServiceServer interface {
-	// Lets a tenant in.
+	// Creates a tenant.
 	CreateTenant(context.Context, *CreateTenantRequest) (*CreateTenantResponse, error)
-	// Shows one tenant.
+	// Returns one tenant.
 	GetTenant(context.Context, *GetTenantRequest) (*GetTenantResponse, error)
-	// Shows every tenant, or those that the filters leave.
+	// Lists tenants, optionally filtered.
 	ListTenants(context.Context, *ListTenantsRequest) (*ListTenantsResponse, error)
-	// Changes what is named in the request and leaves the rest.
+	// Updates the fields that the request sets. Other fields stay unchanged.
 	UpdateTenant(context.Context, *UpdateTenantRequest) (*UpdateTenantResponse, error)
-	// Stops a tenant from writing; it may still read.
+	// Suspends a tenant: it can still read but cannot write.
 	SuspendTenant(context.Context, *SuspendTenantRequest) (*SuspendTenantResponse, error)
-	// Lets a suspended tenant write again.
+	// Resumes a suspended tenant, so that it can write again.
 	ResumeTenant(context.Context, *ResumeTenantRequest) (*ResumeTenantResponse, error)
-	// Takes a tenant out: it may neither write nor read, its overrides are cleared, and workers purge its
-	// blocks. Its id is not given out again.
+	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
+	// cannot be reused.
 	DeleteTenant(context.Context, *DeleteTenantRequest) (*DeleteTenantResponse, error)
-	// Takes a deletion back, as long as nothing was purged. What went with it (overrides, policies, a
-	// suspension) does not come back.
+	// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
 	UndeleteTenant(context.Context, *UndeleteTenantRequest) (*UndeleteTenantResponse, error)
 	mustEmbedUnimplementedTenantServiceServer()
 }

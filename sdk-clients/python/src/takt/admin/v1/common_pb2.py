@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from takt.control.log.v1 import log_pb2 as takt_dot_control_dot_log_dot_v1_dot_log__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/common.proto\x12\rtakt.admin.v1\x1a\x1dtakt/control/log/v1/log.proto\"Q\n\x06\x43hange\x12\x12\n\ncommand_id\x18\x01 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12\x15\n\x08if_match\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\x0b\n\t_if_match\"}\n\x07Outcome\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12*\n\x06\x65vents\x18\x03 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\x10\n\x08repeated\x18\x04 \x01(\x08\x12\x11\n\tsentences\x18\x05 \x03(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/common.proto\x12\rtakt.admin.v1\x1a\x1dtakt/control/log/v1/log.proto\"Q\n\x06\x43hange\x12\x12\n\ncommand_id\x18\x01 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12\x15\n\x08if_match\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\x0b\n\t_if_match\"\x8f\x01\n\x07Outcome\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12*\n\x06\x65vents\x18\x03 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\x10\n\x08repeated\x18\x04 \x01(\x08\x12\x11\n\tsentences\x18\x05 \x03(\t\x12\x10\n\x08warnings\x18\x06 \x03(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,6 +34,6 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_CHANGE']._serialized_start=76
   _globals['_CHANGE']._serialized_end=157
-  _globals['_OUTCOME']._serialized_start=159
-  _globals['_OUTCOME']._serialized_end=284
+  _globals['_OUTCOME']._serialized_start=160
+  _globals['_OUTCOME']._serialized_end=303
 # @@protoc_insertion_point(module_scope)

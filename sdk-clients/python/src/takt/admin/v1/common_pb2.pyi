@@ -18,15 +18,17 @@ class Change(_message.Message):
     def __init__(self, command_id: _Optional[str] = ..., dry_run: _Optional[bool] = ..., if_match: _Optional[int] = ...) -> None: ...
 
 class Outcome(_message.Message):
-    __slots__ = ("revision", "dry_run", "events", "repeated", "sentences")
+    __slots__ = ("revision", "dry_run", "events", "repeated", "sentences", "warnings")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     REPEATED_FIELD_NUMBER: _ClassVar[int]
     SENTENCES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     dry_run: bool
     events: _containers.RepeatedCompositeFieldContainer[_log_pb2.Event]
     repeated: bool
     sentences: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, revision: _Optional[int] = ..., dry_run: _Optional[bool] = ..., events: _Optional[_Iterable[_Union[_log_pb2.Event, _Mapping]]] = ..., repeated: _Optional[bool] = ..., sentences: _Optional[_Iterable[str]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, revision: _Optional[int] = ..., dry_run: _Optional[bool] = ..., events: _Optional[_Iterable[_Union[_log_pb2.Event, _Mapping]]] = ..., repeated: _Optional[bool] = ..., sentences: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...

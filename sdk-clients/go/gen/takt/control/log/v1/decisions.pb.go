@@ -25,16 +25,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Why a segment is out of use.
+// The reason why a segment was retired.
 type RetireReason int32
 
 const (
 	RetireReason_RETIRE_REASON_UNSPECIFIED RetireReason = 0
-	// Its time is over.
+	// The segment expired.
 	RetireReason_RETIRE_REASON_EXPIRED RetireReason = 1
-	// Another segment stands for it.
+	// Another segment replaced it.
 	RetireReason_RETIRE_REASON_SUPERSEDED RetireReason = 2
-	// Somebody asked for it.
+	// The segment was retired on request.
 	RetireReason_RETIRE_REASON_ASKED RetireReason = 3
 )
 
@@ -263,7 +263,7 @@ func (x *SegmentRegistered) GetSegment() *SegmentSpec {
 	return nil
 }
 
-// One segment stands for several from now on; those are retired.
+// One segment replaces several others, which are retired.
 type SegmentsSuperseded struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -386,7 +386,7 @@ func (x *SegmentRetired) GetReason() RetireReason {
 	return RetireReason_RETIRE_REASON_UNSPECIFIED
 }
 
-// Its object is deleted.
+// The segment's object was deleted.
 type SegmentForgotten struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -440,7 +440,7 @@ func (x *SegmentForgotten) GetSegment() []byte {
 	return nil
 }
 
-// The tenant is deleted; its objects go with everything else of it.
+// The tenant was deleted. Its segment objects are purged with the rest of its data.
 type SegmentsCleared struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -717,45 +717,45 @@ func (x *Retirement) GetAt() uint64 {
 // A segment of the decision index, as a sampler describes it.
 type SegmentSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes, chosen by who writes it; the same segment has the same id however often it is registered.
+	// 16-byte ID chosen by the writer. Registering the same segment again uses the same ID.
 	Id []byte `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The node that wrote it.
+	// Node that wrote the segment.
 	Node uint64 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// How often that node had been given the partition.
+	// Ownership epoch: the number of times that the node had been assigned the partition.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// What of the journal it is about.
+	// Journal offset ranges that the segment covers.
 	Ranges []*OffsetRange `protobuf:"bytes,4,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	// From the first start to the last end of the traces in it. Unix nanoseconds, inclusive.
+	// Earliest start time of the segment's traces (inclusive), in Unix nanoseconds.
 	TracesFrom uint64 `protobuf:"fixed64,5,opt,name=traces_from,json=tracesFrom,proto3" json:"traces_from,omitempty"`
-	// The last end; see `traces_from`.
+	// Latest end time of the segment's traces (inclusive), in Unix nanoseconds.
 	TracesTo uint64 `protobuf:"fixed64,6,opt,name=traces_to,json=tracesTo,proto3" json:"traces_to,omitempty"`
-	// When the decisions in it were made. Unix nanoseconds, inclusive.
+	// Time of the first decision (inclusive), in Unix nanoseconds.
 	DecidedFrom uint64 `protobuf:"fixed64,7,opt,name=decided_from,json=decidedFrom,proto3" json:"decided_from,omitempty"`
-	// The last decision; see `decided_from`.
+	// Time of the last decision (inclusive), in Unix nanoseconds.
 	DecidedTo uint64 `protobuf:"fixed64,8,opt,name=decided_to,json=decidedTo,proto3" json:"decided_to,omitempty"`
-	// Versions of the policy set that were in effect.
+	// Oldest version of the policy set that was in effect.
 	PoliciesFrom uint64 `protobuf:"varint,9,opt,name=policies_from,json=policiesFrom,proto3" json:"policies_from,omitempty"`
-	// The newest version; see `policies_from`.
+	// Newest version of the policy set that was in effect.
 	PoliciesTo uint64 `protobuf:"varint,10,opt,name=policies_to,json=policiesTo,proto3" json:"policies_to,omitempty"`
-	// Traces by what became of them.
+	// Number of kept traces.
 	Kept uint64 `protobuf:"varint,11,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Traces that no policy kept, or one dropped.
+	// Number of traces that no policy kept, or that a policy dropped.
 	Dropped uint64 `protobuf:"varint,12,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	// Refused because of a limit, or invalid.
+	// Number of traces rejected as invalid or because of a limit.
 	Discarded uint64 `protobuf:"varint,13,opt,name=discarded,proto3" json:"discarded,omitempty"`
-	// By number of policy.
+	// Counts per policy, sorted by policy ID.
 	Policies []*PolicyCount `protobuf:"bytes,14,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Where the object is.
+	// Path of the segment's object.
 	Path string `protobuf:"bytes,15,opt,name=path,proto3" json:"path,omitempty"`
-	// How large the object is.
+	// Size of the object, in bytes.
 	Bytes uint64 `protobuf:"varint,16,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// The layout of the object.
+	// Format version of the object.
 	Format uint32 `protobuf:"varint,17,opt,name=format,proto3" json:"format,omitempty"`
-	// How the ids of kept traces are told.
+	// Encoding of the IDs of kept traces.
 	KeptFilter *IdFilter `protobuf:"bytes,18,opt,name=kept_filter,json=keptFilter,proto3" json:"kept_filter,omitempty"`
-	// How the ids of dropped traces are told.
+	// Encoding of the IDs of dropped traces.
 	DroppedFilter *IdFilter `protobuf:"bytes,19,opt,name=dropped_filter,json=droppedFilter,proto3" json:"dropped_filter,omitempty"`
-	// When it may go. Unix nanoseconds.
+	// Time after which the segment may be deleted, in Unix nanoseconds.
 	ExpiresAt     uint64 `protobuf:"fixed64,20,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -931,14 +931,14 @@ func (x *SegmentSpec) GetExpiresAt() uint64 {
 	return 0
 }
 
-// Offsets of a partition of the journal, the end not included.
+// A range of offsets in a journal partition.
 type OffsetRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Which partition.
+	// Number of the partition.
 	Partition uint32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The first offset.
+	// First offset (inclusive).
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	// The first offset after it.
+	// End offset (exclusive).
 	To            uint64 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -995,14 +995,14 @@ func (x *OffsetRange) GetTo() uint64 {
 	return 0
 }
 
-// What a policy did to the traces of a segment.
+// The counts of one policy in a segment.
 type PolicyCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its number.
+	// ID of the policy.
 	Policy uint32 `protobuf:"varint,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// Traces it matched.
+	// Number of traces that the policy matched.
 	Matched uint64 `protobuf:"varint,2,opt,name=matched,proto3" json:"matched,omitempty"`
-	// Traces it decided.
+	// Number of traces that the policy decided.
 	Decided       uint64 `protobuf:"varint,3,opt,name=decided,proto3" json:"decided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1059,7 +1059,7 @@ func (x *PolicyCount) GetDecided() uint64 {
 	return 0
 }
 
-// How a set of trace ids is told.
+// The encoding of a set of trace IDs.
 type IdFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Filter:
@@ -1191,7 +1191,7 @@ type isIdFilter_Filter interface {
 }
 
 type IdFilter_None struct {
-	// No id at all.
+	// No IDs are stored.
 	None *NoIds `protobuf:"bytes,1,opt,name=none,proto3,oneof"`
 }
 
@@ -1226,7 +1226,7 @@ type IdFilter_Cuckoo struct {
 }
 
 type IdFilter_Derived struct {
-	// Nothing is written: the policies and the randomness in the id tell.
+	// No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
 	Derived *DerivedIds `protobuf:"bytes,8,opt,name=derived,proto3,oneof"`
 }
 
@@ -1246,7 +1246,7 @@ func (*IdFilter_Cuckoo) isIdFilter_Filter() {}
 
 func (*IdFilter_Derived) isIdFilter_Filter() {}
 
-// No id at all.
+// No IDs are stored.
 type NoIds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1323,9 +1323,9 @@ func (*ExactIds) Descriptor() ([]byte, []int) {
 // Hashes of ids, sorted and compressed.
 type HashedIds struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many bits of each hash are kept.
+	// Number of bits stored for each hash.
 	HashBits uint32 `protobuf:"varint,1,opt,name=hash_bits,json=hashBits,proto3" json:"hash_bits,omitempty"`
-	// Of the hash.
+	// Seed of the hash function.
 	Seed          uint64 `protobuf:"varint,2,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1375,12 +1375,12 @@ func (x *HashedIds) GetSeed() uint64 {
 	return 0
 }
 
-// An xor filter: about 1.23 fingerprints an id.
+// An xor filter, with about 1.23 fingerprints per ID.
 type XorFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 8 or 16.
+	// Bits per fingerprint: 8 or 16.
 	FingerprintBits uint32 `protobuf:"varint,1,opt,name=fingerprint_bits,json=fingerprintBits,proto3" json:"fingerprint_bits,omitempty"`
-	// Of the hash.
+	// Seed of the hash function.
 	Seed          uint64 `protobuf:"varint,2,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1430,12 +1430,12 @@ func (x *XorFilter) GetSeed() uint64 {
 	return 0
 }
 
-// A binary fuse filter: about 1.13 fingerprints an id.
+// A binary fuse filter, with about 1.13 fingerprints per ID.
 type BinaryFuseFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 8 or 16.
+	// Bits per fingerprint: 8 or 16.
 	FingerprintBits uint32 `protobuf:"varint,1,opt,name=fingerprint_bits,json=fingerprintBits,proto3" json:"fingerprint_bits,omitempty"`
-	// Of the hash.
+	// Seed of the hash function.
 	Seed          uint64 `protobuf:"varint,2,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1488,11 +1488,11 @@ func (x *BinaryFuseFilter) GetSeed() uint64 {
 // A Bloom filter.
 type BloomFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many bits it has.
+	// Size of the filter, in bits.
 	Bits uint64 `protobuf:"varint,1,opt,name=bits,proto3" json:"bits,omitempty"`
-	// How many of them an id sets.
+	// Number of bits that each ID sets.
 	Hashes uint32 `protobuf:"varint,2,opt,name=hashes,proto3" json:"hashes,omitempty"`
-	// Of the hashes.
+	// Seed of the hash functions.
 	Seed          uint64 `protobuf:"varint,3,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1552,11 +1552,11 @@ func (x *BloomFilter) GetSeed() uint64 {
 // A cuckoo filter.
 type CuckooFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How large a fingerprint is.
+	// Bits per fingerprint.
 	FingerprintBits uint32 `protobuf:"varint,1,opt,name=fingerprint_bits,json=fingerprintBits,proto3" json:"fingerprint_bits,omitempty"`
-	// How many fingerprints share a bucket.
+	// Number of fingerprints per bucket.
 	Bucket uint32 `protobuf:"varint,2,opt,name=bucket,proto3" json:"bucket,omitempty"`
-	// Of the hash.
+	// Seed of the hash function.
 	Seed          uint64 `protobuf:"varint,3,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,7 +1613,7 @@ func (x *CuckooFilter) GetSeed() uint64 {
 	return 0
 }
 
-// Nothing is written: the policies and the randomness in the id tell.
+// No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
 type DerivedIds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -239,13 +239,13 @@ type JobPlanned struct {
 	Job     []byte      `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Tenant  string      `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Payload *JobPayload `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// Jobs that belong together; may be empty.
+	// Optional name that groups related jobs.
 	Batch string `protobuf:"bytes,4,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Higher goes first; 0 to 9.
+	// Priority from 0 to 9. Jobs with a higher priority run first.
 	Priority uint32 `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Its place among jobs of one priority.
+	// Position in the queue among jobs with the same priority.
 	Turn uint64 `protobuf:"varint,6,opt,name=turn,proto3" json:"turn,omitempty"`
-	// Not leased before, Unix nanoseconds.
+	// Earliest start time, in Unix nanoseconds.
 	NotBefore     uint64 `protobuf:"fixed64,7,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
 	MaxAttempts   uint32 `protobuf:"varint,8,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -344,7 +344,7 @@ type JobLeased struct {
 	Worker    string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	Fence     uint64                 `protobuf:"varint,3,opt,name=fence,proto3" json:"fence,omitempty"`
 	ExpiresAt uint64                 `protobuf:"fixed64,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// 1 is the first.
+	// Number of the attempt, starting at 1.
 	Attempt       uint32 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -559,7 +559,7 @@ func (x *JobCompleted) GetResult() *JobResult {
 	return nil
 }
 
-// Somebody tried and it did not work; it is tried again.
+// An attempt failed. The job will be retried.
 type JobFailed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -636,7 +636,7 @@ func (x *JobFailed) GetRetryAt() uint64 {
 	return 0
 }
 
-// The worker was not heard of again; it is tried again.
+// The worker's lease expired. The job will be retried.
 type JobExpired struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -705,7 +705,7 @@ func (x *JobExpired) GetRetryAt() uint64 {
 	return 0
 }
 
-// Given up.
+// The job failed and will not be retried automatically.
 type JobPoisoned struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -818,7 +818,7 @@ func (x *JobCancelled) GetJob() []byte {
 	return nil
 }
 
-// From the start, after it was given up or while it waits.
+// A poisoned or waiting job was restarted.
 type JobRetried struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -871,7 +871,7 @@ func (x *JobRetried) GetTurn() uint64 {
 	return 0
 }
 
-// A finished job is forgotten.
+// The record of a finished job was removed.
 type JobTrimmed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -916,7 +916,7 @@ func (x *JobTrimmed) GetJob() []byte {
 	return nil
 }
 
-// What is to be done. A new kind of job is a new member.
+// The work that a job does. Each kind of job has its own field.
 type JobPayload struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -1079,14 +1079,15 @@ func (*JobPayload_Index) isJobPayload_Kind() {}
 
 func (*JobPayload_DecisionRetention) isJobPayload_Kind() {}
 
-// Merge blocks into one.
+// Merges blocks into one.
 type CompactionJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes each.
+	// IDs of the blocks to merge, 16 bytes each.
 	Blocks [][]byte `protobuf:"bytes,1,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	// What they take in the object store; 0 if who planned it did not say.
+	// Size of the blocks in the object store, in bytes. 0 if unknown.
 	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// When the last of their spans came in, in Unix nanoseconds: the merge is due since then at the latest.
+	// Arrival time of the last span in these blocks, in Unix nanoseconds. The compaction has been due at least since
+	// then.
 	Oldest        uint64 `protobuf:"fixed64,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1143,7 +1144,7 @@ func (x *CompactionJob) GetOldest() uint64 {
 	return 0
 }
 
-// Delete what is older than the tenant keeps.
+// Deletes data older than the tenant's retention period.
 type RetentionJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1180,20 +1181,21 @@ func (*RetentionJob) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
-// Take traces out of a block.
+// Removes traces from a block.
 type RedactionJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes.
+	// 16-byte ID of the block.
 	Block []byte `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`
-	// 16 bytes each; empty when `query` says which.
+	// IDs of the traces to remove, 16 bytes each. Empty if `query` selects the traces.
 	TraceIds [][]byte `protobuf:"bytes,2,rep,name=trace_ids,json=traceIds,proto3" json:"trace_ids,omitempty"`
-	// A TraceQL query that says which traces.
+	// A TraceQL query that selects the traces to remove.
 	Query string `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`
-	// Count and change nothing.
+	// Count the matching traces without removing them.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Only traces that overlap this time; Unix nanoseconds, 0 and 0: all.
+	// Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+	// time limit.
 	Start uint64 `protobuf:"fixed64,5,opt,name=start,proto3" json:"start,omitempty"`
-	// See `start`.
+	// End of the time range that traces must overlap, in Unix nanoseconds.
 	End           uint64 `protobuf:"fixed64,6,opt,name=end,proto3" json:"end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1271,7 +1273,7 @@ func (x *RedactionJob) GetEnd() uint64 {
 	return 0
 }
 
-// Delete everything of a deleted tenant.
+// Deletes all data of a deleted tenant.
 type TenantPurgeJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1308,12 +1310,12 @@ func (*TenantPurgeJob) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
-// Write blocks anew in another format.
+// Rewrites blocks in another format.
 type ConversionJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes each.
+	// IDs of the blocks to convert, 16 bytes each.
 	Blocks [][]byte `protobuf:"bytes,1,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	// As `vparquet5`.
+	// Target format, such as `vparquet5`.
 	Format        string `protobuf:"bytes,2,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1363,7 +1365,7 @@ func (x *ConversionJob) GetFormat() string {
 	return ""
 }
 
-// Write the index of a tenant's blocks.
+// Writes the index of a tenant's blocks.
 type IndexJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1400,7 +1402,7 @@ func (*IndexJob) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
-// Delete decision segments older than the tenant keeps.
+// Deletes decision segments older than the tenant's retention period.
 type DecisionRetentionJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1437,18 +1439,18 @@ func (*DecisionRetentionJob) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
-// What came of it.
+// The result of a job.
 type JobResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Blocks that were written; 16 bytes each.
+	// IDs of the blocks that the job wrote, 16 bytes each.
 	Blocks [][]byte `protobuf:"bytes,1,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	// How many traces were worked on.
+	// Number of traces processed.
 	Traces uint64 `protobuf:"varint,2,opt,name=traces,proto3" json:"traces,omitempty"`
-	// From the object store.
+	// Bytes read from the object store.
 	BytesRead uint64 `protobuf:"varint,3,opt,name=bytes_read,json=bytesRead,proto3" json:"bytes_read,omitempty"`
-	// To the object store.
+	// Bytes written to the object store.
 	BytesWritten uint64 `protobuf:"varint,4,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
-	// From the object store.
+	// Number of objects deleted from the object store.
 	ObjectsDeleted uint64 `protobuf:"varint,5,opt,name=objects_deleted,json=objectsDeleted,proto3" json:"objects_deleted,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

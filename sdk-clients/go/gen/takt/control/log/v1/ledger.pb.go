@@ -28,7 +28,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Why something was booked.
+// The cause of a ledger entry.
 type EntryCause int32
 
 const (
@@ -42,7 +42,7 @@ const (
 	EntryCause_ENTRY_CAUSE_INVOICE_VOIDED      EntryCause = 7
 	EntryCause_ENTRY_CAUSE_INVOICE_PAID        EntryCause = 8
 	EntryCause_ENTRY_CAUSE_INVOICE_WRITTEN_OFF EntryCause = 9
-	// By hand.
+	// A manual adjustment.
 	EntryCause_ENTRY_CAUSE_ADJUSTED EntryCause = 10
 	EntryCause_ENTRY_CAUSE_REVERSED EntryCause = 11
 )
@@ -106,32 +106,32 @@ func (EntryCause) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{0}
 }
 
-// An account of the books.
+// An account in the double-entry ledger.
 type LedgerAccount int32
 
 const (
 	LedgerAccount_LEDGER_ACCOUNT_UNSPECIFIED LedgerAccount = 0
-	// What the customer owes.
+	// Amounts that the customer owes.
 	LedgerAccount_LEDGER_ACCOUNT_RECEIVABLE LedgerAccount = 1
-	// What was earned with a SKU.
+	// Revenue from a SKU.
 	LedgerAccount_LEDGER_ACCOUNT_REVENUE LedgerAccount = 2
-	// What was granted or paid ahead and is not used up.
+	// Unused granted or prepaid credit.
 	LedgerAccount_LEDGER_ACCOUNT_CREDITS LedgerAccount = 3
-	// What the customer committed to and has not used up.
+	// Unused committed amounts.
 	LedgerAccount_LEDGER_ACCOUNT_COMMITMENTS LedgerAccount = 4
-	// What is owed to a state.
+	// Tax owed to the tax authority.
 	LedgerAccount_LEDGER_ACCOUNT_TAX LedgerAccount = 5
-	// What will never be paid.
+	// Amounts written off as uncollectable.
 	LedgerAccount_LEDGER_ACCOUNT_WRITE_OFF LedgerAccount = 6
-	// What was paid.
+	// Payments received.
 	LedgerAccount_LEDGER_ACCOUNT_CASH LedgerAccount = 7
-	// What granted credits cost.
+	// The cost of granted credits.
 	LedgerAccount_LEDGER_ACCOUNT_PROMOTIONS LedgerAccount = 8
-	// What was committed to or paid ahead and lapsed.
+	// Committed or prepaid amounts that expired unused.
 	LedgerAccount_LEDGER_ACCOUNT_BREAKAGE LedgerAccount = 9
-	// The other side of corrections by hand.
+	// The offsetting account for manual adjustments.
 	LedgerAccount_LEDGER_ACCOUNT_ADJUSTMENTS LedgerAccount = 10
-	// What minimum fees brought.
+	// Revenue from minimum fees.
 	LedgerAccount_LEDGER_ACCOUNT_MINIMUM LedgerAccount = 11
 )
 
@@ -199,9 +199,9 @@ type PriceScheme int32
 
 const (
 	PriceScheme_PRICE_SCHEME_UNSPECIFIED PriceScheme = 0
-	// Each part of the quantity costs what its tier says.
+	// Each part of the quantity is charged at the price of its own tier.
 	PriceScheme_PRICE_SCHEME_GRADUATED PriceScheme = 1
-	// All of it costs what the tier of the whole quantity says.
+	// The whole quantity is charged at the price of the highest tier reached.
 	PriceScheme_PRICE_SCHEME_VOLUME PriceScheme = 2
 )
 
@@ -251,11 +251,11 @@ type CreditStanding int32
 
 const (
 	CreditStanding_CREDIT_STANDING_UNSPECIFIED CreditStanding = 0
-	// It can be used.
+	// The credit can be used.
 	CreditStanding_CREDIT_STANDING_ACTIVE CreditStanding = 1
-	// It was taken back.
+	// The credit was voided.
 	CreditStanding_CREDIT_STANDING_VOIDED CreditStanding = 2
-	// Its time is over.
+	// The credit has expired.
 	CreditStanding_CREDIT_STANDING_EXPIRED CreditStanding = 3
 )
 
@@ -302,20 +302,20 @@ func (CreditStanding) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_ledger_proto_rawDescGZIP(), []int{3}
 }
 
-// How far an invoice is.
+// The status of an invoice.
 type InvoiceStanding int32
 
 const (
 	InvoiceStanding_INVOICE_STANDING_UNSPECIFIED InvoiceStanding = 0
-	// It may still change.
+	// The invoice can still change.
 	InvoiceStanding_INVOICE_STANDING_DRAFT InvoiceStanding = 1
-	// It is owed, and does not change.
+	// The invoice is payable and can no longer change.
 	InvoiceStanding_INVOICE_STANDING_FINAL InvoiceStanding = 2
-	// It was paid.
+	// The invoice was paid.
 	InvoiceStanding_INVOICE_STANDING_PAID InvoiceStanding = 3
-	// It was taken back.
+	// The invoice was voided.
 	InvoiceStanding_INVOICE_STANDING_VOID InvoiceStanding = 4
-	// It will never be paid.
+	// The invoice was written off as uncollectable.
 	InvoiceStanding_INVOICE_STANDING_WRITTEN_OFF InvoiceStanding = 5
 )
 
@@ -772,15 +772,16 @@ func (x *Posted) GetPosting() *Posting {
 	return nil
 }
 
-// One link of a tenant's chain. What its hash is made of stands in `control-plane/domain/src/ledger/chain.rs`.
+// One link in a tenant's hash chain of postings. `control-plane/domain/src/ledger/chain.rs` defines the hash.
 type Posting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts from 1, without holes.
+	// Sequence number, starting at 1, without gaps.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	At     uint64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
-	// Hash of the posting before; zeros before the first.
+	// Time of the posting, in Unix nanoseconds.
+	At uint64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
+	// Hash of the previous posting. All zeros for the first posting.
 	Previous []byte `protobuf:"bytes,3,opt,name=previous,proto3" json:"previous,omitempty"`
-	// Over what it says and the hash of the one before.
+	// Hash of this posting's content and the previous hash.
 	Hash []byte `protobuf:"bytes,4,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Types that are valid to be assigned to What:
 	//
@@ -879,7 +880,7 @@ type isPosting_What interface {
 }
 
 type Posting_Usage struct {
-	// What was used.
+	// Reported usage.
 	Usage *PostedUsage `protobuf:"bytes,5,opt,name=usage,proto3,oneof"`
 }
 
@@ -891,18 +892,18 @@ func (*Posting_Usage) isPosting_What() {}
 
 func (*Posting_Entry) isPosting_What() {}
 
-// What a source measured.
+// Usage that one source measured.
 type PostedUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who measured: a node, or a shard of its log.
+	// Source of the measurement: a node, or a shard of its journal.
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
-	// Rises when the source starts its offsets over.
+	// Increases when the source restarts its offsets.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The month in UTC in which it counts, and the day in it from which its prices hold.
+	// The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
 	Period uint32 `protobuf:"varint,3,opt,name=period,proto3" json:"period,omitempty"`
-	// The period it would have counted in, were that not closed.
+	// For late usage, the closed period that it would otherwise have counted towards.
 	LateFor *uint32 `protobuf:"varint,4,opt,name=late_for,json=lateFor,proto3,oneof" json:"late_for,omitempty"`
-	// By dimension.
+	// Usage, by dimension.
 	Lines         []*UsageLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -973,18 +974,18 @@ func (x *PostedUsage) GetLines() []*UsageLine {
 	return nil
 }
 
-// What was measured over a range of offsets.
+// Usage measured over a range of offsets.
 type UsageLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What was counted.
+	// Usage dimension, such as `received_bytes`.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// The first offset of the range.
+	// First offset of the range (inclusive).
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	// The first offset after it.
+	// End offset of the range (exclusive).
 	To uint64 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	// How much.
+	// Quantity used.
 	Quantity uint64 `protobuf:"varint,4,opt,name=quantity,proto3" json:"quantity,omitempty"`
-	// Whose it was within the tenant: values by the labels of its cost attribution. Without any it is nobody's in particular.
+	// Cost attribution labels and their values. Empty for unattributed usage.
 	Labels        map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1055,18 +1056,18 @@ func (x *UsageLine) GetLabels() map[string]string {
 	return nil
 }
 
-// Debits equal credits, currency by currency.
+// A ledger entry. Its debits equal its credits in each currency.
 type PostedEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why it was booked.
+	// Cause of the entry.
 	Cause EntryCause `protobuf:"varint,1,opt,name=cause,proto3,enum=takt.control.log.v1.EntryCause" json:"cause,omitempty"`
-	// The credit, commitment or invoice it is about.
+	// ID of the related credit, commitment or invoice.
 	About []byte `protobuf:"bytes,2,opt,name=about,proto3" json:"about,omitempty"`
-	// The posting that it takes back.
+	// Number of the posting that this entry reverses.
 	Reversed uint64 `protobuf:"varint,3,opt,name=reversed,proto3" json:"reversed,omitempty"`
-	// In words.
+	// Human-readable explanation.
 	Memo string `protobuf:"bytes,4,opt,name=memo,proto3" json:"memo,omitempty"`
-	// What was moved from where to where.
+	// Debit and credit lines.
 	Lines         []*EntryLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1137,16 +1138,16 @@ func (x *PostedEntry) GetLines() []*EntryLine {
 	return nil
 }
 
-// An amount on an account.
+// An amount on one ledger account.
 type EntryLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Which account.
+	// The ledger account.
 	Account LedgerAccount `protobuf:"varint,1,opt,name=account,proto3,enum=takt.control.log.v1.LedgerAccount" json:"account,omitempty"`
-	// What was earned with; revenue only.
+	// SKU that earned the revenue. Set only for the revenue account.
 	Sku string `protobuf:"bytes,2,opt,name=sku,proto3" json:"sku,omitempty"`
-	// Three capital letters, as in ISO 4217.
+	// ISO 4217 currency code, such as `EUR`.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// In micro-units; a debit is positive.
+	// Amount in micro-units. Debits are positive and credits are negative.
 	Amount        int64 `protobuf:"varint,4,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1213,7 +1214,7 @@ func (x *EntryLine) GetAmount() int64 {
 type SourceRetired struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Source string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
-	// The last epoch it may have had.
+	// Last epoch that the source may have used.
 	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1319,7 +1320,7 @@ type PricesPut struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Card     string                 `protobuf:"bytes,1,opt,name=card,proto3" json:"card,omitempty"`
 	Currency string                 `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
-	// The first day they hold on.
+	// First day on which the prices apply.
 	From          uint32     `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	List          *PriceList `protobuf:"bytes,4,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1384,12 +1385,12 @@ func (x *PricesPut) GetList() *PriceList {
 	return nil
 }
 
-// What things cost.
+// A list of prices and a minimum fee.
 type PriceList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By SKU.
+	// Prices by SKU.
 	Prices map[string]*Price `protobuf:"bytes,1,rep,name=prices,proto3" json:"prices,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// What a full period costs at least that begins with these prices.
+	// Minimum fee for a full period that starts with these prices, in micro-units.
 	Minimum       int64 `protobuf:"varint,2,opt,name=minimum,proto3" json:"minimum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1439,18 +1440,18 @@ func (x *PriceList) GetMinimum() int64 {
 	return 0
 }
 
-// What a quantity of something costs.
+// The price of one usage dimension.
 type Price struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it counts.
+	// Usage dimension to charge for, such as `received_bytes`.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// The quantity a unit price is for: 1000000000 bytes, 3600 seconds.
+	// Quantity that a unit price applies to, such as 1000000000 bytes or 3600 seconds.
 	Unit uint64 `protobuf:"varint,2,opt,name=unit,proto3" json:"unit,omitempty"`
-	// The quantity of a full period that costs nothing; tiers begin after it.
+	// Free quantity per full period. Tiers start after it.
 	Included uint64 `protobuf:"varint,3,opt,name=included,proto3" json:"included,omitempty"`
 	// How tiers are applied.
 	Scheme PriceScheme `protobuf:"varint,4,opt,name=scheme,proto3,enum=takt.control.log.v1.PriceScheme" json:"scheme,omitempty"`
-	// Rising; the last has no bound.
+	// Price tiers in ascending order. The last tier has no upper limit.
 	Tiers         []*PriceTier `protobuf:"bytes,5,rep,name=tiers,proto3" json:"tiers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1521,12 +1522,12 @@ func (x *Price) GetTiers() []*PriceTier {
 	return nil
 }
 
-// A price for a part of the quantity.
+// The price for one range of quantities.
 type PriceTier struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The last quantity in the tier; absent on the last tier.
+	// Upper limit of the tier (inclusive). Absent on the last tier.
 	UpTo *uint64 `protobuf:"varint,1,opt,name=up_to,json=upTo,proto3,oneof" json:"up_to,omitempty"`
-	// In micro-units.
+	// Price per unit, in micro-units.
 	UnitPrice     int64 `protobuf:"varint,2,opt,name=unit_price,json=unitPrice,proto3" json:"unit_price,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1623,7 +1624,7 @@ func (x *CardDeleted) GetCard() string {
 type TermsSet struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The first period they hold in.
+	// First period in which the terms apply.
 	From          uint32 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	Terms         *Terms `protobuf:"bytes,3,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1681,21 +1682,22 @@ func (x *TermsSet) GetTerms() *Terms {
 	return nil
 }
 
-// What was agreed with a tenant.
+// The billing terms agreed with a tenant.
 type Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The rate card.
+	// Name of the rate card.
 	Card string `protobuf:"bytes,1,opt,name=card,proto3" json:"card,omitempty"`
-	// Negotiated prices by SKU: they stand before those of the card.
+	// Negotiated prices by SKU. They override the rate card's prices.
 	Overrides map[string]*Price `protobuf:"bytes,2,rep,name=overrides,proto3" json:"overrides,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Negotiated: stands before that of the card.
+	// Negotiated minimum fee, in micro-units. It overrides the rate card's minimum.
 	Minimum *int64 `protobuf:"varint,3,opt,name=minimum,proto3,oneof" json:"minimum,omitempty"`
-	// Tax on what is used, in parts per million; also where a prepaid credit or a commitment pays for it.
+	// Tax rate on usage, in parts per million. It also applies to usage paid from a prepaid credit or a commitment.
 	TaxPpm uint32 `protobuf:"varint,4,opt,name=tax_ppm,json=taxPpm,proto3" json:"tax_ppm,omitempty"`
-	// When service began, if within the first period: minimum and included quantities of that period are
-	// owed for the rest of it only.
+	// Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
+	// quantities are prorated.
 	Since *uint64 `protobuf:"fixed64,5,opt,name=since,proto3,oneof" json:"since,omitempty"`
-	// When service ended: from then on, neither is owed. Set when the tenant is deleted.
+	// End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
+	// deleted.
 	Until         *uint64 `protobuf:"fixed64,6,opt,name=until,proto3,oneof" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1833,21 +1835,21 @@ func (x *CreditGranted) GetGrant() *CreditGrant {
 	return nil
 }
 
-// What is granted to a tenant.
+// The amount and conditions of a credit.
 type CreditGrant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Three capital letters, as in ISO 4217.
+	// ISO 4217 currency code, such as `EUR`.
 	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
-	// In micro-units.
+	// Amount of the credit, in micro-units.
 	Amount int64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Among credits of the same expiry the lowest goes first.
+	// Among credits with the same expiry, the one with the lowest value is used first.
 	Priority uint32  `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
 	Expires  *uint64 `protobuf:"fixed64,4,opt,name=expires,proto3,oneof" json:"expires,omitempty"`
-	// The SKUs it may pay for; empty is everything.
+	// SKUs that the credit can pay for. If empty, it can pay for all.
 	Scope []string `protobuf:"bytes,5,rep,name=scope,proto3" json:"scope,omitempty"`
-	// It was paid for, and not a gift.
+	// True if the tenant paid for the credit; false if it is promotional.
 	Prepaid bool `protobuf:"varint,6,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
-	// What it is for.
+	// Reason for the credit.
 	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2044,7 +2046,7 @@ func (x *CreditExpired) GetCredit() []byte {
 	return nil
 }
 
-// It was used up or over and made room for another.
+// A used-up or ended credit was removed to make space for another.
 type CreditForgotten struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2102,7 +2104,7 @@ type CommitmentMade struct {
 	Tenant     string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Commitment []byte                 `protobuf:"bytes,2,opt,name=commitment,proto3" json:"commitment,omitempty"`
 	Promise    *CommitmentPromise     `protobuf:"bytes,3,opt,name=promise,proto3" json:"promise,omitempty"`
-	// An invoice will ask for it. Without, it was owed at once.
+	// True if an invoice will bill the commitment. If false, the amount was due immediately.
 	Unbilled      bool `protobuf:"varint,4,opt,name=unbilled,proto3" json:"unbilled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2171,7 +2173,7 @@ type CommitmentPromise struct {
 	Currency string                 `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
 	Amount   int64                  `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	From     uint32                 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
-	// The last period it covers.
+	// Last period that the commitment covers.
 	Through       uint32 `protobuf:"varint,4,opt,name=through,proto3" json:"through,omitempty"`
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2295,7 +2297,7 @@ func (x *CommitmentLapsed) GetCommitment() []byte {
 	return nil
 }
 
-// No invoice had asked for it yet.
+// A commitment was voided before any invoice billed it.
 type CommitmentVoided struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2416,13 +2418,13 @@ func (x *InvoiceDrafted) GetBill() *Bill {
 	return nil
 }
 
-// What is owed for a period, and how it comes about.
+// The amount owed for a period, with its line items.
 type Bill struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Period   uint32                 `protobuf:"varint,1,opt,name=period,proto3" json:"period,omitempty"`
 	Currency string                 `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
 	Card     string                 `protobuf:"bytes,3,opt,name=card,proto3" json:"card,omitempty"`
-	// Which of the card's lists was in force when the period began: its first day.
+	// First day of the price list that was in effect at the start of the period.
 	List  uint32      `protobuf:"varint,4,opt,name=list,proto3" json:"list,omitempty"`
 	Lines []*BillLine `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The sum of the lines.
@@ -2653,13 +2655,13 @@ type BilledUsage struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Sku       string                 `protobuf:"bytes,1,opt,name=sku,proto3" json:"sku,omitempty"`
 	Dimension string                 `protobuf:"bytes,2,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// The quantity the unit price is for.
+	// Quantity that the unit price applies to.
 	Unit uint64 `protobuf:"varint,3,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Counts from 0.
+	// Index of the price tier, starting at 0.
 	Tier      uint32 `protobuf:"varint,4,opt,name=tier,proto3" json:"tier,omitempty"`
 	Quantity  uint64 `protobuf:"varint,5,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	UnitPrice int64  `protobuf:"varint,6,opt,name=unit_price,json=unitPrice,proto3" json:"unit_price,omitempty"`
-	// Of all lines of a price together rounded once, half up.
+	// Amount of the line. All lines of one price are rounded together, once, half up.
 	Amount int64 `protobuf:"varint,7,opt,name=amount,proto3" json:"amount,omitempty"`
 	// The first day of the price, if it began within the period.
 	From          *uint32 `protobuf:"varint,8,opt,name=from,proto3,oneof" json:"from,omitempty"`
@@ -2753,7 +2755,7 @@ func (x *BilledUsage) GetFrom() uint32 {
 	return 0
 }
 
-// What usage falls short of the minimum.
+// The top-up from the usage charges to the minimum fee.
 type BilledMinimum struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Amount        int64                  `protobuf:"varint,1,opt,name=amount,proto3" json:"amount,omitempty"`
@@ -2798,7 +2800,7 @@ func (x *BilledMinimum) GetAmount() int64 {
 	return 0
 }
 
-// What was promised to be used, asked for by the first invoice that it covers.
+// The charge for a commitment, billed on the first invoice that it covers.
 type BilledPurchase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Commitment    []byte                 `protobuf:"bytes,1,opt,name=commitment,proto3" json:"commitment,omitempty"`
@@ -2851,7 +2853,7 @@ func (x *BilledPurchase) GetAmount() int64 {
 	return 0
 }
 
-// Paid from a credit; the amount is taken off.
+// A deduction paid from a credit.
 type BilledCredit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Credit        []byte                 `protobuf:"bytes,1,opt,name=credit,proto3" json:"credit,omitempty"`
@@ -2904,7 +2906,7 @@ func (x *BilledCredit) GetAmount() int64 {
 	return 0
 }
 
-// Paid from a commitment; the amount is taken off.
+// A deduction paid from a commitment.
 type BilledCommitment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Commitment    []byte                 `protobuf:"bytes,1,opt,name=commitment,proto3" json:"commitment,omitempty"`
@@ -2957,7 +2959,7 @@ func (x *BilledCommitment) GetAmount() int64 {
 	return 0
 }
 
-// On what was used, less the credits that were gifts.
+// Tax on the usage charges, less promotional credits.
 type BilledTax struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ppm           uint32                 `protobuf:"varint,1,opt,name=ppm,proto3" json:"ppm,omitempty"`
@@ -3018,7 +3020,7 @@ func (x *BilledTax) GetAmount() int64 {
 	return 0
 }
 
-// A draft was thrown away, or one that was settled made room for another.
+// A draft was discarded, or a settled invoice was removed to make space for another.
 type InvoiceDiscarded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -3075,7 +3077,7 @@ type InvoiceFinalised struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Invoice []byte                 `protobuf:"bytes,2,opt,name=invoice,proto3" json:"invoice,omitempty"`
-	// Without holes over all tenants, from 1.
+	// Invoice number, starting at 1 and without gaps across all tenants.
 	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3136,7 +3138,7 @@ type InvoicePaid struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Invoice []byte                 `protobuf:"bytes,2,opt,name=invoice,proto3" json:"invoice,omitempty"`
-	// Of the payment.
+	// Payment reference.
 	Reference     string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3253,7 +3255,7 @@ func (x *InvoiceWrittenOff) GetReason() string {
 	return ""
 }
 
-// One that was a draft never had a number, and nothing was booked for it.
+// An invoice was voided. A voided draft has no invoice number and no ledger entries.
 type InvoiceVoided struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`

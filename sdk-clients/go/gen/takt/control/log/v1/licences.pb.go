@@ -23,24 +23,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How a licence stands.
+// The status of a licence.
 type LicenceStanding int32
 
 const (
 	LicenceStanding_LICENCE_STANDING_UNSPECIFIED LicenceStanding = 0
-	// Its time has not come.
+	// The licence is not valid yet.
 	LicenceStanding_LICENCE_STANDING_PENDING LicenceStanding = 1
 	LicenceStanding_LICENCE_STANDING_VALID   LicenceStanding = 2
-	// It ends within 30, 14 or 7 days, or one.
+	// The licence expires within 30 days. The next three values mean within 14 days, 7 days and 1 day.
 	LicenceStanding_LICENCE_STANDING_EXPIRING_30 LicenceStanding = 3
 	LicenceStanding_LICENCE_STANDING_EXPIRING_14 LicenceStanding = 4
 	LicenceStanding_LICENCE_STANDING_EXPIRING_7  LicenceStanding = 5
 	LicenceStanding_LICENCE_STANDING_EXPIRING_1  LicenceStanding = 6
-	// It is over, and everything still works.
+	// The licence has expired and is in its grace period. Everything still works.
 	LicenceStanding_LICENCE_STANDING_GRACE LicenceStanding = 7
-	// It is over: nothing new is made, ingest and reads go on.
+	// The grace period has ended. You cannot create tenants or policies; ingestion and queries continue.
 	LicenceStanding_LICENCE_STANDING_DEGRADED LicenceStanding = 8
-	// Whoever issued it took it back.
+	// The issuer revoked the licence.
 	LicenceStanding_LICENCE_STANDING_REVOKED LicenceStanding = 9
 )
 
@@ -213,13 +213,13 @@ func (*LicenceEvent_StandingChanged) isLicenceEvent_Event() {}
 
 func (*LicenceEvent_RevocationsTaken) isLicenceEvent_Event() {}
 
-// Takes the place of one of the same id.
+// A licence was added. It replaces any licence with the same ID.
 type LicenceAdded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A JWS in compact form.
 	Envelope string         `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	Claims   *LicenceClaims `protobuf:"bytes,2,opt,name=claims,proto3" json:"claims,omitempty"`
-	// The keys that vouch for it, the root first.
+	// The chain of signing keys, root first.
 	Signers       []string        `protobuf:"bytes,3,rep,name=signers,proto3" json:"signers,omitempty"`
 	Standing      LicenceStanding `protobuf:"varint,4,opt,name=standing,proto3,enum=takt.control.log.v1.LicenceStanding" json:"standing,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -284,34 +284,34 @@ func (x *LicenceAdded) GetStanding() LicenceStanding {
 	return LicenceStanding_LICENCE_STANDING_UNSPECIFIED
 }
 
-// What a licence says.
+// The terms stated in a licence.
 type LicenceClaims struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Given by whoever issued it.
+	// ID of the licence, assigned by its issuer.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Whom it is for.
+	// Customer that the licence was issued to.
 	Customer string `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
-	// What it allows.
+	// Products that the licence covers.
 	Products []string `protobuf:"bytes,3,rep,name=products,proto3" json:"products,omitempty"`
-	// Of the product.
+	// Licensed edition of the product.
 	Edition string `protobuf:"bytes,4,opt,name=edition,proto3" json:"edition,omitempty"`
-	// What it adds to the edition.
+	// Features granted in addition to the edition.
 	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
-	// How many of what, as in `tenants`.
+	// Limits by name, such as `tenants`.
 	Limits map[string]uint64 `protobuf:"bytes,6,rep,name=limits,proto3" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The only cluster it is for, a UUID of 16 bytes; empty: any.
+	// 16-byte UUID of the only cluster that the licence is valid for. If empty, it is valid for any cluster.
 	Cluster []byte `protobuf:"bytes,7,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// Unix nanoseconds.
+	// Time of issue, in Unix nanoseconds.
 	Issued uint64 `protobuf:"fixed64,8,opt,name=issued,proto3" json:"issued,omitempty"`
-	// When it begins; Unix nanoseconds.
+	// Start of validity, in Unix nanoseconds.
 	NotBefore uint64 `protobuf:"fixed64,9,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	// When it ends; Unix nanoseconds.
+	// Expiry time, in Unix nanoseconds.
 	Expires uint64 `protobuf:"fixed64,10,opt,name=expires,proto3" json:"expires,omitempty"`
-	// How long after it everything still works.
+	// Number of days after expiry during which everything still works.
 	GraceDays uint32 `protobuf:"varint,11,opt,name=grace_days,json=graceDays,proto3" json:"grace_days,omitempty"`
-	// Unix nanoseconds; absent: as long as the licence.
+	// End of support, in Unix nanoseconds. If absent, support ends when the licence expires.
 	SupportUntil *uint64 `protobuf:"fixed64,12,opt,name=support_until,json=supportUntil,proto3,oneof" json:"support_until,omitempty"`
-	// Revoked once the issuer's minimum is above it.
+	// The licence is revoked once the minimum epoch in the issuer's revocation list exceeds this value.
 	RevocationEpoch uint64 `protobuf:"varint,13,opt,name=revocation_epoch,json=revocationEpoch,proto3" json:"revocation_epoch,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -546,7 +546,7 @@ type RevocationsTaken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A JWS in compact form.
 	Envelope string `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	// The root that signed it.
+	// The root key that signed the list.
 	Signer        string       `protobuf:"bytes,2,opt,name=signer,proto3" json:"signer,omitempty"`
 	List          *Revocations `protobuf:"bytes,3,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -604,15 +604,15 @@ func (x *RevocationsTaken) GetList() *Revocations {
 	return nil
 }
 
-// What no longer counts.
+// A list of revoked licences and keys.
 type Revocations struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rises from list to list.
+	// Increases with each new list.
 	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Licences of a lower revocation epoch are revoked.
 	Minimum  uint64   `protobuf:"varint,2,opt,name=minimum,proto3" json:"minimum,omitempty"`
 	Licences []string `protobuf:"bytes,3,rep,name=licences,proto3" json:"licences,omitempty"`
-	// Licences these keys vouch for are revoked.
+	// Licences signed through these keys are revoked.
 	Keys          []string `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
 	Issued        uint64   `protobuf:"fixed64,5,opt,name=issued,proto3" json:"issued,omitempty"`
 	unknownFields protoimpl.UnknownFields

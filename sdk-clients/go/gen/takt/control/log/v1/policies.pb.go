@@ -26,7 +26,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A field of a policy, as it is named in a change.
+// Names a field of a sampling policy that changed.
 type PolicyField int32
 
 const (
@@ -112,14 +112,14 @@ func (PolicyField) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{0}
 }
 
-// When a policy decides.
+// The sampling stage at which a policy applies.
 type PolicyStage int32
 
 const (
 	PolicyStage_POLICY_STAGE_UNSPECIFIED PolicyStage = 0
-	// Once the trace is there.
+	// Tail sampling: Takt decides after it has received the trace.
 	PolicyStage_POLICY_STAGE_TAIL PolicyStage = 1
-	// Where the trace begins: in SDKs that ask for their sampling rules.
+	// Head sampling: SDKs that fetch their sampling rules from Takt decide when the trace starts.
 	PolicyStage_POLICY_STAGE_HEAD PolicyStage = 2
 )
 
@@ -217,16 +217,16 @@ func (SpanStatus) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{2}
 }
 
-// What an error while evaluating comes to.
+// How to handle an error while evaluating an OTTL condition.
 type OttlErrorMode int32
 
 const (
 	OttlErrorMode_OTTL_ERROR_MODE_UNSPECIFIED OttlErrorMode = 0
-	// The condition does not hold, and a log line says so.
+	// Treat the condition as false and log the error.
 	OttlErrorMode_OTTL_ERROR_MODE_IGNORE OttlErrorMode = 1
-	// The condition does not hold.
+	// Treat the condition as false without logging.
 	OttlErrorMode_OTTL_ERROR_MODE_SILENT OttlErrorMode = 2
-	// The whole policy has nothing to say about the trace and the error is counted; other policies decide.
+	// Skip the whole policy for this trace and count the error. The other policies decide.
 	OttlErrorMode_OTTL_ERROR_MODE_PROPAGATE OttlErrorMode = 3
 )
 
@@ -279,7 +279,8 @@ type MatchScope int32
 const (
 	// Different spans may satisfy different conditions.
 	MatchScope_MATCH_SCOPE_UNSPECIFIED MatchScope = 0
-	// Different spans may satisfy different conditions: a negative one holds as soon as any span has another value or, but for `NOT_EQUAL`, none.
+	// Different spans may satisfy different conditions. A negated condition is true if any span has a different value or,
+	// except for `NOT_EQUAL`, no value.
 	MatchScope_MATCH_SCOPE_ANY_SPAN MatchScope = 1
 	// One span must satisfy all conditions.
 	MatchScope_MATCH_SCOPE_SAME_SPAN MatchScope = 2
@@ -342,9 +343,9 @@ const (
 	MatchOperator_MATCH_OPERATOR_DOES_NOT_CONTAIN MatchOperator = 9
 	MatchOperator_MATCH_OPERATOR_EXISTS           MatchOperator = 10
 	MatchOperator_MATCH_OPERATOR_NOT_EXISTS       MatchOperator = 11
-	// Asks the trace: no field, one value `true` or `false`.
+	// Tests whether the trace has a root span. Give no field and one value, `true` or `false`.
 	MatchOperator_MATCH_OPERATOR_HAS_ROOT_SPAN MatchOperator = 12
-	// A regular expression.
+	// Matches a regular expression.
 	MatchOperator_MATCH_OPERATOR_MATCHES MatchOperator = 13
 	MatchOperator_MATCH_OPERATOR_IN      MatchOperator = 14
 	MatchOperator_MATCH_OPERATOR_NOT_IN  MatchOperator = 15
@@ -417,7 +418,7 @@ func (MatchOperator) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{5}
 }
 
-// What values are read as.
+// The data type that values are parsed as.
 type MatchDatatype int32
 
 const (
@@ -473,7 +474,7 @@ func (MatchDatatype) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{6}
 }
 
-// What makes two traces the same kind.
+// Defines which traces count as the same kind.
 type Fingerprint int32
 
 const (
@@ -484,7 +485,7 @@ const (
 	Fingerprint_FINGERPRINT_ROOT Fingerprint = 2
 	// The set of edges from parent service and operation to child service and operation.
 	Fingerprint_FINGERPRINT_EDGES Fingerprint = 3
-	// The edges and how often each occurs: once, up to 4, up to 10, more.
+	// The edges and how often each occurs, in buckets: once, up to 4, up to 10, or more.
 	Fingerprint_FINGERPRINT_COUNTED_EDGES Fingerprint = 4
 )
 
@@ -533,7 +534,7 @@ func (Fingerprint) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{7}
 }
 
-// What is counted.
+// The unit in which volume is measured.
 type Volume int32
 
 const (
@@ -586,26 +587,26 @@ func (Volume) EnumDescriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{8}
 }
 
-// What is looked for.
+// A kind of anomaly to detect.
 type AnomalyDetector int32
 
 const (
 	AnomalyDetector_ANOMALY_DETECTOR_UNSPECIFIED AnomalyDetector = 0
-	// A latency above what is usual for the operation at this hour of the week.
+	// Latency above the operation's usual value for this hour of the week.
 	AnomalyDetector_ANOMALY_DETECTOR_LATENCY_OUTLIER AnomalyDetector = 1
-	// A change of the share of errors.
+	// A change in the error rate.
 	AnomalyDetector_ANOMALY_DETECTOR_ERROR_RATE AnomalyDetector = 2
-	// A kind of trace not seen for days.
+	// A kind of trace that has not been seen for days.
 	AnomalyDetector_ANOMALY_DETECTOR_NEW_PATTERN AnomalyDetector = 3
-	// An expected call that is not there.
+	// An expected call is missing.
 	AnomalyDetector_ANOMALY_DETECTOR_MISSING_PATTERN AnomalyDetector = 4
-	// More, or fewer, spans in a trace or calls of a parent.
+	// An unusual number of spans in a trace, or of calls from one parent span.
 	AnomalyDetector_ANOMALY_DETECTOR_FAN_OUT AnomalyDetector = 5
-	// Attributes that bad traces have and good ones have not.
+	// Attributes that occur in bad traces but not in good ones.
 	AnomalyDetector_ANOMALY_DETECTOR_ATTRIBUTE_CONTRAST AnomalyDetector = 6
-	// Metrics of the machine that are not as forecast.
+	// Host metrics that deviate from their forecast.
 	AnomalyDetector_ANOMALY_DETECTOR_RUNTIME_STATE AnomalyDetector = 7
-	// An alert, or the burn rate of an objective.
+	// An alert, or the burn rate of a service level objective.
 	AnomalyDetector_ANOMALY_DETECTOR_ALERT AnomalyDetector = 8
 )
 
@@ -872,9 +873,9 @@ type PolicyChanged struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Policy uint32                 `protobuf:"varint,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The whole of it, as it is from now on.
+	// The complete new definition of the policy.
 	Spec *PolicySpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	// What differs from before.
+	// Fields that changed.
 	Fields        []PolicyField `protobuf:"varint,4,rep,packed,name=fields,proto3,enum=takt.control.log.v1.PolicyField" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1058,7 +1059,7 @@ func (x *PolicyExpired) GetName() string {
 	return ""
 }
 
-// The tenant is deleted, and its set with all numbers.
+// The tenant was deleted, together with its policy set and policy IDs.
 type PoliciesCleared struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1106,7 +1107,7 @@ func (x *PoliciesCleared) GetTenant() string {
 type RecommendationDismissed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// As `slow`, of `slow-2000ms`.
+	// Kind of recommendation, such as `slow` for `slow-2000ms`.
 	Kind          string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1357,37 +1358,37 @@ func (x *StoredPolicy) GetVersion() uint64 {
 	return 0
 }
 
-// A sampling policy as it is written.
+// The definition of a sampling policy.
 type PolicySpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unique within the tenant's set; up to 128 bytes.
+	// Name of the policy, unique within the tenant; up to 128 bytes.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// For people.
+	// Human-readable description.
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// The person or team to ask.
+	// Person or team responsible for the policy.
 	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
-	// For people and their tools.
+	// Labels for organising and filtering.
 	Labels map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Evaluated and counted, without effect.
+	// Shadow mode: the policy is evaluated and counted, but does not affect which traces are kept.
 	Shadow bool `protobuf:"varint,5,opt,name=shadow,proto3" json:"shadow,omitempty"`
-	// Where it is evaluated; the tail if nothing is said.
+	// Whether the policy applies to tail sampling (the default) or head sampling.
 	Stage PolicyStage `protobuf:"varint,6,opt,name=stage,proto3,enum=takt.control.log.v1.PolicyStage" json:"stage,omitempty"`
-	// In effect from then on (Unix nanoseconds); at once if nothing is said.
+	// Time at which the policy takes effect, in Unix nanoseconds. If unset, it takes effect immediately.
 	StartsAt *uint64 `protobuf:"fixed64,7,opt,name=starts_at,json=startsAt,proto3,oneof" json:"starts_at,omitempty"`
-	// Removed then (Unix nanoseconds); never if nothing is said.
+	// Time at which the policy is removed, in Unix nanoseconds. If unset, it never expires.
 	ExpiresAt *uint64 `protobuf:"fixed64,8,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
-	// In effect within these parts of the week; always if there are none.
+	// Weekly time windows in which the policy applies. If empty, it always applies.
 	Windows []*WeekWindow `protobuf:"bytes,9,rep,name=windows,proto3" json:"windows,omitempty"`
-	// At most this many spans per second are kept because of this policy, by all samplers together.
+	// Maximum spans per second that this policy keeps, across all samplers.
 	MaxSpansPerSecond *uint64 `protobuf:"varint,10,opt,name=max_spans_per_second,json=maxSpansPerSecond,proto3,oneof" json:"max_spans_per_second,omitempty"`
-	// At most this many bytes per second are kept because of this policy, by all samplers together.
+	// Maximum bytes per second that this policy keeps, across all samplers.
 	MaxBytesPerSecond *uint64 `protobuf:"varint,11,opt,name=max_bytes_per_second,json=maxBytesPerSecond,proto3,oneof" json:"max_bytes_per_second,omitempty"`
-	// The id of the recommendation it comes from, if it does.
+	// ID of the recommendation that the policy came from, if any.
 	Recommendation string `protobuf:"bytes,12,opt,name=recommendation,proto3" json:"recommendation,omitempty"`
-	// What it keeps, or drops.
+	// The rule that selects traces to keep or drop.
 	Rule *PolicyRule `protobuf:"bytes,13,opt,name=rule,proto3" json:"rule,omitempty"`
-	// What it keeps may cost so much a month, in micro-units of the tenant's currency. `max_bytes_per_second` is then not written but
-	// follows from this and the tenant's prices of `kept_bytes`.
+	// Maximum monthly cost of the traces that this policy keeps, in micro-units of the tenant's currency. If you set
+	// this, omit `max_bytes_per_second`: Takt derives it from this amount and the tenant's price for `kept_bytes`.
 	MaxAmountPerMonth *uint64 `protobuf:"varint,14,opt,name=max_amount_per_month,json=maxAmountPerMonth,proto3,oneof" json:"max_amount_per_month,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -1521,12 +1522,12 @@ func (x *PolicySpec) GetMaxAmountPerMonth() uint64 {
 	return 0
 }
 
-// A part of the week, in minutes since Monday 00:00 UTC.
+// A weekly time window, in minutes since Monday 00:00 UTC.
 type WeekWindow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Part of it.
+	// Start of the window (inclusive), in minutes since Monday 00:00 UTC.
 	FromMinute uint32 `protobuf:"varint,1,opt,name=from_minute,json=fromMinute,proto3" json:"from_minute,omitempty"`
-	// Not part of it.
+	// End of the window (exclusive), in minutes since Monday 00:00 UTC.
 	ToMinute      uint32 `protobuf:"varint,2,opt,name=to_minute,json=toMinute,proto3" json:"to_minute,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1576,7 +1577,7 @@ func (x *WeekWindow) GetToMinute() uint32 {
 	return 0
 }
 
-// What a policy keeps, or drops: exactly one of these.
+// The rule that selects traces to keep or drop. Set exactly one field.
 type PolicyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Rule:
@@ -1868,122 +1869,122 @@ type isPolicyRule_Rule interface {
 }
 
 type PolicyRule_AlwaysSample struct {
-	// Every trace.
+	// Keeps every trace.
 	AlwaysSample *AlwaysSampleRule `protobuf:"bytes,1,opt,name=always_sample,json=alwaysSample,proto3,oneof"`
 }
 
 type PolicyRule_Probabilistic struct {
-	// A share of all traces.
+	// Keeps a fixed fraction of all traces.
 	Probabilistic *ProbabilisticRule `protobuf:"bytes,2,opt,name=probabilistic,proto3,oneof"`
 }
 
 type PolicyRule_Latency struct {
-	// Traces that take long.
+	// Keeps slow traces.
 	Latency *LatencyRule `protobuf:"bytes,3,opt,name=latency,proto3,oneof"`
 }
 
 type PolicyRule_StatusCode struct {
-	// Traces with a span of one of these statuses.
+	// Keeps traces that have a span with a given status.
 	StatusCode *StatusCodeRule `protobuf:"bytes,4,opt,name=status_code,json=statusCode,proto3,oneof"`
 }
 
 type PolicyRule_StringAttribute struct {
-	// Traces with an attribute of one of these values.
+	// Keeps traces with a string attribute that matches a given value.
 	StringAttribute *StringAttributeRule `protobuf:"bytes,5,opt,name=string_attribute,json=stringAttribute,proto3,oneof"`
 }
 
 type PolicyRule_NumericAttribute struct {
-	// Traces with an attribute within a range.
+	// Keeps traces with a numeric attribute in a given range.
 	NumericAttribute *NumericAttributeRule `protobuf:"bytes,6,opt,name=numeric_attribute,json=numericAttribute,proto3,oneof"`
 }
 
 type PolicyRule_BooleanAttribute struct {
-	// Traces with an attribute that is true, or false.
+	// Keeps traces with a boolean attribute of a given value.
 	BooleanAttribute *BooleanAttributeRule `protobuf:"bytes,7,opt,name=boolean_attribute,json=booleanAttribute,proto3,oneof"`
 }
 
 type PolicyRule_TraceState struct {
-	// Traces with a member of the W3C trace state.
+	// Keeps traces with a given entry in the W3C trace state.
 	TraceState *TraceStateRule `protobuf:"bytes,8,opt,name=trace_state,json=traceState,proto3,oneof"`
 }
 
 type PolicyRule_TraceFlags struct {
-	// Traces with a span that has the W3C sampled flag.
+	// Keeps traces that have a span with the W3C sampled flag.
 	TraceFlags *TraceFlagsRule `protobuf:"bytes,9,opt,name=trace_flags,json=traceFlags,proto3,oneof"`
 }
 
 type PolicyRule_SpanCount struct {
-	// Traces with so many spans.
+	// Keeps traces whose number of spans is in a given range.
 	SpanCount *SpanCountRule `protobuf:"bytes,10,opt,name=span_count,json=spanCount,proto3,oneof"`
 }
 
 type PolicyRule_RateLimiting struct {
-	// So many spans per second.
+	// Keeps traces up to a limit of spans per second.
 	RateLimiting *RateLimitingRule `protobuf:"bytes,11,opt,name=rate_limiting,json=rateLimiting,proto3,oneof"`
 }
 
 type PolicyRule_BytesLimiting struct {
-	// So many bytes per second.
+	// Keeps traces up to a limit of bytes per second.
 	BytesLimiting *BytesLimitingRule `protobuf:"bytes,12,opt,name=bytes_limiting,json=bytesLimiting,proto3,oneof"`
 }
 
 type PolicyRule_OttlCondition struct {
-	// Traces with a span or event for which a condition in OTTL holds.
+	// Keeps traces with a span or event that matches an OTTL condition.
 	OttlCondition *OttlConditionRule `protobuf:"bytes,13,opt,name=ottl_condition,json=ottlCondition,proto3,oneof"`
 }
 
 type PolicyRule_Traceql struct {
-	// Traces that a TraceQL query finds.
+	// Keeps traces that match a TraceQL query.
 	Traceql *TraceqlRule `protobuf:"bytes,14,opt,name=traceql,proto3,oneof"`
 }
 
 type PolicyRule_And struct {
-	// What all of its rules keep.
+	// Keeps traces that all of its nested rules keep.
 	And *AndRule `protobuf:"bytes,15,opt,name=and,proto3,oneof"`
 }
 
 type PolicyRule_Not struct {
-	// What its rule does not keep.
+	// Keeps traces that its nested rule does not match.
 	Not *NotRule `protobuf:"bytes,16,opt,name=not,proto3,oneof"`
 }
 
 type PolicyRule_Drop struct {
-	// A veto on what all of its rules match; beats every policy that keeps.
+	// Drops traces that match all of its nested rules, overriding other policies.
 	Drop *DropRule `protobuf:"bytes,17,opt,name=drop,proto3,oneof"`
 }
 
 type PolicyRule_Composite struct {
-	// A budget divided among rules.
+	// Divides a budget of spans per second among nested rules.
 	Composite *CompositeRule `protobuf:"bytes,18,opt,name=composite,proto3,oneof"`
 }
 
 type PolicyRule_FirstMatch struct {
-	// Ordered cases, of which the first that matches decides.
+	// Checks cases in order and applies the first that matches.
 	FirstMatch *FirstMatchRule `protobuf:"bytes,19,opt,name=first_match,json=firstMatch,proto3,oneof"`
 }
 
 type PolicyRule_Diversity struct {
-	// At least some traces of every kind.
+	// Keeps a minimum number of traces of each kind.
 	Diversity *DiversityRule `protobuf:"bytes,20,opt,name=diversity,proto3,oneof"`
 }
 
 type PolicyRule_Volumetric struct {
-	// A share of the volume, small groups over-represented.
+	// Keeps a fraction of the volume, favouring small groups.
 	Volumetric *VolumetricRule `protobuf:"bytes,21,opt,name=volumetric,proto3,oneof"`
 }
 
 type PolicyRule_Adaptive struct {
-	// Rare keys more often than frequent ones.
+	// Samples rare keys at a higher rate than frequent keys.
 	Adaptive *AdaptiveRule `protobuf:"bytes,22,opt,name=adaptive,proto3,oneof"`
 }
 
 type PolicyRule_Anomaly struct {
-	// More, while something is unusual.
+	// Keeps more traces during an anomaly.
 	Anomaly *AnomalyRule `protobuf:"bytes,23,opt,name=anomaly,proto3,oneof"`
 }
 
 type PolicyRule_Extension struct {
-	// What an evaluator from outside says.
+	// Delegates to an external evaluator (not implemented).
 	Extension *ExtensionRule `protobuf:"bytes,24,opt,name=extension,proto3,oneof"`
 }
 
@@ -2072,13 +2073,13 @@ func (*AlwaysSampleRule) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{13}
 }
 
-// Keeps a share of all traces.
+// Keeps a fixed fraction of all traces.
 type ProbabilisticRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Billionths of all traces; 1000000000 keeps all, 0 none.
+	// Sample rate, in billionths: 1000000000 keeps all traces and 0 keeps none.
 	Share uint32 `protobuf:"varint,1,opt,name=share,proto3" json:"share,omitempty"`
-	// With a salt, a hash of salt and trace id decides, as in older collectors: independent of other tiers, and
-	// without an exact weight. Without one, the randomness of the trace itself decides, consistently everywhere.
+	// If set, a hash of this salt and the trace ID decides, as in older collectors. That decision is independent of other
+	// sampling tiers and has no exact weight. If unset, the trace's own randomness decides, consistently across tiers.
 	HashSalt      *string `protobuf:"bytes,2,opt,name=hash_salt,json=hashSalt,proto3,oneof" json:"hash_salt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2128,12 +2129,12 @@ func (x *ProbabilisticRule) GetHashSalt() string {
 	return ""
 }
 
-// Keeps traces that took long.
+// Keeps slow traces.
 type LatencyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Longer than this, from the first start to the last end, gaps included. Nanoseconds.
+	// Keep traces longer than this, measured from the first span start to the last span end, including gaps. Nanoseconds.
 	AboveNs uint64 `protobuf:"varint,1,opt,name=above_ns,json=aboveNs,proto3" json:"above_ns,omitempty"`
-	// And not longer than this. Nanoseconds.
+	// Keep only traces that are no longer than this. Nanoseconds.
 	UpToNs        *uint64 `protobuf:"varint,2,opt,name=up_to_ns,json=upToNs,proto3,oneof" json:"up_to_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2183,10 +2184,10 @@ func (x *LatencyRule) GetUpToNs() uint64 {
 	return 0
 }
 
-// Keeps traces with spans of a status.
+// Keeps traces that have a span with a given status.
 type StatusCodeRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Any span with any of them matches. `UNSET` matches nearly every trace.
+	// A trace matches if any span has one of these statuses. `UNSET` matches nearly every trace.
 	StatusCodes   []SpanStatus `protobuf:"varint,1,rep,packed,name=status_codes,json=statusCodes,proto3,enum=takt.control.log.v1.SpanStatus" json:"status_codes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2229,18 +2230,18 @@ func (x *StatusCodeRule) GetStatusCodes() []SpanStatus {
 	return nil
 }
 
-// Keeps traces by the text of an attribute.
+// Keeps traces by the value of a string attribute.
 type StringAttributeRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the resource or of any span.
+	// Name of a resource or span attribute.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Any of them.
+	// Values to match. One match is enough.
 	Values []string `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
-	// The values are regular expressions, found anywhere in the text; else they are compared exactly.
+	// Treat the values as regular expressions that can match anywhere in the string. Otherwise they must match exactly.
 	EnabledRegexMatching bool `protobuf:"varint,3,opt,name=enabled_regex_matching,json=enabledRegexMatching,proto3" json:"enabled_regex_matching,omitempty"`
-	// Results for this many texts are remembered; 0 leaves it to the sampler. Only with regular expressions.
+	// Number of regular expression results to cache. With 0, the sampler chooses.
 	CacheMaxSize uint32 `protobuf:"varint,4,opt,name=cache_max_size,json=cacheMaxSize,proto3" json:"cache_max_size,omitempty"`
-	// Keep what does not match: the same as `not` around it.
+	// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
 	InvertMatch   bool `protobuf:"varint,5,opt,name=invert_match,json=invertMatch,proto3" json:"invert_match,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2311,16 +2312,16 @@ func (x *StringAttributeRule) GetInvertMatch() bool {
 	return false
 }
 
-// Keeps traces by a number in an attribute.
+// Keeps traces by the value of a numeric attribute.
 type NumericAttributeRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the resource or of any span. Integers and floats are compared by value; a text is not a number.
+	// Name of a resource or span attribute. Integers and floats are compared by value; strings never match.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Inclusive; no lower bound if nothing is said.
+	// Minimum value (inclusive). If unset, there is no minimum.
 	MinValue *int64 `protobuf:"zigzag64,2,opt,name=min_value,json=minValue,proto3,oneof" json:"min_value,omitempty"`
-	// Inclusive; no upper bound if nothing is said.
+	// Maximum value (inclusive). If unset, there is no maximum.
 	MaxValue *int64 `protobuf:"zigzag64,3,opt,name=max_value,json=maxValue,proto3,oneof" json:"max_value,omitempty"`
-	// Keep what does not match: the same as `not` around it.
+	// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
 	InvertMatch   bool `protobuf:"varint,4,opt,name=invert_match,json=invertMatch,proto3" json:"invert_match,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2384,14 +2385,14 @@ func (x *NumericAttributeRule) GetInvertMatch() bool {
 	return false
 }
 
-// Keeps traces by an attribute that is true or false.
+// Keeps traces by the value of a boolean attribute.
 type BooleanAttributeRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the resource or of any span.
+	// Name of a resource or span attribute.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// What it must be.
+	// Value that the attribute must have.
 	Value bool `protobuf:"varint,2,opt,name=value,proto3" json:"value,omitempty"`
-	// Keep what does not match: the same as `not` around it.
+	// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
 	InvertMatch   bool `protobuf:"varint,3,opt,name=invert_match,json=invertMatch,proto3" json:"invert_match,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2448,12 +2449,12 @@ func (x *BooleanAttributeRule) GetInvertMatch() bool {
 	return false
 }
 
-// Keeps traces by what stands in `tracestate`.
+// Keeps traces by an entry in the W3C `tracestate`.
 type TraceStateRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The key of the member.
+	// Key of the `tracestate` entry.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Any of them, on any span.
+	// Values to match. One match on any span is enough.
 	Values        []string `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2540,12 +2541,12 @@ func (*TraceFlagsRule) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{21}
 }
 
-// Keeps traces by how many spans they have.
+// Keeps traces by their number of spans.
 type SpanCountRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Inclusive, over the spans that came before the decision; at least 1.
+	// Minimum number of spans (inclusive) received before the sampling decision. At least 1.
 	MinSpans uint64 `protobuf:"varint,1,opt,name=min_spans,json=minSpans,proto3" json:"min_spans,omitempty"`
-	// Inclusive; no upper bound if nothing is said.
+	// Maximum number of spans (inclusive). If unset, there is no maximum.
 	MaxSpans      *uint64 `protobuf:"varint,2,opt,name=max_spans,json=maxSpans,proto3,oneof" json:"max_spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2595,13 +2596,13 @@ func (x *SpanCountRule) GetMaxSpans() uint64 {
 	return 0
 }
 
-// Keeps traces up to so many spans a second.
+// Keeps traces up to a limit of spans per second.
 type RateLimitingRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers. Of the traces that are due together those with the highest randomness are kept, so
-	// that what is kept has an honest weight. At the head: traces a second of each SDK.
+	// Spans per second, across all samplers. Among traces that are decided together, those with the highest randomness
+	// are kept, so their weights stay unbiased. In head sampling, this is traces per second for each SDK.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// What may be saved up; twice the rate if nothing is said.
+	// Maximum burst, in spans. Defaults to twice the rate.
 	BurstCapacity *uint64 `protobuf:"varint,2,opt,name=burst_capacity,json=burstCapacity,proto3,oneof" json:"burst_capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2651,12 +2652,12 @@ func (x *RateLimitingRule) GetBurstCapacity() uint64 {
 	return 0
 }
 
-// Keeps traces up to so many bytes a second.
+// Keeps traces up to a limit of bytes per second.
 type BytesLimitingRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers together, as encoded in protobuf.
+	// Bytes per second across all samplers, measured as encoded protobuf.
 	BytesPerSecond uint64 `protobuf:"varint,1,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// What may be saved up; twice the rate if nothing is said.
+	// Maximum burst, in bytes. Defaults to twice the rate.
 	BurstCapacity *uint64 `protobuf:"varint,2,opt,name=burst_capacity,json=burstCapacity,proto3,oneof" json:"burst_capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2706,14 +2707,14 @@ func (x *BytesLimitingRule) GetBurstCapacity() uint64 {
 	return 0
 }
 
-// Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
+// Keeps traces that match a condition in the OpenTelemetry Transformation Language (OTTL).
 type OttlConditionRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
+	// How to handle evaluation errors. Takt ignores this setting and always skips the condition for that span.
 	ErrorMode OttlErrorMode `protobuf:"varint,1,opt,name=error_mode,json=errorMode,proto3,enum=takt.control.log.v1.OttlErrorMode" json:"error_mode,omitempty"`
-	// Conditions on spans, any of which is enough.
+	// Conditions on spans. One match is enough.
 	Span []string `protobuf:"bytes,2,rep,name=span,proto3" json:"span,omitempty"`
-	// Conditions on span events, any of which is enough.
+	// Conditions on span events. One match is enough.
 	SpanEvent     []string `protobuf:"bytes,3,rep,name=span_event,json=spanEvent,proto3" json:"span_event,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2770,10 +2771,10 @@ func (x *OttlConditionRule) GetSpanEvent() []string {
 	return nil
 }
 
-// Keeps traces that a TraceQL query finds.
+// Keeps traces that match a TraceQL query.
 type TraceqlRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Filters on single spans, with `&&`, `||` and `!` between them.
+	// TraceQL filters on individual spans, combined with `&&`, `||` and `!`.
 	Query         string `protobuf:"bytes,1,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2816,10 +2817,10 @@ func (x *TraceqlRule) GetQuery() string {
 	return ""
 }
 
-// Keeps traces that several rules keep.
+// Keeps traces that all nested rules keep.
 type AndRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All of them must keep the trace; the smallest share counts.
+	// Rules that must all keep the trace. The lowest sample rate applies.
 	Policies      []*PolicyRule `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2865,7 +2866,7 @@ func (x *AndRule) GetPolicies() []*PolicyRule {
 // Keeps traces that a rule does not match.
 type NotRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A rule that is true or false of a trace by itself.
+	// The rule to negate. Its result must depend only on the trace itself.
 	Policy        *PolicyRule `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2908,10 +2909,10 @@ func (x *NotRule) GetPolicy() *PolicyRule {
 	return nil
 }
 
-// Drops traces, whatever other policies say.
+// Drops matching traces, overriding all other policies.
 type DropRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All of them must match. Each is true or false of a trace by itself.
+	// Rules that must all match. The result of each must depend only on the trace itself.
 	Policies      []*PolicyRule `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2957,10 +2958,10 @@ func (x *DropRule) GetPolicies() []*PolicyRule {
 // Divides a budget of spans among rules.
 type CompositeRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The budget, of all samplers together. It is kept: the parts never come to more.
+	// Total budget in spans per second, across all samplers. The parts together never exceed it.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// In the order in which they are asked; the first that matches decides, and if its share is spent, the trace
-	// is not kept by this policy.
+	// Parts in evaluation order. The first matching part decides; if its budget is used up, this policy does not keep the
+	// trace.
 	Parts         []*CompositePart `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3010,14 +3011,14 @@ func (x *CompositeRule) GetParts() []*CompositePart {
 	return nil
 }
 
-// A rule and its share of the budget.
+// A rule and its fraction of the budget.
 type CompositePart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unique within the policy.
+	// Name of the part, unique within the policy.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Billionths of the budget. Parts without one divide evenly what the others leave.
+	// Fraction of the budget, in billionths. Parts without one split the remainder evenly.
 	Share *uint32 `protobuf:"varint,2,opt,name=share,proto3,oneof" json:"share,omitempty"`
-	// What goes to this part.
+	// The rule that selects traces for this part.
 	Rule          *PolicyRule `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3074,12 +3075,12 @@ func (x *CompositePart) GetRule() *PolicyRule {
 	return nil
 }
 
-// Asks cases in order; the first that matches decides.
+// Checks cases in order and applies the first that matches.
 type FirstMatchRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order in which they are asked.
+	// Cases in evaluation order.
 	Cases []*MatchCase `protobuf:"bytes,1,rep,name=cases,proto3" json:"cases,omitempty"`
-	// What becomes of a trace that no case matches; nothing is said about it if nothing is said here.
+	// Action for traces that match no case. If unset, this policy makes no decision about them.
 	Otherwise     *MatchAction `protobuf:"bytes,2,opt,name=otherwise,proto3" json:"otherwise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3129,16 +3130,16 @@ func (x *FirstMatchRule) GetOtherwise() *MatchAction {
 	return nil
 }
 
-// Conditions, and what becomes of a trace for which they hold.
+// A set of conditions and the action for traces that match them.
 type MatchCase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unique within the policy.
+	// Name of the case, unique within the policy.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Whether one span must satisfy all conditions; different spans may if nothing is said.
+	// Whether one span must satisfy all conditions. By default, different spans may satisfy them.
 	Scope MatchScope `protobuf:"varint,2,opt,name=scope,proto3,enum=takt.control.log.v1.MatchScope" json:"scope,omitempty"`
-	// All of them; with none, every trace matches.
+	// Conditions that must all be true. If empty, every trace matches.
 	Conditions []*MatchCondition `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
-	// What becomes of a trace that matches.
+	// Action for matching traces.
 	Action        *MatchAction `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3202,7 +3203,7 @@ func (x *MatchCase) GetAction() *MatchAction {
 	return nil
 }
 
-// Something that is true or false of a trace.
+// A condition on a trace.
 type MatchCondition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Condition:
@@ -3307,13 +3308,13 @@ func (*MatchCondition_Traceql) isMatchCondition_Condition() {}
 // A comparison of an attribute with values.
 type MatchCompare struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first that is there is compared. `root.` before a name asks the root span.
+	// Attributes to look up; the first one present is compared. The prefix `root.` reads from the root span.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// How they are compared.
+	// The comparison operator.
 	Operator MatchOperator `protobuf:"varint,2,opt,name=operator,proto3,enum=takt.control.log.v1.MatchOperator" json:"operator,omitempty"`
-	// One; several for `IN` and `NOT_IN`; none for `EXISTS` and `NOT_EXISTS`.
+	// Values to compare with: usually one, several for `IN` and `NOT_IN`, and none for `EXISTS` and `NOT_EXISTS`.
 	Values []string `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`
-	// What the values are read as; text if nothing is said.
+	// Data type of the values. Defaults to string.
 	Datatype      MatchDatatype `protobuf:"varint,4,opt,name=datatype,proto3,enum=takt.control.log.v1.MatchDatatype" json:"datatype,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3377,7 +3378,7 @@ func (x *MatchCompare) GetDatatype() MatchDatatype {
 	return MatchDatatype_MATCH_DATATYPE_UNSPECIFIED
 }
 
-// What becomes of a trace.
+// The action to apply to a trace.
 type MatchAction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Action:
@@ -3479,27 +3480,27 @@ type isMatchAction_Action interface {
 }
 
 type MatchAction_Pass struct {
-	// This policy has nothing to say.
+	// Leave the decision to other policies.
 	Pass *MatchPass `protobuf:"bytes,1,opt,name=pass,proto3,oneof"`
 }
 
 type MatchAction_Drop struct {
-	// A veto, as of a policy of type `drop`.
+	// Drop the trace, overriding other policies like a `drop` policy.
 	Drop *MatchDrop `protobuf:"bytes,2,opt,name=drop,proto3,oneof"`
 }
 
 type MatchAction_Keep struct {
-	// Keep it.
+	// Keep the trace.
 	Keep *MatchKeep `protobuf:"bytes,3,opt,name=keep,proto3,oneof"`
 }
 
 type MatchAction_KeepOneIn struct {
-	// Keep one in so many.
+	// Keep one in this many traces.
 	KeepOneIn uint64 `protobuf:"varint,4,opt,name=keep_one_in,json=keepOneIn,proto3,oneof"`
 }
 
 type MatchAction_KeepAdaptively struct {
-	// Keep it at an adaptive rate.
+	// Sample the trace at an adaptive rate.
 	KeepAdaptively *AdaptiveRule `protobuf:"bytes,5,opt,name=keep_adaptively,json=keepAdaptively,proto3,oneof"`
 }
 
@@ -3513,7 +3514,7 @@ func (*MatchAction_KeepOneIn) isMatchAction_Action() {}
 
 func (*MatchAction_KeepAdaptively) isMatchAction_Action() {}
 
-// Nothing is said about the trace.
+// Leaves the decision to other policies.
 type MatchPass struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3550,7 +3551,7 @@ func (*MatchPass) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{37}
 }
 
-// The trace is dropped, whatever other policies say.
+// Drops the trace, overriding other policies.
 type MatchDrop struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3587,7 +3588,7 @@ func (*MatchDrop) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{38}
 }
 
-// The trace is kept.
+// Keeps the trace.
 type MatchKeep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3624,16 +3625,16 @@ func (*MatchKeep) Descriptor() ([]byte, []int) {
 	return file_takt_control_log_v1_policies_proto_rawDescGZIP(), []int{39}
 }
 
-// Keeps some traces of every kind there is.
+// Keeps a minimum number of traces of each kind.
 type DiversityRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Nanoseconds, at least a second; 15 minutes are usual.
+	// Length of the time window: at least one second, typically 15 minutes. Nanoseconds.
 	WindowNs uint64 `protobuf:"varint,1,opt,name=window_ns,json=windowNs,proto3" json:"window_ns,omitempty"`
-	// How many traces of each kind are kept in a window; at least 1.
+	// Number of traces of each kind to keep per window. At least 1.
 	PerWindow uint32 `protobuf:"varint,2,opt,name=per_window,json=perWindow,proto3" json:"per_window,omitempty"`
-	// What makes two traces the same kind.
+	// Defines which traces count as the same kind.
 	Fingerprint Fingerprint `protobuf:"varint,3,opt,name=fingerprint,proto3,enum=takt.control.log.v1.Fingerprint" json:"fingerprint,omitempty"`
-	// Attributes that tell kinds apart, beside the fingerprint's own.
+	// Attributes that distinguish kinds of traces, in addition to the fingerprint.
 	Attributes    []string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3697,14 +3698,14 @@ func (x *DiversityRule) GetAttributes() []string {
 	return nil
 }
 
-// Keeps a share of the volume, group by group.
+// Keeps a fraction of the volume, divided among groups of traces.
 type VolumetricRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Billionths of the volume.
+	// Fraction of the volume to keep, in billionths.
 	Share uint32 `protobuf:"varint,1,opt,name=share,proto3" json:"share,omitempty"`
-	// What is counted; spans if nothing is said.
+	// Unit in which volume is measured. Defaults to spans.
 	Volume Volume `protobuf:"varint,2,opt,name=volume,proto3,enum=takt.control.log.v1.Volume" json:"volume,omitempty"`
-	// Attributes that make the groups; service and root operation if there are none.
+	// Attributes to group traces by. Defaults to service and root operation.
 	GroupBy       []string `protobuf:"bytes,3,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3761,16 +3762,17 @@ func (x *VolumetricRule) GetGroupBy() []string {
 	return nil
 }
 
-// Keeps traces at a rate of their key, which follows the traffic.
+// Groups traces by a key and adapts each key's sample rate to the traffic.
 type AdaptiveRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attributes that make the key.
+	// Attributes that form the key.
 	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	// Keys beyond this many share one rate, so that no flood of keys raises what is kept; at least 1, 500 are usual.
+	// Maximum number of keys with their own rate: at least 1, typically 500. Further keys share one rate, so a flood of
+	// keys does not increase the kept volume.
 	MaxKeys uint32 `protobuf:"varint,2,opt,name=max_keys,json=maxKeys,proto3" json:"max_keys,omitempty"`
-	// How many spans a trace has is part of the key.
+	// Include the trace's number of spans in the key.
 	UseTraceLength bool `protobuf:"varint,3,opt,name=use_trace_length,json=useTraceLength,proto3" json:"use_trace_length,omitempty"`
-	// How rates are found: exactly one.
+	// The algorithm that calculates sample rates. Set exactly one.
 	//
 	// Types that are valid to be assigned to Algorithm:
 	//
@@ -3922,42 +3924,42 @@ type isAdaptiveRule_Algorithm interface {
 }
 
 type AdaptiveRule_Deterministic struct {
-	// One in so many, whatever the key.
+	// Uses one fixed sample rate for all keys.
 	Deterministic *DeterministicRate `protobuf:"bytes,4,opt,name=deterministic,proto3,oneof"`
 }
 
 type AdaptiveRule_Dynamic struct {
-	// A goal rate over intervals, each for itself.
+	// Targets an average sample rate, recalculated for each interval.
 	Dynamic *DynamicRate `protobuf:"bytes,5,opt,name=dynamic,proto3,oneof"`
 }
 
 type AdaptiveRule_EmaDynamic struct {
-	// A goal rate over a moving average.
+	// Targets an average sample rate, using a moving average of the traffic.
 	EmaDynamic *EmaDynamicRate `protobuf:"bytes,6,opt,name=ema_dynamic,json=emaDynamic,proto3,oneof"`
 }
 
 type AdaptiveRule_EmaThroughput struct {
-	// Spans per second over a moving average.
+	// Targets a throughput in spans per second, using a moving average of the traffic.
 	EmaThroughput *EmaThroughputRate `protobuf:"bytes,7,opt,name=ema_throughput,json=emaThroughput,proto3,oneof"`
 }
 
 type AdaptiveRule_WindowedThroughput struct {
-	// Spans per second, looking back over a window.
+	// Targets a throughput in spans per second, using a sliding window.
 	WindowedThroughput *WindowedThroughputRate `protobuf:"bytes,8,opt,name=windowed_throughput,json=windowedThroughput,proto3,oneof"`
 }
 
 type AdaptiveRule_TotalThroughput struct {
-	// Spans per second over intervals, each for itself.
+	// Targets a throughput in spans per second, recalculated for each interval.
 	TotalThroughput *TotalThroughputRate `protobuf:"bytes,9,opt,name=total_throughput,json=totalThroughput,proto3,oneof"`
 }
 
 type AdaptiveRule_Percentage struct {
-	// A share of the span volume.
+	// Targets a fraction of the span volume.
 	Percentage *AdaptivePercentageRate `protobuf:"bytes,10,opt,name=percentage,proto3,oneof"`
 }
 
 type AdaptiveRule_Throughput struct {
-	// Spans per second, over the last minute.
+	// Targets a throughput in spans per second, based on the last minute.
 	Throughput *AdaptiveThroughputRate `protobuf:"bytes,11,opt,name=throughput,proto3,oneof"`
 }
 
@@ -3977,10 +3979,10 @@ func (*AdaptiveRule_Percentage) isAdaptiveRule_Algorithm() {}
 
 func (*AdaptiveRule_Throughput) isAdaptiveRule_Algorithm() {}
 
-// One in so many, whatever the key.
+// Uses one fixed sample rate for all keys.
 type DeterministicRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One trace in so many is kept.
+	// Keep one in this many traces.
 	OneIn         uint64 `protobuf:"varint,1,opt,name=one_in,json=oneIn,proto3" json:"one_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4023,12 +4025,12 @@ func (x *DeterministicRate) GetOneIn() uint64 {
 	return 0
 }
 
-// A goal rate over intervals, each for itself.
+// Targets an average sample rate, recalculated for each interval.
 type DynamicRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// On average.
+	// Keep one in this many traces on average.
 	OneIn uint64 `protobuf:"varint,1,opt,name=one_in,json=oneIn,proto3" json:"one_in,omitempty"`
-	// Nanoseconds.
+	// Interval between rate calculations. Nanoseconds.
 	IntervalNs    uint64 `protobuf:"varint,2,opt,name=interval_ns,json=intervalNs,proto3" json:"interval_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4078,12 +4080,12 @@ func (x *DynamicRate) GetIntervalNs() uint64 {
 	return 0
 }
 
-// A goal rate over a moving average.
+// Targets an average sample rate, using a moving average of the traffic.
 type EmaDynamicRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// On average.
+	// Keep one in this many traces on average.
 	OneIn uint64 `protobuf:"varint,1,opt,name=one_in,json=oneIn,proto3" json:"one_in,omitempty"`
-	// How the counts are averaged.
+	// Settings of the moving average.
 	Average       *MovingAverage `protobuf:"bytes,2,opt,name=average,proto3" json:"average,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4133,14 +4135,14 @@ func (x *EmaDynamicRate) GetAverage() *MovingAverage {
 	return nil
 }
 
-// Spans per second over a moving average.
+// Targets a throughput in spans per second, using a moving average of the traffic.
 type EmaThroughputRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers together.
+	// Target spans per second, across all samplers.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// Until the first average is there.
+	// Keep one in this many traces until the first average is available.
 	InitialOneIn uint64 `protobuf:"varint,2,opt,name=initial_one_in,json=initialOneIn,proto3" json:"initial_one_in,omitempty"`
-	// How the counts are averaged.
+	// Settings of the moving average.
 	Average       *MovingAverage `protobuf:"bytes,3,opt,name=average,proto3" json:"average,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4197,14 +4199,14 @@ func (x *EmaThroughputRate) GetAverage() *MovingAverage {
 	return nil
 }
 
-// Spans per second, looking back over a window.
+// Targets a throughput in spans per second, using a sliding window.
 type WindowedThroughputRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers together.
+	// Target spans per second, across all samplers.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// Nanoseconds.
+	// Interval between rate calculations. Nanoseconds.
 	UpdateNs uint64 `protobuf:"varint,2,opt,name=update_ns,json=updateNs,proto3" json:"update_ns,omitempty"`
-	// Nanoseconds, not less than the update.
+	// Length of the sliding window; at least the update interval. Nanoseconds.
 	LookbackNs    uint64 `protobuf:"varint,3,opt,name=lookback_ns,json=lookbackNs,proto3" json:"lookback_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4261,12 +4263,12 @@ func (x *WindowedThroughputRate) GetLookbackNs() uint64 {
 	return 0
 }
 
-// Spans per second over intervals, each for itself.
+// Targets a throughput in spans per second, recalculated for each interval.
 type TotalThroughputRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers together.
+	// Target spans per second, across all samplers.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
-	// Nanoseconds.
+	// Interval between rate calculations. Nanoseconds.
 	IntervalNs    uint64 `protobuf:"varint,2,opt,name=interval_ns,json=intervalNs,proto3" json:"interval_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4316,10 +4318,10 @@ func (x *TotalThroughputRate) GetIntervalNs() uint64 {
 	return 0
 }
 
-// A share of the span volume.
+// Targets a fraction of the span volume.
 type AdaptivePercentageRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Billionths of the span volume.
+	// Fraction of the span volume to keep, in billionths.
 	Share         uint32 `protobuf:"varint,1,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4362,10 +4364,10 @@ func (x *AdaptivePercentageRate) GetShare() uint32 {
 	return 0
 }
 
-// Spans per second, over the last minute.
+// Targets a throughput in spans per second, based on the last minute.
 type AdaptiveThroughputRate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of all samplers together.
+	// Target spans per second, across all samplers.
 	SpansPerSecond uint64 `protobuf:"varint,1,opt,name=spans_per_second,json=spansPerSecond,proto3" json:"spans_per_second,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -4408,19 +4410,19 @@ func (x *AdaptiveThroughputRate) GetSpansPerSecond() uint64 {
 	return 0
 }
 
-// How counts are averaged over intervals.
+// Settings of an exponential moving average of counts per interval.
 type MovingAverage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Nanoseconds; 15 seconds are usual.
+	// Length of an interval, typically 15 seconds. Nanoseconds.
 	IntervalNs uint64 `protobuf:"varint,1,opt,name=interval_ns,json=intervalNs,proto3" json:"interval_ns,omitempty"`
-	// Billionths that the newest interval counts; half is usual.
+	// Weight of the newest interval, in billionths. A typical weight is one half.
 	Weight uint32 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
-	// A key whose average falls below so many billionths of one is forgotten.
+	// A key is forgotten when its average count falls below this fraction of one, in billionths.
 	AgeOut uint32 `protobuf:"varint,3,opt,name=age_out,json=ageOut,proto3" json:"age_out,omitempty"`
-	// An interval with more than so many thousandths of the average is a burst, and rates are computed at once;
-	// 2000 are usual.
+	// Burst threshold, in thousandths of the average; typically 2000. If an interval exceeds it, rates are recalculated
+	// immediately.
 	BurstThousandths uint32 `protobuf:"varint,4,opt,name=burst_thousandths,json=burstThousandths,proto3" json:"burst_thousandths,omitempty"`
-	// Bursts are looked for after this many intervals; 3 are usual.
+	// Number of intervals before burst detection starts, typically 3.
 	BurstDelay    uint32 `protobuf:"varint,5,opt,name=burst_delay,json=burstDelay,proto3" json:"burst_delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4491,29 +4493,29 @@ func (x *MovingAverage) GetBurstDelay() uint32 {
 	return 0
 }
 
-// Keeps more while something is not as usual.
+// Keeps more traces during an anomaly.
 type AnomalyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is looked for.
+	// Kinds of anomalies to detect.
 	Detectors []AnomalyDetector `protobuf:"varint,1,rep,packed,name=detectors,proto3,enum=takt.control.log.v1.AnomalyDetector" json:"detectors,omitempty"`
-	// Nanoseconds by which a latency must differ from what is usual, at least.
+	// Minimum deviation from the usual latency that counts as an anomaly. Nanoseconds.
 	MinLatencyNs uint64 `protobuf:"varint,2,opt,name=min_latency_ns,json=minLatencyNs,proto3" json:"min_latency_ns,omitempty"`
-	// Billionths by which anything must differ from what is usual, at least.
+	// Minimum deviation from the usual value that counts as an anomaly, in billionths.
 	MinChange uint32 `protobuf:"varint,3,opt,name=min_change,json=minChange,proto3" json:"min_change,omitempty"`
-	// How likely a false alarm may be, over all series together, in billionths.
+	// Accepted false discovery rate across all series, in billionths.
 	FalseDiscovery uint32 `protobuf:"varint,4,opt,name=false_discovery,json=falseDiscovery,proto3" json:"false_discovery,omitempty"`
-	// It must last this long. Nanoseconds.
+	// How long an anomaly must last before it is confirmed. Nanoseconds.
 	ConfirmNs uint64 `protobuf:"varint,5,opt,name=confirm_ns,json=confirmNs,proto3" json:"confirm_ns,omitempty"`
-	// How long more is kept. Nanoseconds.
+	// How long to keep extra traces after an anomaly is confirmed. Nanoseconds.
 	HoldNs uint64 `protobuf:"varint,6,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
-	// How long it is quiet afterwards. Nanoseconds.
+	// How long to wait after an anomaly before triggering again. Nanoseconds.
 	CooldownNs uint64 `protobuf:"varint,7,opt,name=cooldown_ns,json=cooldownNs,proto3" json:"cooldown_ns,omitempty"`
-	// What a false alarm may cost, of all samplers together.
+	// Maximum extra spans per second to keep, across all samplers. This limits the cost of a false alarm.
 	ExtraSpansPerSecond uint64 `protobuf:"varint,8,opt,name=extra_spans_per_second,json=extraSpansPerSecond,proto3" json:"extra_spans_per_second,omitempty"`
-	// Attributes that tell series apart; service and operation if there are none.
+	// Attributes that distinguish series (not implemented). If empty, series are grouped by service and operation.
 	GroupBy []string `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// Billionths of all traces that it keeps in the long run, the most unusual first; 0 for no such bound.
-	// An incident may overdraw it by what five hours earn, and 2,000 traces.
+	// Long-run limit on the fraction of all traces that this rule keeps, in billionths; 0 means no limit. The most
+	// unusual traces are kept first. An incident may exceed the limit by five hours' allowance plus 2,000 traces.
 	MaxShare      uint32 `protobuf:"varint,10,opt,name=max_share,json=maxShare,proto3" json:"max_share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4619,12 +4621,12 @@ func (x *AnomalyRule) GetMaxShare() uint32 {
 	return 0
 }
 
-// Asks an evaluator outside of Takt.
+// Delegates to an external evaluator (not implemented).
 type ExtensionRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the evaluator.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Passed to the evaluator as they are.
+	// Settings passed to the evaluator unchanged.
 	Settings      map[string]string `protobuf:"bytes,2,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

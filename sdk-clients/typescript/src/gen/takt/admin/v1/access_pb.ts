@@ -15,13 +15,13 @@ export const file_takt_admin_v1_access: GenFile = /*@__PURE__*/
   fileDesc("Chp0YWt0L2FkbWluL3YxL2FjY2Vzcy5wcm90bxINdGFrdC5hZG1pbi52MSJwCgxBY2Nlc3NQb2xpY3kSDAoEbmFtZRgBIAEoCRItCgRzcGVjGAIgASgLMh8udGFrdC5hZG1pbi52MS5BY2Nlc3NQb2xpY3lTcGVjEhIKCmNyZWF0ZWRfYXQYAyABKAYSDwoHdmVyc2lvbhgEIAEoBCLpAgoQQWNjZXNzUG9saWN5U3BlYxIUCgxkaXNwbGF5X25hbWUYASABKAkSDgoGc2NvcGVzGAIgAygJEiQKBnJlYWxtcxgDIAMoCzIULnRha3QuYWRtaW4udjEuUmVhbG0SEAoIbmV0d29ya3MYBCADKAkSFwoKZXhwaXJlc19hdBgFIAEoBkgAiAEBEhAKCGluYWN0aXZlGAYgASgIEjsKBmxhYmVscxgHIAMoCzIrLnRha3QuYWRtaW4udjEuQWNjZXNzUG9saWN5U3BlYy5MYWJlbHNFbnRyeRIrCglyZWRhY3Rpb24YCCABKAsyGC50YWt0LmFkbWluLnYxLlJlZGFjdGlvbhIkCgZzdGFtcHMYCSADKAsyFC50YWt0LmFkbWluLnYxLlN0YW1wGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDQoLX2V4cGlyZXNfYXQiNAoFUmVhbG0SDgoGdGVuYW50GAEgASgJEg0KBWFsbG93GAIgAygJEgwKBGRlbnkYAyADKAkiRwoJUmVkYWN0aW9uEioKBG1vZGUYASABKA4yHC50YWt0LmFkbWluLnYxLlJlZGFjdGlvbk1vZGUSDgoGcmV2ZWFsGAIgAygJIlMKBVN0YW1wEgsKA2tleRgBIAEoCRIOCgZ2YWx1ZXMYAiADKAkSLQoJb3RoZXJ3aXNlGAMgASgOMhoudGFrdC5hZG1pbi52MS5TdGFtcEFjdGlvbiJ/ChlDcmVhdGVBY2Nlc3NQb2xpY3lSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBG5hbWUYAiABKAkSLQoEc3BlYxgDIAEoCzIfLnRha3QuYWRtaW4udjEuQWNjZXNzUG9saWN5U3BlYyJ5ChpDcmVhdGVBY2Nlc3NQb2xpY3lSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEjIKDWFjY2Vzc19wb2xpY3kYAiABKAsyGy50YWt0LmFkbWluLnYxLkFjY2Vzc1BvbGljeSImChZHZXRBY2Nlc3NQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkiTQoXR2V0QWNjZXNzUG9saWN5UmVzcG9uc2USMgoNYWNjZXNzX3BvbGljeRgBIAEoCzIbLnRha3QuYWRtaW4udjEuQWNjZXNzUG9saWN5IlIKGUxpc3RBY2Nlc3NQb2xpY2llc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDgoGdGVuYW50GAMgASgJImsKGkxpc3RBY2Nlc3NQb2xpY2llc1Jlc3BvbnNlEjQKD2FjY2Vzc19wb2xpY2llcxgBIAMoCzIbLnRha3QuYWRtaW4udjEuQWNjZXNzUG9saWN5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJ/ChlVcGRhdGVBY2Nlc3NQb2xpY3lSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBG5hbWUYAiABKAkSLQoEc3BlYxgDIAEoCzIfLnRha3QuYWRtaW4udjEuQWNjZXNzUG9saWN5U3BlYyJ5ChpVcGRhdGVBY2Nlc3NQb2xpY3lSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEjIKDWFjY2Vzc19wb2xpY3kYAiABKAsyGy50YWt0LmFkbWluLnYxLkFjY2Vzc1BvbGljeSJQChlEZWxldGVBY2Nlc3NQb2xpY3lSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBG5hbWUYAiABKAkiRQoaRGVsZXRlQWNjZXNzUG9saWN5UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZSITChFMaXN0U2NvcGVzUmVxdWVzdCJAChJMaXN0U2NvcGVzUmVzcG9uc2USKgoGc2NvcGVzGAEgAygLMhoudGFrdC5hZG1pbi52MS5BY2Nlc3NTY29wZSIsCgtBY2Nlc3NTY29wZRIMCgRuYW1lGAEgASgJEg8KB21lYW5pbmcYAiABKAkijwIKBVRva2VuEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKAkSFAoMZGlzcGxheV9uYW1lGAMgASgJEg4KBnBvbGljeRgEIAEoCRIOCgZwcmVmaXgYBSABKAkSEgoKY3JlYXRlZF9hdBgGIAEoBhIXCgpleHBpcmVzX2F0GAcgASgGSACIAQESFwoKcmV2b2tlZF9hdBgIIAEoBkgBiAEBEhUKDXJldm9rZV9yZWFzb24YCSABKAkSGQoMbGFzdF91c2VkX2F0GAogASgGSAKIAQESDwoHdmVyc2lvbhgLIAEoBEINCgtfZXhwaXJlc19hdEINCgtfcmV2b2tlZF9hdEIPCg1fbGFzdF91c2VkX2F0IpcBChJDcmVhdGVUb2tlblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDAoEbmFtZRgCIAEoCRIUCgxkaXNwbGF5X25hbWUYAyABKAkSDgoGcG9saWN5GAQgASgJEhcKCmV4cGlyZXNfYXQYBSABKAZIAIgBAUINCgtfZXhwaXJlc19hdCJzChNDcmVhdGVUb2tlblJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSIwoFdG9rZW4YAiABKAsyFC50YWt0LmFkbWluLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCSIfCg9HZXRUb2tlblJlcXVlc3QSDAoEbmFtZRgBIAEoCSI3ChBHZXRUb2tlblJlc3BvbnNlEiMKBXRva2VuGAEgASgLMhQudGFrdC5hZG1pbi52MS5Ub2tlbiJKChFMaXN0VG9rZW5zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIOCgZwb2xpY3kYAyABKAkiUwoSTGlzdFRva2Vuc1Jlc3BvbnNlEiQKBnRva2VucxgBIAMoCzIULnRha3QuYWRtaW4udjEuVG9rZW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIlkKElJldm9rZVRva2VuUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIMCgRuYW1lGAIgASgJEg4KBnJlYXNvbhgDIAEoCSJjChNSZXZva2VUb2tlblJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSIwoFdG9rZW4YAiABKAsyFC50YWt0LmFkbWluLnYxLlRva2VuIkkKEkRlbGV0ZVRva2VuUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIMCgRuYW1lGAIgASgJIj4KE0RlbGV0ZVRva2VuUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZSJsCgpPaWRjSXNzdWVyEgwKBG5hbWUYASABKAkSKwoEc3BlYxgCIAEoCzIdLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlclNwZWMSEgoKY3JlYXRlZF9hdBgDIAEoBhIPCgd2ZXJzaW9uGAQgASgEIrkCCg5PaWRjSXNzdWVyU3BlYxIUCgxkaXNwbGF5X25hbWUYASABKAkSDgoGaXNzdWVyGAIgASgJEhEKCWF1ZGllbmNlcxgDIAMoCRIQCghqd2tzX3VybBgEIAEoCRISCgphbGdvcml0aG1zGAUgAygJEj0KCHJlcXVpcmVkGAYgAygLMisudGFrdC5hZG1pbi52MS5PaWRjSXNzdWVyU3BlYy5SZXF1aXJlZEVudHJ5Ei0KCG1hcHBpbmdzGAcgAygLMhsudGFrdC5hZG1pbi52MS5DbGFpbU1hcHBpbmcSFwoPbWF4X2FnZV9zZWNvbmRzGAggASgNEhAKCGluYWN0aXZlGAkgASgIGi8KDVJlcXVpcmVkRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI+CgxDbGFpbU1hcHBpbmcSDQoFY2xhaW0YASABKAkSDwoHcGF0dGVybhgCIAEoCRIOCgZwb2xpY3kYAyABKAkiewoXQ3JlYXRlT2lkY0lzc3VlclJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDAoEbmFtZRgCIAEoCRIrCgRzcGVjGAMgASgLMh0udGFrdC5hZG1pbi52MS5PaWRjSXNzdWVyU3BlYyJzChhDcmVhdGVPaWRjSXNzdWVyUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIuCgtvaWRjX2lzc3VlchgCIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlciIkChRHZXRPaWRjSXNzdWVyUmVxdWVzdBIMCgRuYW1lGAEgASgJIkcKFUdldE9pZGNJc3N1ZXJSZXNwb25zZRIuCgtvaWRjX2lzc3VlchgBIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlciI/ChZMaXN0T2lkY0lzc3VlcnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJImMKF0xpc3RPaWRjSXNzdWVyc1Jlc3BvbnNlEi8KDG9pZGNfaXNzdWVycxgBIAMoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiewoXVXBkYXRlT2lkY0lzc3VlclJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDAoEbmFtZRgCIAEoCRIrCgRzcGVjGAMgASgLMh0udGFrdC5hZG1pbi52MS5PaWRjSXNzdWVyU3BlYyJzChhVcGRhdGVPaWRjSXNzdWVyUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIuCgtvaWRjX2lzc3VlchgCIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlciJOChdEZWxldGVPaWRjSXNzdWVyUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIMCgRuYW1lGAIgASgJIkMKGERlbGV0ZU9pZGNJc3N1ZXJSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lKoEBCg1SZWRhY3Rpb25Nb2RlEh4KGlJFREFDVElPTl9NT0RFX1VOU1BFQ0lGSUVEEAASHQoZUkVEQUNUSU9OX01PREVfQVRUUklCVVRFUxABEhgKFFJFREFDVElPTl9NT0RFX1NQQU5TEAISFwoTUkVEQUNUSU9OX01PREVfSElERRADKmAKC1N0YW1wQWN0aW9uEhwKGFNUQU1QX0FDVElPTl9VTlNQRUNJRklFRBAAEhoKFlNUQU1QX0FDVElPTl9PVkVSV1JJVEUQARIXChNTVEFNUF9BQ1RJT05fUkVKRUNUEAIy9gQKE0FjY2Vzc1BvbGljeVNlcnZpY2USaQoSQ3JlYXRlQWNjZXNzUG9saWN5EigudGFrdC5hZG1pbi52MS5DcmVhdGVBY2Nlc3NQb2xpY3lSZXF1ZXN0GikudGFrdC5hZG1pbi52MS5DcmVhdGVBY2Nlc3NQb2xpY3lSZXNwb25zZRJgCg9HZXRBY2Nlc3NQb2xpY3kSJS50YWt0LmFkbWluLnYxLkdldEFjY2Vzc1BvbGljeVJlcXVlc3QaJi50YWt0LmFkbWluLnYxLkdldEFjY2Vzc1BvbGljeVJlc3BvbnNlEmkKEkxpc3RBY2Nlc3NQb2xpY2llcxIoLnRha3QuYWRtaW4udjEuTGlzdEFjY2Vzc1BvbGljaWVzUmVxdWVzdBopLnRha3QuYWRtaW4udjEuTGlzdEFjY2Vzc1BvbGljaWVzUmVzcG9uc2USaQoSVXBkYXRlQWNjZXNzUG9saWN5EigudGFrdC5hZG1pbi52MS5VcGRhdGVBY2Nlc3NQb2xpY3lSZXF1ZXN0GikudGFrdC5hZG1pbi52MS5VcGRhdGVBY2Nlc3NQb2xpY3lSZXNwb25zZRJpChJEZWxldGVBY2Nlc3NQb2xpY3kSKC50YWt0LmFkbWluLnYxLkRlbGV0ZUFjY2Vzc1BvbGljeVJlcXVlc3QaKS50YWt0LmFkbWluLnYxLkRlbGV0ZUFjY2Vzc1BvbGljeVJlc3BvbnNlElEKCkxpc3RTY29wZXMSIC50YWt0LmFkbWluLnYxLkxpc3RTY29wZXNSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5MaXN0U2NvcGVzUmVzcG9uc2UysAMKDFRva2VuU2VydmljZRJUCgtDcmVhdGVUb2tlbhIhLnRha3QuYWRtaW4udjEuQ3JlYXRlVG9rZW5SZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5DcmVhdGVUb2tlblJlc3BvbnNlEksKCEdldFRva2VuEh4udGFrdC5hZG1pbi52MS5HZXRUb2tlblJlcXVlc3QaHy50YWt0LmFkbWluLnYxLkdldFRva2VuUmVzcG9uc2USUQoKTGlzdFRva2VucxIgLnRha3QuYWRtaW4udjEuTGlzdFRva2Vuc1JlcXVlc3QaIS50YWt0LmFkbWluLnYxLkxpc3RUb2tlbnNSZXNwb25zZRJUCgtSZXZva2VUb2tlbhIhLnRha3QuYWRtaW4udjEuUmV2b2tlVG9rZW5SZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5SZXZva2VUb2tlblJlc3BvbnNlElQKC0RlbGV0ZVRva2VuEiEudGFrdC5hZG1pbi52MS5EZWxldGVUb2tlblJlcXVlc3QaIi50YWt0LmFkbWluLnYxLkRlbGV0ZVRva2VuUmVzcG9uc2UygAQKEU9pZGNJc3N1ZXJTZXJ2aWNlEmMKEENyZWF0ZU9pZGNJc3N1ZXISJi50YWt0LmFkbWluLnYxLkNyZWF0ZU9pZGNJc3N1ZXJSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5DcmVhdGVPaWRjSXNzdWVyUmVzcG9uc2USWgoNR2V0T2lkY0lzc3VlchIjLnRha3QuYWRtaW4udjEuR2V0T2lkY0lzc3VlclJlcXVlc3QaJC50YWt0LmFkbWluLnYxLkdldE9pZGNJc3N1ZXJSZXNwb25zZRJgCg9MaXN0T2lkY0lzc3VlcnMSJS50YWt0LmFkbWluLnYxLkxpc3RPaWRjSXNzdWVyc1JlcXVlc3QaJi50YWt0LmFkbWluLnYxLkxpc3RPaWRjSXNzdWVyc1Jlc3BvbnNlEmMKEFVwZGF0ZU9pZGNJc3N1ZXISJi50YWt0LmFkbWluLnYxLlVwZGF0ZU9pZGNJc3N1ZXJSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5VcGRhdGVPaWRjSXNzdWVyUmVzcG9uc2USYwoQRGVsZXRlT2lkY0lzc3VlchImLnRha3QuYWRtaW4udjEuRGVsZXRlT2lkY0lzc3VlclJlcXVlc3QaJy50YWt0LmFkbWluLnYxLkRlbGV0ZU9pZGNJc3N1ZXJSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common]);
 
 /**
- * What somebody may do, where, and from where.
+ * Defines what a caller may do, on which tenants, and from which networks.
  *
  * @generated from message takt.admin.v1.AccessPolicy
  */
 export type AccessPolicy = Message<"takt.admin.v1.AccessPolicy"> & {
   /**
-   * 3 to 64 of a-z, 0-9, - and _; it never changes.
+   * Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
    *
    * @generated from field: string name = 1;
    */
@@ -33,14 +33,14 @@ export type AccessPolicy = Message<"takt.admin.v1.AccessPolicy"> & {
   spec?: AccessPolicySpec | undefined;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 3;
    */
   createdAt: bigint;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 4;
    */
@@ -55,55 +55,55 @@ export const AccessPolicySchema: GenMessage<AccessPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 0);
 
 /**
- * What people say of a policy.
+ * The editable settings of an access policy.
  *
  * @generated from message takt.admin.v1.AccessPolicySpec
  */
 export type AccessPolicySpec = Message<"takt.admin.v1.AccessPolicySpec"> & {
   /**
-   * What people call it.
+   * Human-readable name.
    *
    * @generated from field: string display_name = 1;
    */
   displayName: string;
 
   /**
-   * What is allowed: names from ListScopes.
+   * Permissions that the policy grants. ListScopes returns the valid names.
    *
    * @generated from field: repeated string scopes = 2;
    */
   scopes: string[];
 
   /**
-   * Whose data it is allowed on.
+   * Tenants, and spans within them, that the policy gives access to.
    *
    * @generated from field: repeated takt.admin.v1.Realm realms = 3;
    */
   realms: Realm[];
 
   /**
-   * Where callers may come from, such as 10.0.0.0/8; empty is everywhere.
+   * Networks that callers may connect from, such as 10.0.0.0/8. If empty, any address is allowed.
    *
    * @generated from field: repeated string networks = 4;
    */
   networks: string[];
 
   /**
-   * From then on it allows nothing. Unix nanoseconds.
+   * Time at which the policy stops granting access, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 expires_at = 5;
    */
   expiresAt?: bigint | undefined;
 
   /**
-   * Switched off: it allows nothing.
+   * If true, the policy is disabled and grants nothing.
    *
    * @generated from field: bool inactive = 6;
    */
   inactive: boolean;
 
   /**
-   * For people and for filters; they allow nothing.
+   * Labels for organising and filtering. They do not affect permissions.
    *
    * @generated from field: map<string, string> labels = 7;
    */
@@ -115,7 +115,7 @@ export type AccessPolicySpec = Message<"takt.admin.v1.AccessPolicySpec"> & {
   redaction?: Redaction | undefined;
 
   /**
-   * What is enforced on spans sent under this policy.
+   * Resource attributes that Takt enforces on spans sent under this policy.
    *
    * @generated from field: repeated takt.admin.v1.Stamp stamps = 9;
    */
@@ -130,29 +130,29 @@ export const AccessPolicySpecSchema: GenMessage<AccessPolicySpec> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_access, 1);
 
 /**
- * Whose data, and which of it.
+ * A tenant that an access policy covers, and the spans in it that are visible.
  *
  * @generated from message takt.admin.v1.Realm
  */
 export type Realm = Message<"takt.admin.v1.Realm"> & {
   /**
-   * A tenant, or * for every one, also those that come later.
+   * A tenant ID, or * for all current and future tenants.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * A span is seen if one of these selects it, such as { resource.team = "a", span.level >= 3 };
-   * empty selects all. A condition on an attribute that a span does not have is false, unless the name is
-   * followed by a question mark.
+   * A span is visible if it matches one of these selectors, such as { resource.team = "a", span.level >= 3 }. If empty,
+   * all spans match. A condition on a missing attribute is false, unless the attribute name is followed by a question
+   * mark.
    *
    * @generated from field: repeated string allow = 2;
    */
   allow: string[];
 
   /**
-   * And if none of these does.
+   * A span is hidden if it matches one of these selectors, even if it matches `allow`.
    *
    * @generated from field: repeated string deny = 3;
    */
@@ -167,20 +167,20 @@ export const RealmSchema: GenMessage<Realm> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 2);
 
 /**
- * What becomes of spans that must not be seen when their trace is asked for.
+ * Controls how a trace is returned when it contains spans that the caller may not see.
  *
  * @generated from message takt.admin.v1.Redaction
  */
 export type Redaction = Message<"takt.admin.v1.Redaction"> & {
   /**
-   * What is hidden of spans that may be seen in part.
+   * How much to hide when a trace contains restricted spans.
    *
    * @generated from field: takt.admin.v1.RedactionMode mode = 1;
    */
   mode: RedactionMode;
 
   /**
-   * Attributes that stay visible on them, such as resource.service.name.
+   * Attributes that stay visible on restricted spans, such as resource.service.name.
    *
    * @generated from field: repeated string reveal = 2;
    */
@@ -195,20 +195,20 @@ export const RedactionSchema: GenMessage<Redaction> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 3);
 
 /**
- * A resource attribute that what is sent must carry.
+ * A resource attribute that incoming spans must have.
  *
  * @generated from message takt.admin.v1.Stamp
  */
 export type Stamp = Message<"takt.admin.v1.Stamp"> & {
   /**
-   * The attribute.
+   * Name of the attribute.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * Which values are right; the first is put where there is none.
+   * Allowed values. If the attribute is missing, Takt sets it to the first value.
    *
    * @generated from field: repeated string values = 2;
    */
@@ -315,21 +315,21 @@ export const GetAccessPolicyResponseSchema: GenMessage<GetAccessPolicyResponse> 
  */
 export type ListAccessPoliciesRequest = Message<"takt.admin.v1.ListAccessPoliciesRequest"> & {
   /**
-   * At most and by default 1000.
+   * Maximum number of results per page. The default and maximum is 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
 
   /**
-   * Only policies whose realms reach this tenant.
+   * Return only access policies that cover this tenant.
    *
    * @generated from field: string tenant = 3;
    */
@@ -353,7 +353,7 @@ export type ListAccessPoliciesResponse = Message<"takt.admin.v1.ListAccessPolici
   accessPolicies: AccessPolicy[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -486,20 +486,20 @@ export const ListScopesResponseSchema: GenMessage<ListScopesResponse> = /*@__PUR
   messageDesc(file_takt_admin_v1_access, 16);
 
 /**
- * One thing a policy can allow.
+ * A permission that an access policy can grant.
  *
  * @generated from message takt.admin.v1.AccessScope
  */
 export type AccessScope = Message<"takt.admin.v1.AccessScope"> & {
   /**
-   * As it is written in a policy.
+   * Name of the scope, as written in an access policy.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What it allows.
+   * Description of what the scope allows.
    *
    * @generated from field: string meaning = 2;
    */
@@ -514,34 +514,34 @@ export const AccessScopeSchema: GenMessage<AccessScope> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 17);
 
 /**
- * A token, without its secret.
+ * An API token, without its secret.
  *
  * @generated from message takt.admin.v1.Token
  */
 export type Token = Message<"takt.admin.v1.Token"> & {
   /**
-   * 3 to 64 of a-z, 0-9, - and _; it never changes.
+   * Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * A UUID that no other token ever has.
+   * UUID of the token. It is never reused.
    *
    * @generated from field: string id = 2;
    */
   id: string;
 
   /**
-   * What people call it.
+   * Human-readable name.
    *
    * @generated from field: string display_name = 3;
    */
   displayName: string;
 
   /**
-   * The access policy it stands for.
+   * Name of the access policy whose permissions the token grants.
    *
    * @generated from field: string policy = 4;
    */
@@ -555,42 +555,42 @@ export type Token = Message<"takt.admin.v1.Token"> & {
   prefix: string;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 6;
    */
   createdAt: bigint;
 
   /**
-   * From then on it opens nothing.
+   * Time at which the token expires, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 expires_at = 7;
    */
   expiresAt?: bigint | undefined;
 
   /**
-   * Present when it is revoked.
+   * Time at which the token was revoked, in Unix nanoseconds. Absent if it is not revoked.
    *
    * @generated from field: optional fixed64 revoked_at = 8;
    */
   revokedAt?: bigint | undefined;
 
   /**
-   * Why it was revoked.
+   * Reason for the revocation.
    *
    * @generated from field: string revoke_reason = 9;
    */
   revokeReason: string;
 
   /**
-   * Where the newest day it was used on began, as far as that is recorded.
+   * Start of the last day on which use of the token was recorded, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 last_used_at = 10;
    */
   lastUsedAt?: bigint | undefined;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 11;
    */
@@ -624,14 +624,14 @@ export type CreateTokenRequest = Message<"takt.admin.v1.CreateTokenRequest"> & {
   displayName: string;
 
   /**
-   * The access policy it is to stand for.
+   * Name of the access policy whose permissions the token grants.
    *
    * @generated from field: string policy = 4;
    */
   policy: string;
 
   /**
-   * From then on it opens nothing; it does not end if nothing is said. Unix nanoseconds.
+   * Time at which the token expires, in Unix nanoseconds. If unset, it never expires.
    *
    * @generated from field: optional fixed64 expires_at = 5;
    */
@@ -660,8 +660,8 @@ export type CreateTokenResponse = Message<"takt.admin.v1.CreateTokenResponse"> &
   token?: Token | undefined;
 
   /**
-   * Keep it well: it is not shown again. Empty on a dry run, and when the command is sent again and the token is older
-   * than ten minutes, revoked, or was used.
+   * The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a repeated command
+   * if the token is older than ten minutes, revoked or already used.
    *
    * @generated from field: string secret = 3;
    */
@@ -714,21 +714,21 @@ export const GetTokenResponseSchema: GenMessage<GetTokenResponse> = /*@__PURE__*
  */
 export type ListTokensRequest = Message<"takt.admin.v1.ListTokensRequest"> & {
   /**
-   * At most and by default 1000.
+   * Maximum number of results per page. The default and maximum is 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
 
   /**
-   * Only the tokens of this access policy.
+   * Return only tokens of this access policy.
    *
    * @generated from field: string policy = 3;
    */
@@ -752,7 +752,7 @@ export type ListTokensResponse = Message<"takt.admin.v1.ListTokensResponse"> & {
   tokens: Token[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -781,7 +781,7 @@ export type RevokeTokenRequest = Message<"takt.admin.v1.RevokeTokenRequest"> & {
   name: string;
 
   /**
-   * Shown to whoever asks why it stopped working.
+   * Reason for the revocation, shown with the revoked token.
    *
    * @generated from field: string reason = 3;
    */
@@ -863,7 +863,7 @@ export const DeleteTokenResponseSchema: GenMessage<DeleteTokenResponse> = /*@__P
  */
 export type OidcIssuer = Message<"takt.admin.v1.OidcIssuer"> & {
   /**
-   * 3 to 64 of a-z, 0-9, - and _; it never changes.
+   * Unique name: 3 to 64 characters from a-z, 0-9, - and _. It cannot be changed.
    *
    * @generated from field: string name = 1;
    */
@@ -875,14 +875,14 @@ export type OidcIssuer = Message<"takt.admin.v1.OidcIssuer"> & {
   spec?: OidcIssuerSpec | undefined;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 3;
    */
   createdAt: bigint;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 4;
    */
@@ -897,69 +897,69 @@ export const OidcIssuerSchema: GenMessage<OidcIssuer> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 29);
 
 /**
- * What people say of an issuer.
+ * The editable settings of an OIDC issuer.
  *
  * @generated from message takt.admin.v1.OidcIssuerSpec
  */
 export type OidcIssuerSpec = Message<"takt.admin.v1.OidcIssuerSpec"> & {
   /**
-   * What people call it.
+   * Human-readable name.
    *
    * @generated from field: string display_name = 1;
    */
   displayName: string;
 
   /**
-   * What its tokens say in iss, exactly.
+   * Exact value of the `iss` claim in the issuer's tokens.
    *
    * @generated from field: string issuer = 2;
    */
   issuer: string;
 
   /**
-   * One of these must be in aud.
+   * Accepted audiences. A token's `aud` claim must contain one of them.
    *
    * @generated from field: repeated string audiences = 3;
    */
   audiences: string[];
 
   /**
-   * Where its public keys are.
+   * URL of the issuer's public keys (JWKS).
    *
    * @generated from field: string jwks_url = 4;
    */
   jwksUrl: string;
 
   /**
-   * What its tokens may be signed with: RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA.
+   * Accepted signature algorithms: RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA.
    *
    * @generated from field: repeated string algorithms = 5;
    */
   algorithms: string[];
 
   /**
-   * Claims that must have exactly this value.
+   * Claims that a token must have, with their exact values.
    *
    * @generated from field: map<string, string> required = 6;
    */
   required: { [key: string]: string };
 
   /**
-   * Which access policies follow from which claims; all that fit count.
+   * Rules that map claims to access policies. All matching rules apply.
    *
    * @generated from field: repeated takt.admin.v1.ClaimMapping mappings = 7;
    */
   mappings: ClaimMapping[];
 
   /**
-   * How long after it was issued a token is taken; 0 is the longest there is, a day.
+   * Maximum age of a token since it was issued, in seconds. 0 means the upper limit of one day.
    *
    * @generated from field: uint32 max_age_seconds = 8;
    */
   maxAgeSeconds: number;
 
   /**
-   * Switched off: its tokens are not taken.
+   * If true, the issuer is disabled and its tokens are rejected.
    *
    * @generated from field: bool inactive = 9;
    */
@@ -974,13 +974,13 @@ export const OidcIssuerSpecSchema: GenMessage<OidcIssuerSpec> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 30);
 
 /**
- * From a claim to an access policy.
+ * Maps a claim of an OIDC token to an access policy.
  *
  * @generated from message takt.admin.v1.ClaimMapping
  */
 export type ClaimMapping = Message<"takt.admin.v1.ClaimMapping"> & {
   /**
-   * A claim that is a text or a list of texts; dots reach into objects.
+   * Name of a claim that is a string or a list of strings. Use dots for nested claims.
    *
    * @generated from field: string claim = 1;
    */
@@ -994,7 +994,7 @@ export type ClaimMapping = Message<"takt.admin.v1.ClaimMapping"> & {
   pattern: string;
 
   /**
-   * The access policy that follows; empty: the first group of the pattern names it.
+   * Access policy to grant. If empty, the first capture group of the pattern is the policy name.
    *
    * @generated from field: string policy = 3;
    */
@@ -1096,14 +1096,14 @@ export const GetOidcIssuerResponseSchema: GenMessage<GetOidcIssuerResponse> = /*
  */
 export type ListOidcIssuersRequest = Message<"takt.admin.v1.ListOidcIssuersRequest"> & {
   /**
-   * At most and by default 1000.
+   * Maximum number of results per page. The default and maximum is 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -1127,7 +1127,7 @@ export type ListOidcIssuersResponse = Message<"takt.admin.v1.ListOidcIssuersResp
   oidcIssuers: OidcIssuer[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -1230,34 +1230,34 @@ export const DeleteOidcIssuerResponseSchema: GenMessage<DeleteOidcIssuerResponse
   messageDesc(file_takt_admin_v1_access, 41);
 
 /**
- * How much of a span is hidden.
+ * How much to hide when a trace contains restricted spans.
  *
  * @generated from enum takt.admin.v1.RedactionMode
  */
 export enum RedactionMode {
   /**
-   * As ATTRIBUTES.
+   * Same as ATTRIBUTES.
    *
    * @generated from enum value: REDACTION_MODE_UNSPECIFIED = 0;
    */
   UNSPECIFIED = 0,
 
   /**
-   * They keep ids, name, kind, times and status.
+   * Restricted spans keep only their IDs, name, kind, times and status.
    *
    * @generated from enum value: REDACTION_MODE_ATTRIBUTES = 1;
    */
   ATTRIBUTES = 1,
 
   /**
-   * They are left out.
+   * Restricted spans are omitted.
    *
    * @generated from enum value: REDACTION_MODE_SPANS = 2;
    */
   SPANS = 2,
 
   /**
-   * The trace is not found.
+   * The whole trace is reported as not found.
    *
    * @generated from enum value: REDACTION_MODE_HIDE = 3;
    */
@@ -1271,27 +1271,27 @@ export const RedactionModeSchema: GenEnum<RedactionMode> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_access, 0);
 
 /**
- * What becomes of a span that says something else.
+ * The action for a span whose attribute has a value that is not allowed.
  *
  * @generated from enum takt.admin.v1.StampAction
  */
 export enum StampAction {
   /**
-   * As REJECT.
+   * Same as REJECT.
    *
    * @generated from enum value: STAMP_ACTION_UNSPECIFIED = 0;
    */
   UNSPECIFIED = 0,
 
   /**
-   * The value is replaced.
+   * Replace the value.
    *
    * @generated from enum value: STAMP_ACTION_OVERWRITE = 1;
    */
   OVERWRITE = 1,
 
   /**
-   * The span is refused.
+   * Reject the span.
    *
    * @generated from enum value: STAMP_ACTION_REJECT = 2;
    */
@@ -1305,13 +1305,13 @@ export const StampActionSchema: GenEnum<StampAction> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_access, 1);
 
 /**
- * Who may do what: access policies.
+ * Manages access policies, which define what callers may do.
  *
  * @generated from service takt.admin.v1.AccessPolicyService
  */
 export const AccessPolicyService: GenService<{
   /**
-   * Makes a policy. It allows nothing to anybody until there is a token or an issuer's claim that leads to it.
+   * Creates an access policy. It has no effect until a token or an OIDC claim mapping refers to it.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.CreateAccessPolicy
    */
@@ -1321,7 +1321,7 @@ export const AccessPolicyService: GenService<{
     output: typeof CreateAccessPolicyResponseSchema;
   },
   /**
-   * A policy by its name.
+   * Returns an access policy by name.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.GetAccessPolicy
    */
@@ -1331,7 +1331,7 @@ export const AccessPolicyService: GenService<{
     output: typeof GetAccessPolicyResponseSchema;
   },
   /**
-   * Policies in the order of their names.
+   * Lists access policies, sorted by name.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.ListAccessPolicies
    */
@@ -1341,7 +1341,7 @@ export const AccessPolicyService: GenService<{
     output: typeof ListAccessPoliciesResponseSchema;
   },
   /**
-   * Replaces what is said in a policy. Tokens that stand for it mean the new policy from then on.
+   * Replaces the settings of an access policy. The change also applies to its existing tokens.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.UpdateAccessPolicy
    */
@@ -1351,7 +1351,7 @@ export const AccessPolicyService: GenService<{
     output: typeof UpdateAccessPolicyResponseSchema;
   },
   /**
-   * Deletes a policy and all its tokens.
+   * Deletes an access policy and all its tokens.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.DeleteAccessPolicy
    */
@@ -1361,7 +1361,7 @@ export const AccessPolicyService: GenService<{
     output: typeof DeleteAccessPolicyResponseSchema;
   },
   /**
-   * Every scope there is, and what it allows.
+   * Lists all scopes and what each one allows.
    *
    * @generated from rpc takt.admin.v1.AccessPolicyService.ListScopes
    */
@@ -1374,14 +1374,14 @@ export const AccessPolicyService: GenService<{
   serviceDesc(file_takt_admin_v1_access, 0);
 
 /**
- * The tokens of access policies.
+ * Manages API tokens. Each token grants the permissions of one access policy.
  *
  * @generated from service takt.admin.v1.TokenService
  */
 export const TokenService: GenService<{
   /**
-   * Makes a token. Its secret is in the answer and nowhere else, ever. Whoever sends the same command again within ten
-   * minutes gets a new secret, unless the token was used; the one before opens nothing any more.
+   * Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
+   * token has not been used, the server returns a new secret and invalidates the previous one.
    *
    * @generated from rpc takt.admin.v1.TokenService.CreateToken
    */
@@ -1391,7 +1391,7 @@ export const TokenService: GenService<{
     output: typeof CreateTokenResponseSchema;
   },
   /**
-   * A token by its name, without its secret.
+   * Returns a token by name, without its secret.
    *
    * @generated from rpc takt.admin.v1.TokenService.GetToken
    */
@@ -1401,7 +1401,7 @@ export const TokenService: GenService<{
     output: typeof GetTokenResponseSchema;
   },
   /**
-   * Tokens in the order of their names.
+   * Lists tokens, sorted by name.
    *
    * @generated from rpc takt.admin.v1.TokenService.ListTokens
    */
@@ -1411,7 +1411,7 @@ export const TokenService: GenService<{
     output: typeof ListTokensResponseSchema;
   },
   /**
-   * Ends a token for good; it stays to be seen until it is deleted.
+   * Revokes a token permanently. It stays listed until you delete it.
    *
    * @generated from rpc takt.admin.v1.TokenService.RevokeToken
    */
@@ -1421,7 +1421,7 @@ export const TokenService: GenService<{
     output: typeof RevokeTokenResponseSchema;
   },
   /**
-   * Ends a token and forgets it.
+   * Invalidates a token and deletes its record.
    *
    * @generated from rpc takt.admin.v1.TokenService.DeleteToken
    */
@@ -1434,13 +1434,13 @@ export const TokenService: GenService<{
   serviceDesc(file_takt_admin_v1_access, 1);
 
 /**
- * Who else may say who somebody is: OpenID Connect.
+ * Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
  *
  * @generated from service takt.admin.v1.OidcIssuerService
  */
 export const OidcIssuerService: GenService<{
   /**
-   * Makes an issuer; its tokens are taken from then on.
+   * Registers an OIDC issuer. Takt then accepts its tokens.
    *
    * @generated from rpc takt.admin.v1.OidcIssuerService.CreateOidcIssuer
    */
@@ -1450,7 +1450,7 @@ export const OidcIssuerService: GenService<{
     output: typeof CreateOidcIssuerResponseSchema;
   },
   /**
-   * An issuer by its name.
+   * Returns an OIDC issuer by name.
    *
    * @generated from rpc takt.admin.v1.OidcIssuerService.GetOidcIssuer
    */
@@ -1460,7 +1460,7 @@ export const OidcIssuerService: GenService<{
     output: typeof GetOidcIssuerResponseSchema;
   },
   /**
-   * Issuers in the order of their names.
+   * Lists OIDC issuers, sorted by name.
    *
    * @generated from rpc takt.admin.v1.OidcIssuerService.ListOidcIssuers
    */
@@ -1470,7 +1470,7 @@ export const OidcIssuerService: GenService<{
     output: typeof ListOidcIssuersResponseSchema;
   },
   /**
-   * Replaces what is said of an issuer.
+   * Replaces the settings of an OIDC issuer.
    *
    * @generated from rpc takt.admin.v1.OidcIssuerService.UpdateOidcIssuer
    */
@@ -1480,7 +1480,7 @@ export const OidcIssuerService: GenService<{
     output: typeof UpdateOidcIssuerResponseSchema;
   },
   /**
-   * Forgets an issuer; its tokens are not taken any more.
+   * Deletes an OIDC issuer. Takt no longer accepts its tokens.
    *
    * @generated from rpc takt.admin.v1.OidcIssuerService.DeleteOidcIssuer
    */

@@ -21,49 +21,51 @@ export const file_takt_admin_v1_audit: GenFile = /*@__PURE__*/
  */
 export type ListEntriesRequest = Message<"takt.admin.v1.ListEntriesRequest"> & {
   /**
-   * Entries looked through for one page, at most and by default 1000; a page may hold fewer or none.
+   * Number of entries to scan for one page; the default and maximum is 1000. After filtering, a page may have fewer
+   * entries or none.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
 
   /**
-   * Only what this principal did, such as token:ci; an address after it, token:ci@10.0.0.1, must fit too.
+   * Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
+   * too.
    *
    * @generated from field: string actor = 3;
    */
   actor: string;
 
   /**
-   * Only from this moment on; unix nanoseconds.
+   * Return only changes at or after this time, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 from = 4;
    */
   from?: bigint | undefined;
 
   /**
-   * Only before this moment; unix nanoseconds.
+   * Return only changes before this time, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 to = 5;
    */
   to?: bigint | undefined;
 
   /**
-   * Only events about things of these kinds; none is all.
+   * Return only events about these resource kinds. If empty, all kinds are included.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 6;
    */
   resources: Resource[];
 
   /**
-   * Only events about this tenant.
+   * Return only events about this tenant.
    *
    * @generated from field: string tenant = 7;
    */
@@ -87,21 +89,21 @@ export type ListEntriesResponse = Message<"takt.admin.v1.ListEntriesResponse"> &
   entries: AuditEntry[];
 
   /**
-   * Empty when everything there is was looked through.
+   * Token for the next page. Empty when all entries have been scanned.
    *
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
 
   /**
-   * What happened before this revision is no longer kept.
+   * Entries before this revision are no longer retained.
    *
    * @generated from field: uint64 kept_after = 3;
    */
   keptAfter: bigint;
 
   /**
-   * Before this revision only what people decided and what is about money is kept, and no longer what nodes reported.
+   * Before this revision, only changes by users and billing events are retained; reports from nodes are not.
    *
    * @generated from field: uint64 all_kept_after = 4;
    */
@@ -120,7 +122,7 @@ export const ListEntriesResponseSchema: GenMessage<ListEntriesResponse> = /*@__P
  */
 export type ListRefusalsRequest = Message<"takt.admin.v1.ListRefusalsRequest"> & {
   /**
-   * At most and by default 1000.
+   * Maximum number of results. The default and maximum is 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
@@ -135,55 +137,55 @@ export const ListRefusalsRequestSchema: GenMessage<ListRefusalsRequest> = /*@__P
   messageDesc(file_takt_admin_v1_audit, 2);
 
 /**
- * A call that was refused, or a change that was only tried.
+ * A rejected request or a dry run.
  *
  * @generated from message takt.admin.v1.Refusal
  */
 export type Refusal = Message<"takt.admin.v1.Refusal"> & {
   /**
-   * Unix nanoseconds.
+   * Time of the request, in Unix nanoseconds.
    *
    * @generated from field: fixed64 at = 1;
    */
   at: bigint;
 
   /**
-   * Who called, as far as that was known.
+   * The caller, if known.
    *
    * @generated from field: string principal = 2;
    */
   principal: string;
 
   /**
-   * Where the call came from.
+   * Network address of the caller.
    *
    * @generated from field: string address = 3;
    */
   address: string;
 
   /**
-   * What was called.
+   * The method that was called.
    *
    * @generated from field: string method = 4;
    */
   method: string;
 
   /**
-   * The gRPC status code it got; 0 for a dry run that was not refused.
+   * The gRPC status code of the response. 0 for a successful dry run.
    *
    * @generated from field: uint32 code = 5;
    */
   code: number;
 
   /**
-   * A stable reason, more exact than the caller was told; `DRY_RUN` for a dry run that was not refused.
+   * Stable reason code, more specific than the one returned to the caller. `DRY_RUN` for a successful dry run.
    *
    * @generated from field: string reason = 6;
    */
   reason: string;
 
   /**
-   * The tenant it was about, as far as that was known.
+   * The tenant that the request was about, if known.
    *
    * @generated from field: string tenant = 7;
    */
@@ -207,7 +209,7 @@ export type ListRefusalsResponse = Message<"takt.admin.v1.ListRefusalsResponse">
   refusals: Refusal[];
 
   /**
-   * How many were refused since this node started; older ones than those kept are only counted.
+   * Number of rejected requests since this node started, including older ones that are no longer listed.
    *
    * @generated from field: uint64 total = 2;
    */
@@ -222,13 +224,13 @@ export const ListRefusalsResponseSchema: GenMessage<ListRefusalsResponse> = /*@_
   messageDesc(file_takt_admin_v1_audit, 4);
 
 /**
- * What was done, and what was refused.
+ * Reads the audit log of changes and of rejected requests.
  *
  * @generated from service takt.admin.v1.AuditService
  */
 export const AuditService: GenService<{
   /**
-   * Decisions, from the control log: who, when, from where, which events. Oldest first.
+   * Lists changes from the control log, oldest first, with their actor, time, source address and events.
    *
    * @generated from rpc takt.admin.v1.AuditService.ListEntries
    */
@@ -238,8 +240,8 @@ export const AuditService: GenService<{
     output: typeof ListEntriesResponseSchema;
   },
   /**
-   * Calls this node refused lately, and changes that were only tried on it, newest first. They are kept in memory, and each
-   * is also a line of the log.
+   * Lists recent rejected requests and dry runs on this node, newest first. The node keeps them in memory and also
+   * writes each one to its process log.
    *
    * @generated from rpc takt.admin.v1.AuditService.ListRefusals
    */

@@ -13,48 +13,48 @@ export const file_takt_admin_v1_cluster: GenFile = /*@__PURE__*/
   fileDesc("Cht0YWt0L2FkbWluL3YxL2NsdXN0ZXIucHJvdG8SDXRha3QuYWRtaW4udjEilAEKB0NsdXN0ZXISDwoHY2x1c3RlchgBIAEoCRIMCgRub2RlGAIgASgEEgwKBHRlcm0YAyABKAQSEwoGbGVhZGVyGAQgASgESACIAQESDQoFbGV2ZWwYBSABKA0SLQoHbWVtYmVycxgGIAMoCzIcLnRha3QuYWRtaW4udjEuQ2x1c3Rlck1lbWJlckIJCgdfbGVhZGVyIpsBCg1DbHVzdGVyTWVtYmVyEgwKBG5vZGUYASABKAQSDwoHYWRkcmVzcxgCIAEoCRIoCgRyb2xlGAMgASgOMhoudGFrdC5hZG1pbi52MS5DbHVzdGVyUm9sZRIPCgdhbnN3ZXJzGAQgASgIEg0KBWxldmVsGAUgASgNEhAKCHJldmlzaW9uGAYgASgEEg8KB2FwcGxpZWQYByABKAQiEwoRR2V0Q2x1c3RlclJlcXVlc3QiPQoSR2V0Q2x1c3RlclJlc3BvbnNlEicKB2NsdXN0ZXIYASABKAsyFi50YWt0LmFkbWluLnYxLkNsdXN0ZXIiGQoXQm9vdHN0cmFwQ2x1c3RlclJlcXVlc3QiQwoYQm9vdHN0cmFwQ2x1c3RlclJlc3BvbnNlEicKB2NsdXN0ZXIYASABKAsyFi50YWt0LmFkbWluLnYxLkNsdXN0ZXIiIwoQQWRkTWVtYmVyUmVxdWVzdBIPCgdhZGRyZXNzGAEgASgJIjwKEUFkZE1lbWJlclJlc3BvbnNlEicKB2NsdXN0ZXIYASABKAsyFi50YWt0LmFkbWluLnYxLkNsdXN0ZXIiJAoUUHJvbW90ZU1lbWJlclJlcXVlc3QSDAoEbm9kZRgBIAEoBCJAChVQcm9tb3RlTWVtYmVyUmVzcG9uc2USJwoHY2x1c3RlchgBIAEoCzIWLnRha3QuYWRtaW4udjEuQ2x1c3RlciIjChNSZW1vdmVNZW1iZXJSZXF1ZXN0EgwKBG5vZGUYASABKAQiPwoUUmVtb3ZlTWVtYmVyUmVzcG9uc2USJwoHY2x1c3RlchgBIAEoCzIWLnRha3QuYWRtaW4udjEuQ2x1c3RlciIlChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSDAoEbm9kZRgBIAEoBCJBChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEicKB2NsdXN0ZXIYASABKAsyFi50YWt0LmFkbWluLnYxLkNsdXN0ZXIqdgoLQ2x1c3RlclJvbGUSHAoYQ0xVU1RFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFwoTQ0xVU1RFUl9ST0xFX0xFQURFUhABEhYKEkNMVVNURVJfUk9MRV9WT1RFUhACEhgKFENMVVNURVJfUk9MRV9MRUFSTkVSEAMyrAQKDkNsdXN0ZXJTZXJ2aWNlElEKCkdldENsdXN0ZXISIC50YWt0LmFkbWluLnYxLkdldENsdXN0ZXJSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5HZXRDbHVzdGVyUmVzcG9uc2USYwoQQm9vdHN0cmFwQ2x1c3RlchImLnRha3QuYWRtaW4udjEuQm9vdHN0cmFwQ2x1c3RlclJlcXVlc3QaJy50YWt0LmFkbWluLnYxLkJvb3RzdHJhcENsdXN0ZXJSZXNwb25zZRJOCglBZGRNZW1iZXISHy50YWt0LmFkbWluLnYxLkFkZE1lbWJlclJlcXVlc3QaIC50YWt0LmFkbWluLnYxLkFkZE1lbWJlclJlc3BvbnNlEloKDVByb21vdGVNZW1iZXISIy50YWt0LmFkbWluLnYxLlByb21vdGVNZW1iZXJSZXF1ZXN0GiQudGFrdC5hZG1pbi52MS5Qcm9tb3RlTWVtYmVyUmVzcG9uc2USVwoMUmVtb3ZlTWVtYmVyEiIudGFrdC5hZG1pbi52MS5SZW1vdmVNZW1iZXJSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5SZW1vdmVNZW1iZXJSZXNwb25zZRJdCg5UcmFuc2ZlckxlYWRlchIkLnRha3QuYWRtaW4udjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiUudGFrdC5hZG1pbi52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlYgZwcm90bzM");
 
 /**
- * The nodes that keep the control log.
+ * The control-plane cluster: the nodes that store the control log.
  *
  * @generated from message takt.admin.v1.Cluster
  */
 export type Cluster = Message<"takt.admin.v1.Cluster"> & {
   /**
-   * A UUID; empty while the node belongs to no cluster.
+   * UUID of the cluster. Empty while the node belongs to no cluster.
    *
    * @generated from field: string cluster = 1;
    */
   cluster: string;
 
   /**
-   * The node that answers.
+   * ID of the node that served the request.
    *
    * @generated from field: uint64 node = 2;
    */
   node: bigint;
 
   /**
-   * Rises with every election.
+   * Current Raft term. It increases with every election.
    *
    * @generated from field: uint64 term = 3;
    */
   term: bigint;
 
   /**
-   * Who leads; absent while nobody does.
+   * Node ID of the leader. Absent while there is no leader.
    *
    * @generated from field: optional uint64 leader = 4;
    */
   leader?: bigint | undefined;
 
   /**
-   * Events above this level are not written, because some voter may not understand them.
+   * Feature level of the cluster. Events above this level are not written, because a voter might not support them.
    *
    * @generated from field: uint32 level = 5;
    */
   level: number;
 
   /**
-   * By node.
+   * Members, sorted by node ID.
    *
    * @generated from field: repeated takt.admin.v1.ClusterMember members = 6;
    */
@@ -69,20 +69,20 @@ export const ClusterSchema: GenMessage<Cluster> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_cluster, 0);
 
 /**
- * A node of the cluster, as the one that was asked knows it.
+ * A cluster member, as seen by the node that served the request.
  *
  * @generated from message takt.admin.v1.ClusterMember
  */
 export type ClusterMember = Message<"takt.admin.v1.ClusterMember"> & {
   /**
-   * Its number; `control.node_id` in its configuration.
+   * Node ID: `control.node_id` in the member's configuration.
    *
    * @generated from field: uint64 node = 1;
    */
   node: bigint;
 
   /**
-   * Where the other nodes reach it.
+   * Address at which other nodes reach the member.
    *
    * @generated from field: string address = 2;
    */
@@ -94,28 +94,28 @@ export type ClusterMember = Message<"takt.admin.v1.ClusterMember"> & {
   role: ClusterRole;
 
   /**
-   * It answered. What follows is what it said.
+   * True if the member responded. It then reported `level`, `revision` and `applied`.
    *
    * @generated from field: bool answers = 4;
    */
   answers: boolean;
 
   /**
-   * The highest level of events it understands.
+   * Highest feature level that the member supports.
    *
    * @generated from field: uint32 level = 5;
    */
   level: number;
 
   /**
-   * How many events it has applied.
+   * Number of events that the member has applied.
    *
    * @generated from field: uint64 revision = 6;
    */
   revision: bigint;
 
   /**
-   * The index of the newest log entry it has applied.
+   * Index of the last Raft log entry that the member has applied.
    *
    * @generated from field: uint64 applied = 7;
    */
@@ -194,7 +194,7 @@ export const BootstrapClusterResponseSchema: GenMessage<BootstrapClusterResponse
  */
 export type AddMemberRequest = Message<"takt.admin.v1.AddMemberRequest"> & {
   /**
-   * `host:port`, where the other nodes reach it: its `control.listen_address`.
+   * The `host:port` at which other nodes reach the new member: its `control.listen_address`.
    *
    * @generated from field: string address = 1;
    */
@@ -230,7 +230,7 @@ export const AddMemberResponseSchema: GenMessage<AddMemberResponse> = /*@__PURE_
  */
 export type PromoteMemberRequest = Message<"takt.admin.v1.PromoteMemberRequest"> & {
   /**
-   * A learner.
+   * Node ID of the learner to promote.
    *
    * @generated from field: uint64 node = 1;
    */
@@ -266,7 +266,7 @@ export const PromoteMemberResponseSchema: GenMessage<PromoteMemberResponse> = /*
  */
 export type RemoveMemberRequest = Message<"takt.admin.v1.RemoveMemberRequest"> & {
   /**
-   * Whom to let go.
+   * Node ID of the member to remove.
    *
    * @generated from field: uint64 node = 1;
    */
@@ -302,7 +302,7 @@ export const RemoveMemberResponseSchema: GenMessage<RemoveMemberResponse> = /*@_
  */
 export type TransferLeaderRequest = Message<"takt.admin.v1.TransferLeaderRequest"> & {
   /**
-   * Who shall lead: a voter.
+   * Node ID of the voter to make leader.
    *
    * @generated from field: uint64 node = 1;
    */
@@ -334,7 +334,7 @@ export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = 
   messageDesc(file_takt_admin_v1_cluster, 13);
 
 /**
- * What a member does.
+ * The role of a cluster member.
  *
  * @generated from enum takt.admin.v1.ClusterRole
  */
@@ -345,21 +345,21 @@ export enum ClusterRole {
   UNSPECIFIED = 0,
 
   /**
-   * It votes, and decides now.
+   * The voter that currently leads the cluster.
    *
    * @generated from enum value: CLUSTER_ROLE_LEADER = 1;
    */
   LEADER = 1,
 
   /**
-   * It votes and follows.
+   * A voter that follows the leader.
    *
    * @generated from enum value: CLUSTER_ROLE_VOTER = 2;
    */
   VOTER = 2,
 
   /**
-   * It receives the log and does not count.
+   * A member that receives the log but does not vote.
    *
    * @generated from enum value: CLUSTER_ROLE_LEARNER = 3;
    */
@@ -373,15 +373,15 @@ export const ClusterRoleSchema: GenEnum<ClusterRole> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_cluster, 0);
 
 /**
- * The nodes that keep the control log, and which of them may vote.
+ * Manages the members of the control-plane cluster: the nodes that store the control log and vote.
  *
- * Changes go to the leader, whichever node is asked; all but BootstrapCluster, which is about the node that is asked.
+ * Any node forwards changes to the leader. The exception is BootstrapCluster, which acts on the node that receives it.
  *
  * @generated from service takt.admin.v1.ClusterService
  */
 export const ClusterService: GenService<{
   /**
-   * Who belongs to the cluster and how each of them is, as the node that is asked sees it. Answers when nobody leads, too.
+   * Returns the cluster's members and their status, as seen by the node that you call. Also works without a leader.
    *
    * @generated from rpc takt.admin.v1.ClusterService.GetCluster
    */
@@ -391,8 +391,8 @@ export const ClusterService: GenService<{
     output: typeof GetClusterResponseSchema;
   },
   /**
-   * Makes the node that is asked the first voter of a new cluster; the others then join it. Refused on a node that
-   * belongs to a cluster.
+   * Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
+   * already belongs to a cluster.
    *
    * @generated from rpc takt.admin.v1.ClusterService.BootstrapCluster
    */
@@ -402,8 +402,8 @@ export const ClusterService: GenService<{
     output: typeof BootstrapClusterResponseSchema;
   },
   /**
-   * Takes in the node at an address. It receives the log, and votes once it is promoted. A node that is started with
-   * `control.join` does both by itself; this is for one that was removed, or lost its disk.
+   * Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
+   * `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
    *
    * @generated from rpc takt.admin.v1.ClusterService.AddMember
    */
@@ -413,7 +413,7 @@ export const ClusterService: GenService<{
     output: typeof AddMemberResponseSchema;
   },
   /**
-   * Lets a member vote. Waits a little until it has caught up.
+   * Promotes a learner to a voter, after waiting briefly for it to catch up.
    *
    * @generated from rpc takt.admin.v1.ClusterService.PromoteMember
    */
@@ -423,7 +423,7 @@ export const ClusterService: GenService<{
     output: typeof PromoteMemberResponseSchema;
   },
   /**
-   * Lets a member go. Stop its process then: it does not come back by itself.
+   * Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically.
    *
    * @generated from rpc takt.admin.v1.ClusterService.RemoveMember
    */
@@ -433,7 +433,7 @@ export const ClusterService: GenService<{
     output: typeof RemoveMemberResponseSchema;
   },
   /**
-   * Makes another voter lead, for instance before the one that leads is stopped.
+   * Transfers leadership to another voter, for example before you stop the leader.
    *
    * @generated from rpc takt.admin.v1.ClusterService.TransferLeader
    */

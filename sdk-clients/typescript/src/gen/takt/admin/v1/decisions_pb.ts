@@ -17,20 +17,20 @@ export const file_takt_admin_v1_decisions: GenFile = /*@__PURE__*/
   fileDesc("Ch10YWt0L2FkbWluL3YxL2RlY2lzaW9ucy5wcm90bxINdGFrdC5hZG1pbi52MSL3AQoHU2VnbWVudBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSLgoEc3BlYxgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuU2VnbWVudFNwZWMSFQoNcmVnaXN0ZXJlZF9hdBgEIAEoBhIqCgVzdGF0ZRgFIAEoDjIbLnRha3QuYWRtaW4udjEuU2VnbWVudFN0YXRlEjgKDXJldGlyZV9yZWFzb24YBiABKA4yIS50YWt0LmNvbnRyb2wubG9nLnYxLlJldGlyZVJlYXNvbhISCgpyZXRpcmVkX2F0GAcgASgGEg8KB3ZlcnNpb24YCCABKAQijgIKE0xpc3RTZWdtZW50c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEioKBXN0YXRlGAQgASgOMhsudGFrdC5hZG1pbi52MS5TZWdtZW50U3RhdGUSGAoLdHJhY2VzX2Zyb20YBSABKAZIAIgBARIWCgl0cmFjZXNfdG8YBiABKAZIAYgBARIWCglwYXJ0aXRpb24YByABKA1IAogBARITCgZwb2xpY3kYCCABKA1IA4gBAUIOCgxfdHJhY2VzX2Zyb21CDAoKX3RyYWNlc190b0IMCgpfcGFydGl0aW9uQgkKB19wb2xpY3kiWQoUTGlzdFNlZ21lbnRzUmVzcG9uc2USKAoIc2VnbWVudHMYASADKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjQKEUdldFNlZ21lbnRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIPCgdzZWdtZW50GAIgASgJIj0KEkdldFNlZ21lbnRSZXNwb25zZRInCgdzZWdtZW50GAEgASgLMhYudGFrdC5hZG1pbi52MS5TZWdtZW50Il4KFFJldGlyZVNlZ21lbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdzZWdtZW50GAMgASgJImkKFVJldGlyZVNlZ21lbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEicKB3NlZ21lbnQYAiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQqYAoMU2VnbWVudFN0YXRlEh0KGVNFR01FTlRfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJTRUdNRU5UX1NUQVRFX0xJVkUQARIZChVTRUdNRU5UX1NUQVRFX1JFVElSRUQQAjKZAgoPRGVjaXNpb25TZXJ2aWNlElcKDExpc3RTZWdtZW50cxIiLnRha3QuYWRtaW4udjEuTGlzdFNlZ21lbnRzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdFNlZ21lbnRzUmVzcG9uc2USUQoKR2V0U2VnbWVudBIgLnRha3QuYWRtaW4udjEuR2V0U2VnbWVudFJlcXVlc3QaIS50YWt0LmFkbWluLnYxLkdldFNlZ21lbnRSZXNwb25zZRJaCg1SZXRpcmVTZWdtZW50EiMudGFrdC5hZG1pbi52MS5SZXRpcmVTZWdtZW50UmVxdWVzdBokLnRha3QuYWRtaW4udjEuUmV0aXJlU2VnbWVudFJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_decisions]);
 
 /**
- * Where the decisions about some traces of a tenant are found.
+ * A stored object that records the sampling decisions for some of a tenant's traces.
  *
  * @generated from message takt.admin.v1.Segment
  */
 export type Segment = Message<"takt.admin.v1.Segment"> & {
   /**
-   * Whose traces it is about.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * A UUID.
+   * UUID of the segment.
    *
    * @generated from field: string id = 2;
    */
@@ -42,35 +42,35 @@ export type Segment = Message<"takt.admin.v1.Segment"> & {
   spec?: SegmentSpec | undefined;
 
   /**
-   * Unix nanoseconds.
+   * Registration time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 registered_at = 4;
    */
   registeredAt: bigint;
 
   /**
-   * Whether it is in use.
+   * Whether the segment is live or retired.
    *
    * @generated from field: takt.admin.v1.SegmentState state = 5;
    */
   state: SegmentState;
 
   /**
-   * Why it is out of use, if it is.
+   * Reason for the retirement, if the segment is retired.
    *
    * @generated from field: takt.control.log.v1.RetireReason retire_reason = 6;
    */
   retireReason: RetireReason;
 
   /**
-   * Since when it is out of use (Unix nanoseconds), if it is.
+   * Time of the retirement in Unix nanoseconds, if the segment is retired.
    *
    * @generated from field: fixed64 retired_at = 7;
    */
   retiredAt: bigint;
 
   /**
-   * Changes with every change of the segment; send it back as `change.if_match`.
+   * Version of the segment. Pass it as `change.if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 8;
    */
@@ -94,49 +94,49 @@ export type ListSegmentsRequest = Message<"takt.admin.v1.ListSegmentsRequest"> &
   tenant: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
   pageToken: string;
 
   /**
-   * Only in this state.
+   * Return only segments in this state.
    *
    * @generated from field: takt.admin.v1.SegmentState state = 4;
    */
   state: SegmentState;
 
   /**
-   * Only with traces at this time or later (Unix nanoseconds).
+   * Return only segments with traces at or after this time, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 traces_from = 5;
    */
   tracesFrom?: bigint | undefined;
 
   /**
-   * Only with traces at this time or earlier (Unix nanoseconds).
+   * Return only segments with traces at or before this time, in Unix nanoseconds.
    *
    * @generated from field: optional fixed64 traces_to = 6;
    */
   tracesTo?: bigint | undefined;
 
   /**
-   * Only about this partition.
+   * Return only segments that cover this partition.
    *
    * @generated from field: optional uint32 partition = 7;
    */
   partition?: number | undefined;
 
   /**
-   * Only with decisions of this policy.
+   * Return only segments with decisions by the policy with this ID.
    *
    * @generated from field: optional uint32 policy = 8;
    */
@@ -155,14 +155,14 @@ export const ListSegmentsRequestSchema: GenMessage<ListSegmentsRequest> = /*@__P
  */
 export type ListSegmentsResponse = Message<"takt.admin.v1.ListSegmentsResponse"> & {
   /**
-   * By id.
+   * Segments, sorted by ID.
    *
    * @generated from field: repeated takt.admin.v1.Segment segments = 1;
    */
   segments: Segment[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -186,7 +186,7 @@ export type GetSegmentRequest = Message<"takt.admin.v1.GetSegmentRequest"> & {
   tenant: string;
 
   /**
-   * A UUID.
+   * UUID of the segment.
    *
    * @generated from field: string segment = 2;
    */
@@ -232,7 +232,7 @@ export type RetireSegmentRequest = Message<"takt.admin.v1.RetireSegmentRequest">
   tenant: string;
 
   /**
-   * A UUID.
+   * UUID of the segment.
    *
    * @generated from field: string segment = 3;
    */
@@ -269,7 +269,7 @@ export const RetireSegmentResponseSchema: GenMessage<RetireSegmentResponse> = /*
   messageDesc(file_takt_admin_v1_decisions, 6);
 
 /**
- * Whether a segment is in use.
+ * Whether a segment is live or retired.
  *
  * @generated from enum takt.admin.v1.SegmentState
  */
@@ -280,14 +280,14 @@ export enum SegmentState {
   UNSPECIFIED = 0,
 
   /**
-   * In use.
+   * The segment is in use.
    *
    * @generated from enum value: SEGMENT_STATE_LIVE = 1;
    */
   LIVE = 1,
 
   /**
-   * Out of use; its object waits to be deleted.
+   * The segment is no longer used, and its object is waiting to be deleted.
    *
    * @generated from enum value: SEGMENT_STATE_RETIRED = 2;
    */
@@ -301,14 +301,16 @@ export const SegmentStateSchema: GenEnum<SegmentState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_decisions, 0);
 
 /**
- * Segments of decisions that other programs have registered. Takt's samplers register none: their index is in the
- * blocks, and `takt sampling explain --brief` asks it.
+ * Manages segments of sampling decisions that external programs have registered.
+ *
+ * Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
+ * --brief`.
  *
  * @generated from service takt.admin.v1.DecisionService
  */
 export const DecisionService: GenService<{
   /**
-   * The segments of a tenant, page by page.
+   * Lists a tenant's decision segments.
    *
    * @generated from rpc takt.admin.v1.DecisionService.ListSegments
    */
@@ -318,7 +320,7 @@ export const DecisionService: GenService<{
     output: typeof ListSegmentsResponseSchema;
   },
   /**
-   * One segment.
+   * Returns one decision segment.
    *
    * @generated from rpc takt.admin.v1.DecisionService.GetSegment
    */
@@ -328,8 +330,8 @@ export const DecisionService: GenService<{
     output: typeof GetSegmentResponseSchema;
   },
   /**
-   * Takes a segment out of use before its time; a worker then deletes its object. What it says about traces is
-   * lost. `change.if_match` is the version of the segment.
+   * Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
+   * `change.if_match` is the version of the segment.
    *
    * @generated from rpc takt.admin.v1.DecisionService.RetireSegment
    */

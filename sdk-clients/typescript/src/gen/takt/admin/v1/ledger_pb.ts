@@ -17,13 +17,13 @@ export const file_takt_admin_v1_ledger: GenFile = /*@__PURE__*/
   fileDesc("Chp0YWt0L2FkbWluL3YxL2xlZGdlci5wcm90bxINdGFrdC5hZG1pbi52MSK+AQoHQWNjb3VudBIOCgZ0ZW5hbnQYASABKAkSEAoIcG9zdGluZ3MYAiABKAQSDAoEaGFzaBgDIAEoCRIwCghiYWxhbmNlcxgEIAMoCzIeLnRha3QuY29udHJvbC5sb2cudjEuRW50cnlMaW5lEhYKDmNsb3NlZF90aHJvdWdoGAUgASgJEigKBXRlcm1zGAYgAygLMhkudGFrdC5hZG1pbi52MS5EYXRlZFRlcm1zEg8KB3ZlcnNpb24YByABKAQiRQoKRGF0ZWRUZXJtcxIMCgRmcm9tGAEgASgJEikKBXRlcm1zGAIgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5UZXJtcyK9AQoFVXNhZ2USDgoGcGVyaW9kGAEgASgJEg4KBmNsb3NlZBgCIAEoCBI4CgpxdWFudGl0aWVzGAMgAygLMiQudGFrdC5hZG1pbi52MS5Vc2FnZS5RdWFudGl0aWVzRW50cnkSJwoFcGFydHMYBCADKAsyGC50YWt0LmFkbWluLnYxLlVzYWdlUGFydBoxCg9RdWFudGl0aWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASKVAQoJVXNhZ2VQYXJ0EhEKCWRpbWVuc2lvbhgBIAEoCRI0CgZsYWJlbHMYAiADKAsyJC50YWt0LmFkbWluLnYxLlVzYWdlUGFydC5MYWJlbHNFbnRyeRIQCghxdWFudGl0eRgDIAEoBBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImcKCFJhdGVDYXJkEgwKBGNhcmQYASABKAkSEAoIY3VycmVuY3kYAiABKAkSKgoGcHJpY2VzGAMgAygLMhoudGFrdC5hZG1pbi52MS5EYXRlZFByaWNlcxIPCgd2ZXJzaW9uGAQgASgEIkkKC0RhdGVkUHJpY2VzEgwKBGZyb20YASABKAkSLAoEbGlzdBgCIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuUHJpY2VMaXN0IsgBCgZDcmVkaXQSDgoGY3JlZGl0GAEgASgJEg4KBnRlbmFudBgCIAEoCRIvCgVncmFudBgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuQ3JlZGl0R3JhbnQSEQoJcmVtYWluaW5nGAQgASgDEhIKCmdyYW50ZWRfYXQYBSABKAYSNQoIc3RhbmRpbmcYBiABKA4yIy50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdFN0YW5kaW5nEg8KB3ZlcnNpb24YByABKAQitwEKCkNvbW1pdG1lbnQSEgoKY29tbWl0bWVudBgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSEAoIY3VycmVuY3kYAyABKAkSDgoGYW1vdW50GAQgASgDEhEKCXJlbWFpbmluZxgFIAEoAxIMCgRmcm9tGAYgASgJEg8KB3Rocm91Z2gYByABKAkSDgoGcmVhc29uGAggASgJEg8KB3ZlcnNpb24YCSABKAQSEAoIdW5iaWxsZWQYCiABKAgivgIKB0ludm9pY2USDwoHaW52b2ljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDgoGcGVyaW9kGAMgASgJEhAKCGN1cnJlbmN5GAQgASgJEgwKBGNhcmQYBSABKAkSKQoFbGluZXMYBiADKAsyGi50YWt0LmFkbWluLnYxLkludm9pY2VMaW5lEg0KBXRvdGFsGAcgASgDEjYKCHN0YW5kaW5nGAggASgOMiQudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlU3RhbmRpbmcSDgoGbnVtYmVyGAkgASgEEhIKCmRyYWZ0ZWRfYXQYCiABKAYSFAoMZmluYWxpc2VkX2F0GAsgASgGEhIKCnNldHRsZWRfYXQYDCABKAYSEQoJcmVmZXJlbmNlGA0gASgJEg8KB3ZlcnNpb24YDiABKAQiigIKC0ludm9pY2VMaW5lEiwKBGtpbmQYASABKA4yHi50YWt0LmFkbWluLnYxLkludm9pY2VMaW5lS2luZBIMCgRuYW1lGAIgASgJEhEKCWRpbWVuc2lvbhgDIAEoCRIMCgR0aWVyGAQgASgNEhAKCHF1YW50aXR5GAUgASgEEgwKBHVuaXQYBiABKAQSEgoKdW5pdF9wcmljZRgHIAEoAxIOCgZhbW91bnQYCCABKAMSKQoFcGFydHMYCSADKAsyGi50YWt0LmFkbWluLnYxLkludm9pY2VQYXJ0EgwKBGZyb20YCiABKAkSDwoHdGF4X3BwbRgLIAEoDRIQCgh0YXhfYmFzZRgMIAEoAyKWAQoLSW52b2ljZVBhcnQSNgoGbGFiZWxzGAEgAygLMiYudGFrdC5hZG1pbi52MS5JbnZvaWNlUGFydC5MYWJlbHNFbnRyeRIQCghxdWFudGl0eRgCIAEoBBIOCgZhbW91bnQYAyABKAMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI8ChNMaXN0QWNjb3VudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJIlkKFExpc3RBY2NvdW50c1Jlc3BvbnNlEigKCGFjY291bnRzGAEgAygLMhYudGFrdC5hZG1pbi52MS5BY2NvdW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIjChFHZXRBY2NvdW50UmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkiPQoSR2V0QWNjb3VudFJlc3BvbnNlEicKB2FjY291bnQYASABKAsyFi50YWt0LmFkbWluLnYxLkFjY291bnQiMQoPR2V0VXNhZ2VSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZwZXJpb2QYAiABKAkiXwoQR2V0VXNhZ2VSZXNwb25zZRIjCgV1c2FnZRgBIAMoCzIULnRha3QuYWRtaW4udjEuVXNhZ2USJgoHYnVkZ2V0cxgCIAMoCzIVLnRha3QuYWRtaW4udjEuQnVkZ2V0IlYKBkJ1ZGdldBIKCgJvZhgBIAEoCRIOCgZidWRnZXQYAiABKAQSDAoEdXNlZBgDIAEoBBIVCghmb3JlY2FzdBgEIAEoBEgAiAEBQgsKCV9mb3JlY2FzdCJcChNMaXN0UG9zdGluZ3NSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZwZXJpb2QYAiABKAkSEQoJcGFnZV9zaXplGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkiXwoUTGlzdFBvc3RpbmdzUmVzcG9uc2USLgoIcG9zdGluZ3MYASADKAsyHC50YWt0LmNvbnRyb2wubG9nLnYxLlBvc3RpbmcSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIlsKEkNsb3NlUGVyaW9kUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcGVyaW9kGAMgASgJImcKE0Nsb3NlUGVyaW9kUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRInCgdhY2NvdW50GAIgASgLMhYudGFrdC5hZG1pbi52MS5BY2NvdW50IosBChVQb3N0QWRqdXN0bWVudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEi0KBWxpbmVzGAMgAygLMh4udGFrdC5jb250cm9sLmxvZy52MS5FbnRyeUxpbmUSDAoEbWVtbxgEIAEoCSJqChZQb3N0QWRqdXN0bWVudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHYWNjb3VudBgCIAEoCzIWLnRha3QuYWRtaW4udjEuQWNjb3VudCKZAQoTQ29ycmVjdEVudHJ5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGbnVtYmVyGAMgASgEEi0KBWxpbmVzGAQgAygLMh4udGFrdC5jb250cm9sLmxvZy52MS5FbnRyeUxpbmUSDAoEbWVtbxgFIAEoCSJoChRDb3JyZWN0RW50cnlSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEicKB2FjY291bnQYAiABKAsyFi50YWt0LmFkbWluLnYxLkFjY291bnQiYAoYUmV0aXJlVXNhZ2VTb3VyY2VSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnNvdXJjZRgCIAEoCRINCgVlcG9jaBgDIAEoBCJEChlSZXRpcmVVc2FnZVNvdXJjZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUiPQoUTGlzdFJhdGVDYXJkc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkiWAoVTGlzdFJhdGVDYXJkc1Jlc3BvbnNlEiYKBWNhcmRzGAEgAygLMhcudGFrdC5hZG1pbi52MS5SYXRlQ2FyZBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0UmF0ZUNhcmRSZXF1ZXN0EgwKBGNhcmQYASABKAkiPAoTR2V0UmF0ZUNhcmRSZXNwb25zZRIlCgRjYXJkGAEgASgLMhcudGFrdC5hZG1pbi52MS5SYXRlQ2FyZCKaAQoVVXBkYXRlUmF0ZUNhcmRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBGNhcmQYAiABKAkSEAoIY3VycmVuY3kYAyABKAkSDAoEZnJvbRgEIAEoCRIsCgRsaXN0GAUgASgLMh4udGFrdC5jb250cm9sLmxvZy52MS5QcmljZUxpc3QiaAoWVXBkYXRlUmF0ZUNhcmRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiUKBGNhcmQYAiABKAsyFy50YWt0LmFkbWluLnYxLlJhdGVDYXJkIkwKFURlbGV0ZVJhdGVDYXJkUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIMCgRjYXJkGAIgASgJIkEKFkRlbGV0ZVJhdGVDYXJkUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZSKBAQoPU2V0VGVybXNSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIMCgRmcm9tGAMgASgJEikKBXRlcm1zGAQgASgLMhoudGFrdC5jb250cm9sLmxvZy52MS5UZXJtcyJ1ChBTZXRUZXJtc1Jlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHYWNjb3VudBgCIAEoCzIWLnRha3QuYWRtaW4udjEuQWNjb3VudBIPCgd0b19iaWxsGAMgAygJInwKEkdyYW50Q3JlZGl0UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSLwoFZ3JhbnQYAyABKAsyIC50YWt0LmNvbnRyb2wubG9nLnYxLkNyZWRpdEdyYW50ImUKE0dyYW50Q3JlZGl0UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZjcmVkaXQYAiABKAsyFS50YWt0LmFkbWluLnYxLkNyZWRpdCJLChJMaXN0Q3JlZGl0c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJIlYKE0xpc3RDcmVkaXRzUmVzcG9uc2USJgoHY3JlZGl0cxgBIAMoCzIVLnRha3QuYWRtaW4udjEuQ3JlZGl0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJqChFWb2lkQ3JlZGl0UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGY3JlZGl0GAMgASgJEg4KBnJlYXNvbhgEIAEoCSJkChJWb2lkQ3JlZGl0UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZjcmVkaXQYAiABKAsyFS50YWt0LmFkbWluLnYxLkNyZWRpdCKhAQoXQ3JlYXRlQ29tbWl0bWVudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEhAKCGN1cnJlbmN5GAMgASgJEg4KBmFtb3VudBgEIAEoAxIMCgRmcm9tGAUgASgJEg8KB3Rocm91Z2gYBiABKAkSDgoGcmVhc29uGAcgASgJInIKGENyZWF0ZUNvbW1pdG1lbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEi0KCmNvbW1pdG1lbnQYAiABKAsyGS50YWt0LmFkbWluLnYxLkNvbW1pdG1lbnQicgoVVm9pZENvbW1pdG1lbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRISCgpjb21taXRtZW50GAMgASgJEg4KBnJlYXNvbhgEIAEoCSJBChZWb2lkQ29tbWl0bWVudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUiTwoWTGlzdENvbW1pdG1lbnRzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEQoJcGFnZV9zaXplGAIgASgNEhIKCnBhZ2VfdG9rZW4YAyABKAkiYgoXTGlzdENvbW1pdG1lbnRzUmVzcG9uc2USLgoLY29tbWl0bWVudHMYASADKAsyGS50YWt0LmFkbWluLnYxLkNvbW1pdG1lbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIpUBChNMaXN0SW52b2ljZXNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIRCglwYWdlX3NpemUYAiABKA0SEgoKcGFnZV90b2tlbhgDIAEoCRIOCgZwZXJpb2QYBCABKAkSNwoJc3RhbmRpbmdzGAUgAygOMiQudGFrdC5jb250cm9sLmxvZy52MS5JbnZvaWNlU3RhbmRpbmci0gEKFExpc3RJbnZvaWNlc1Jlc3BvbnNlEigKCGludm9pY2VzGAEgAygLMhYudGFrdC5hZG1pbi52MS5JbnZvaWNlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRINCgV0b3RhbBgDIAEoBBI7CgRzdW1zGAQgAygLMi0udGFrdC5hZG1pbi52MS5MaXN0SW52b2ljZXNSZXNwb25zZS5TdW1zRW50cnkaKwoJU3Vtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoAzoCOAEiNAoRR2V0SW52b2ljZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg8KB2ludm9pY2UYAiABKAkiPQoSR2V0SW52b2ljZVJlc3BvbnNlEicKB2ludm9pY2UYASABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2UiswEKFVByZXZpZXdJbnZvaWNlUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDgoGcGVyaW9kGAIgASgJEgwKBGNhcmQYAyABKAkSPgoFdXNhZ2UYBCADKAsyLy50YWt0LmFkbWluLnYxLlByZXZpZXdJbnZvaWNlUmVxdWVzdC5Vc2FnZUVudHJ5GiwKClVzYWdlRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASJBChZQcmV2aWV3SW52b2ljZVJlc3BvbnNlEicKB2ludm9pY2UYASABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2UiXAoTRHJhZnRJbnZvaWNlUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcGVyaW9kGAMgASgJImgKFERyYWZ0SW52b2ljZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHaW52b2ljZRgCIAEoCzIWLnRha3QuYWRtaW4udjEuSW52b2ljZSJgChZGaW5hbGlzZUludm9pY2VSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdpbnZvaWNlGAMgASgJImsKF0ZpbmFsaXNlSW52b2ljZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHaW52b2ljZRgCIAEoCzIWLnRha3QuYWRtaW4udjEuSW52b2ljZSJuChFQYXlJbnZvaWNlUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDwoHaW52b2ljZRgDIAEoCRIRCglyZWZlcmVuY2UYBCABKAkiZgoSUGF5SW52b2ljZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHaW52b2ljZRgCIAEoCzIWLnRha3QuYWRtaW4udjEuSW52b2ljZSJwChZXcml0ZU9mZkludm9pY2VSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdpbnZvaWNlGAMgASgJEg4KBnJlYXNvbhgEIAEoCSJrChdXcml0ZU9mZkludm9pY2VSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEicKB2ludm9pY2UYAiABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2UibAoSVm9pZEludm9pY2VSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdpbnZvaWNlGAMgASgJEg4KBnJlYXNvbhgEIAEoCSJnChNWb2lkSW52b2ljZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHaW52b2ljZRgCIAEoCzIWLnRha3QuYWRtaW4udjEuSW52b2ljZSrrAQoPSW52b2ljZUxpbmVLaW5kEiEKHUlOVk9JQ0VfTElORV9LSU5EX1VOU1BFQ0lGSUVEEAASGwoXSU5WT0lDRV9MSU5FX0tJTkRfVVNBR0UQARIdChlJTlZPSUNFX0xJTkVfS0lORF9NSU5JTVVNEAISHAoYSU5WT0lDRV9MSU5FX0tJTkRfQ1JFRElUEAMSIAocSU5WT0lDRV9MSU5FX0tJTkRfQ09NTUlUTUVOVBAEEhkKFUlOVk9JQ0VfTElORV9LSU5EX1RBWBAFEh4KGklOVk9JQ0VfTElORV9LSU5EX1BVUkNIQVNFEAYy1wUKDUxlZGdlclNlcnZpY2USVwoMTGlzdEFjY291bnRzEiIudGFrdC5hZG1pbi52MS5MaXN0QWNjb3VudHNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5MaXN0QWNjb3VudHNSZXNwb25zZRJRCgpHZXRBY2NvdW50EiAudGFrdC5hZG1pbi52MS5HZXRBY2NvdW50UmVxdWVzdBohLnRha3QuYWRtaW4udjEuR2V0QWNjb3VudFJlc3BvbnNlEksKCEdldFVzYWdlEh4udGFrdC5hZG1pbi52MS5HZXRVc2FnZVJlcXVlc3QaHy50YWt0LmFkbWluLnYxLkdldFVzYWdlUmVzcG9uc2USVwoMTGlzdFBvc3RpbmdzEiIudGFrdC5hZG1pbi52MS5MaXN0UG9zdGluZ3NSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5MaXN0UG9zdGluZ3NSZXNwb25zZRJUCgtDbG9zZVBlcmlvZBIhLnRha3QuYWRtaW4udjEuQ2xvc2VQZXJpb2RSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5DbG9zZVBlcmlvZFJlc3BvbnNlEl0KDlBvc3RBZGp1c3RtZW50EiQudGFrdC5hZG1pbi52MS5Qb3N0QWRqdXN0bWVudFJlcXVlc3QaJS50YWt0LmFkbWluLnYxLlBvc3RBZGp1c3RtZW50UmVzcG9uc2USVwoMQ29ycmVjdEVudHJ5EiIudGFrdC5hZG1pbi52MS5Db3JyZWN0RW50cnlSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5Db3JyZWN0RW50cnlSZXNwb25zZRJmChFSZXRpcmVVc2FnZVNvdXJjZRInLnRha3QuYWRtaW4udjEuUmV0aXJlVXNhZ2VTb3VyY2VSZXF1ZXN0GigudGFrdC5hZG1pbi52MS5SZXRpcmVVc2FnZVNvdXJjZVJlc3BvbnNlMsMNCg5CaWxsaW5nU2VydmljZRJaCg1MaXN0UmF0ZUNhcmRzEiMudGFrdC5hZG1pbi52MS5MaXN0UmF0ZUNhcmRzUmVxdWVzdBokLnRha3QuYWRtaW4udjEuTGlzdFJhdGVDYXJkc1Jlc3BvbnNlElQKC0dldFJhdGVDYXJkEiEudGFrdC5hZG1pbi52MS5HZXRSYXRlQ2FyZFJlcXVlc3QaIi50YWt0LmFkbWluLnYxLkdldFJhdGVDYXJkUmVzcG9uc2USXQoOVXBkYXRlUmF0ZUNhcmQSJC50YWt0LmFkbWluLnYxLlVwZGF0ZVJhdGVDYXJkUmVxdWVzdBolLnRha3QuYWRtaW4udjEuVXBkYXRlUmF0ZUNhcmRSZXNwb25zZRJdCg5EZWxldGVSYXRlQ2FyZBIkLnRha3QuYWRtaW4udjEuRGVsZXRlUmF0ZUNhcmRSZXF1ZXN0GiUudGFrdC5hZG1pbi52MS5EZWxldGVSYXRlQ2FyZFJlc3BvbnNlEksKCFNldFRlcm1zEh4udGFrdC5hZG1pbi52MS5TZXRUZXJtc1JlcXVlc3QaHy50YWt0LmFkbWluLnYxLlNldFRlcm1zUmVzcG9uc2USVAoLR3JhbnRDcmVkaXQSIS50YWt0LmFkbWluLnYxLkdyYW50Q3JlZGl0UmVxdWVzdBoiLnRha3QuYWRtaW4udjEuR3JhbnRDcmVkaXRSZXNwb25zZRJUCgtMaXN0Q3JlZGl0cxIhLnRha3QuYWRtaW4udjEuTGlzdENyZWRpdHNSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5MaXN0Q3JlZGl0c1Jlc3BvbnNlElEKClZvaWRDcmVkaXQSIC50YWt0LmFkbWluLnYxLlZvaWRDcmVkaXRSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5Wb2lkQ3JlZGl0UmVzcG9uc2USYwoQQ3JlYXRlQ29tbWl0bWVudBImLnRha3QuYWRtaW4udjEuQ3JlYXRlQ29tbWl0bWVudFJlcXVlc3QaJy50YWt0LmFkbWluLnYxLkNyZWF0ZUNvbW1pdG1lbnRSZXNwb25zZRJdCg5Wb2lkQ29tbWl0bWVudBIkLnRha3QuYWRtaW4udjEuVm9pZENvbW1pdG1lbnRSZXF1ZXN0GiUudGFrdC5hZG1pbi52MS5Wb2lkQ29tbWl0bWVudFJlc3BvbnNlEmAKD0xpc3RDb21taXRtZW50cxIlLnRha3QuYWRtaW4udjEuTGlzdENvbW1pdG1lbnRzUmVxdWVzdBomLnRha3QuYWRtaW4udjEuTGlzdENvbW1pdG1lbnRzUmVzcG9uc2USVwoMTGlzdEludm9pY2VzEiIudGFrdC5hZG1pbi52MS5MaXN0SW52b2ljZXNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5MaXN0SW52b2ljZXNSZXNwb25zZRJRCgpHZXRJbnZvaWNlEiAudGFrdC5hZG1pbi52MS5HZXRJbnZvaWNlUmVxdWVzdBohLnRha3QuYWRtaW4udjEuR2V0SW52b2ljZVJlc3BvbnNlEl0KDlByZXZpZXdJbnZvaWNlEiQudGFrdC5hZG1pbi52MS5QcmV2aWV3SW52b2ljZVJlcXVlc3QaJS50YWt0LmFkbWluLnYxLlByZXZpZXdJbnZvaWNlUmVzcG9uc2USVwoMRHJhZnRJbnZvaWNlEiIudGFrdC5hZG1pbi52MS5EcmFmdEludm9pY2VSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5EcmFmdEludm9pY2VSZXNwb25zZRJgCg9GaW5hbGlzZUludm9pY2USJS50YWt0LmFkbWluLnYxLkZpbmFsaXNlSW52b2ljZVJlcXVlc3QaJi50YWt0LmFkbWluLnYxLkZpbmFsaXNlSW52b2ljZVJlc3BvbnNlElEKClBheUludm9pY2USIC50YWt0LmFkbWluLnYxLlBheUludm9pY2VSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5QYXlJbnZvaWNlUmVzcG9uc2USYAoPV3JpdGVPZmZJbnZvaWNlEiUudGFrdC5hZG1pbi52MS5Xcml0ZU9mZkludm9pY2VSZXF1ZXN0GiYudGFrdC5hZG1pbi52MS5Xcml0ZU9mZkludm9pY2VSZXNwb25zZRJUCgtWb2lkSW52b2ljZRIhLnRha3QuYWRtaW4udjEuVm9pZEludm9pY2VSZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5Wb2lkSW52b2ljZVJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_ledger]);
 
 /**
- * One tenant's account.
+ * A tenant's ledger account.
  *
  * @generated from message takt.admin.v1.Account
  */
 export type Account = Message<"takt.admin.v1.Account"> & {
   /**
-   * Whose account it is.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 1;
    */
@@ -44,28 +44,28 @@ export type Account = Message<"takt.admin.v1.Account"> & {
   hash: string;
 
   /**
-   * By account and currency; those of a currency sum to zero.
+   * Balances by ledger account and currency. The balances in each currency sum to zero.
    *
    * @generated from field: repeated takt.control.log.v1.EntryLine balances = 4;
    */
   balances: EntryLine[];
 
   /**
-   * Empty: no period is closed.
+   * The last closed period. Empty if no period is closed.
    *
    * @generated from field: string closed_through = 5;
    */
   closedThrough: string;
 
   /**
-   * What was agreed, earliest first.
+   * The tenant's billing terms, earliest first.
    *
    * @generated from field: repeated takt.admin.v1.DatedTerms terms = 6;
    */
   terms: DatedTerms[];
 
   /**
-   * Changes with every change of the account; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 7;
    */
@@ -80,13 +80,13 @@ export const AccountSchema: GenMessage<Account> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 0);
 
 /**
- * What was agreed with a tenant, from a period on.
+ * A tenant's billing terms and the period in which they take effect.
  *
  * @generated from message takt.admin.v1.DatedTerms
  */
 export type DatedTerms = Message<"takt.admin.v1.DatedTerms"> & {
   /**
-   * The first period they hold in.
+   * First month in which this applies, such as `2026-11`.
    *
    * @generated from field: string from = 1;
    */
@@ -106,34 +106,34 @@ export const DatedTermsSchema: GenMessage<DatedTerms> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 1);
 
 /**
- * What a tenant used in a period.
+ * A tenant's usage in one period.
  *
  * @generated from message takt.admin.v1.Usage
  */
 export type Usage = Message<"takt.admin.v1.Usage"> & {
   /**
-   * A month in UTC, as in `2026-11`.
+   * Billing period: a month in UTC, such as `2026-11`.
    *
    * @generated from field: string period = 1;
    */
   period: string;
 
   /**
-   * Nothing is counted in it any more; what comes late counts in the next.
+   * True if the period is closed. Usage that is reported later counts towards the next period.
    *
    * @generated from field: bool closed = 2;
    */
   closed: boolean;
 
   /**
-   * By dimension.
+   * Quantity used, by dimension.
    *
    * @generated from field: map<string, uint64> quantities = 3;
    */
   quantities: { [key: string]: bigint };
 
   /**
-   * Whose it was, where the tenant tells its costs apart (`cost_attribution.dimensions`): the parts of a dimension sum to it.
+   * Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
    *
    * @generated from field: repeated takt.admin.v1.UsagePart parts = 4;
    */
@@ -148,27 +148,27 @@ export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 2);
 
 /**
- * What of a tenant's usage has the same labels.
+ * The part of a tenant's usage that has one set of cost attribution labels.
  *
  * @generated from message takt.admin.v1.UsagePart
  */
 export type UsagePart = Message<"takt.admin.v1.UsagePart"> & {
   /**
-   * As `received_bytes`.
+   * Usage dimension, such as `received_bytes`.
    *
    * @generated from field: string dimension = 1;
    */
   dimension: string;
 
   /**
-   * Values by label; empty is nobody's in particular.
+   * Cost attribution labels and their values. Empty for unattributed usage.
    *
    * @generated from field: map<string, string> labels = 2;
    */
   labels: { [key: string]: string };
 
   /**
-   * How much.
+   * Quantity used.
    *
    * @generated from field: uint64 quantity = 3;
    */
@@ -183,34 +183,34 @@ export const UsagePartSchema: GenMessage<UsagePart> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 3);
 
 /**
- * Prices, by the period they begin in.
+ * A named set of price lists, each with a start date.
  *
  * @generated from message takt.admin.v1.RateCard
  */
 export type RateCard = Message<"takt.admin.v1.RateCard"> & {
   /**
-   * Its name.
+   * Name of the rate card.
    *
    * @generated from field: string card = 1;
    */
   card: string;
 
   /**
-   * Three capital letters, as in ISO 4217; it never changes.
+   * ISO 4217 currency code, such as `EUR`. It cannot be changed.
    *
    * @generated from field: string currency = 2;
    */
   currency: string;
 
   /**
-   * Earliest first.
+   * Price lists, earliest first.
    *
    * @generated from field: repeated takt.admin.v1.DatedPrices prices = 3;
    */
   prices: DatedPrices[];
 
   /**
-   * Changes with every change of the card; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 4;
    */
@@ -225,20 +225,20 @@ export const RateCardSchema: GenMessage<RateCard> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 4);
 
 /**
- * What a rate card says from a period on.
+ * A rate card's price list and the date on which it takes effect.
  *
  * @generated from message takt.admin.v1.DatedPrices
  */
 export type DatedPrices = Message<"takt.admin.v1.DatedPrices"> & {
   /**
-   * The first day they hold on: `2026-11` is the first of a month, `2026-11-15` one within it.
+   * First day on which the prices apply: `2026-11` for the first of a month, or a day such as `2026-11-15`.
    *
    * @generated from field: string from = 1;
    */
   from: string;
 
   /**
-   * What things cost.
+   * The price list.
    *
    * @generated from field: takt.control.log.v1.PriceList list = 2;
    */
@@ -253,55 +253,55 @@ export const DatedPricesSchema: GenMessage<DatedPrices> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 5);
 
 /**
- * What a tenant may use without paying, as granted or paid ahead.
+ * A granted or prepaid amount that is deducted from a tenant's usage charges.
  *
  * @generated from message takt.admin.v1.Credit
  */
 export type Credit = Message<"takt.admin.v1.Credit"> & {
   /**
-   * A UUID.
+   * UUID of the credit.
    *
    * @generated from field: string credit = 1;
    */
   credit: string;
 
   /**
-   * Whose it is.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 2;
    */
   tenant: string;
 
   /**
-   * What was granted.
+   * Amount and conditions of the credit.
    *
    * @generated from field: takt.control.log.v1.CreditGrant grant = 3;
    */
   grant?: CreditGrant | undefined;
 
   /**
-   * Not used up.
+   * Unused amount, in micro-units.
    *
    * @generated from field: int64 remaining = 4;
    */
   remaining: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Time at which the credit was granted, in Unix nanoseconds.
    *
    * @generated from field: fixed64 granted_at = 5;
    */
   grantedAt: bigint;
 
   /**
-   * Whether it can still be used.
+   * Whether the credit can still be used.
    *
    * @generated from field: takt.control.log.v1.CreditStanding standing = 6;
    */
   standing: CreditStanding;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 7;
    */
@@ -316,76 +316,76 @@ export const CreditSchema: GenMessage<Credit> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 6);
 
 /**
- * What a tenant promised to spend over some periods.
+ * An amount that a tenant has committed to spend over a range of periods.
  *
  * @generated from message takt.admin.v1.Commitment
  */
 export type Commitment = Message<"takt.admin.v1.Commitment"> & {
   /**
-   * A UUID.
+   * UUID of the commitment.
    *
    * @generated from field: string commitment = 1;
    */
   commitment: string;
 
   /**
-   * Whose it is.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 2;
    */
   tenant: string;
 
   /**
-   * Three capital letters, as in ISO 4217.
+   * ISO 4217 currency code, such as `EUR`.
    *
    * @generated from field: string currency = 3;
    */
   currency: string;
 
   /**
-   * What was promised, in micro-units.
+   * Committed amount, in micro-units.
    *
    * @generated from field: int64 amount = 4;
    */
   amount: bigint;
 
   /**
-   * Not used up.
+   * Unused amount, in micro-units.
    *
    * @generated from field: int64 remaining = 5;
    */
   remaining: bigint;
 
   /**
-   * The first period it covers, as in `2026-11`.
+   * First month that the commitment covers, such as `2026-11`.
    *
    * @generated from field: string from = 6;
    */
   from: string;
 
   /**
-   * The last period it covers.
+   * Last month that the commitment covers.
    *
    * @generated from field: string through = 7;
    */
   through: string;
 
   /**
-   * What it is for.
+   * Free-text reason, kept for the record.
    *
    * @generated from field: string reason = 8;
    */
   reason: string;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 9;
    */
   version: bigint;
 
   /**
-   * No invoice has asked for it yet.
+   * True if no invoice has billed the commitment yet.
    *
    * @generated from field: bool unbilled = 10;
    */
@@ -400,104 +400,104 @@ export const CommitmentSchema: GenMessage<Commitment> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 7);
 
 /**
- * What a tenant owes for a period.
+ * A tenant's invoice for one period.
  *
  * @generated from message takt.admin.v1.Invoice
  */
 export type Invoice = Message<"takt.admin.v1.Invoice"> & {
   /**
-   * A UUID.
+   * UUID of the invoice.
    *
    * @generated from field: string invoice = 1;
    */
   invoice: string;
 
   /**
-   * Whose it is.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 2;
    */
   tenant: string;
 
   /**
-   * What it is for, as in `2026-11`.
+   * The invoiced month, such as `2026-11`.
    *
    * @generated from field: string period = 3;
    */
   period: string;
 
   /**
-   * Three capital letters, as in ISO 4217.
+   * ISO 4217 currency code, such as `EUR`.
    *
    * @generated from field: string currency = 4;
    */
   currency: string;
 
   /**
-   * The rate card that it was made with.
+   * Rate card that the invoice was calculated with.
    *
    * @generated from field: string card = 5;
    */
   card: string;
 
   /**
-   * What it is made up of.
+   * Line items.
    *
    * @generated from field: repeated takt.admin.v1.InvoiceLine lines = 6;
    */
   lines: InvoiceLine[];
 
   /**
-   * The sum of the lines.
+   * Sum of the lines, in micro-units.
    *
    * @generated from field: int64 total = 7;
    */
   total: bigint;
 
   /**
-   * How far it is.
+   * Status of the invoice.
    *
    * @generated from field: takt.control.log.v1.InvoiceStanding standing = 8;
    */
   standing: InvoiceStanding;
 
   /**
-   * Without holes over all tenants; 0 on a draft, also once it is voided.
+   * Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
    *
    * @generated from field: uint64 number = 9;
    */
   number: bigint;
 
   /**
-   * Unix nanoseconds; 0 is not yet.
+   * Time at which the invoice was drafted, in Unix nanoseconds. 0 if it has not been drafted.
    *
    * @generated from field: fixed64 drafted_at = 10;
    */
   draftedAt: bigint;
 
   /**
-   * Unix nanoseconds; 0 is not yet. From then on it does not change.
+   * Time at which the invoice was finalised, in Unix nanoseconds. 0 if it is not final.
    *
    * @generated from field: fixed64 finalised_at = 11;
    */
   finalisedAt: bigint;
 
   /**
-   * When it was paid, voided or written off.
+   * Time at which the invoice was paid, voided or written off, in Unix nanoseconds.
    *
    * @generated from field: fixed64 settled_at = 12;
    */
   settledAt: bigint;
 
   /**
-   * Of the payment; or why it was voided or written off.
+   * The payment reference, or the reason why the invoice was voided or written off.
    *
    * @generated from field: string reference = 13;
    */
   reference: string;
 
   /**
-   * Changes with every change; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 14;
    */
@@ -518,7 +518,7 @@ export const InvoiceSchema: GenMessage<Invoice> = /*@__PURE__*/
  */
 export type InvoiceLine = Message<"takt.admin.v1.InvoiceLine"> & {
   /**
-   * What it is about.
+   * The kind of line.
    *
    * @generated from field: takt.admin.v1.InvoiceLineKind kind = 1;
    */
@@ -532,71 +532,71 @@ export type InvoiceLine = Message<"takt.admin.v1.InvoiceLine"> & {
   name: string;
 
   /**
-   * Usage only, and so the next four.
+   * Usage dimension. Only usage lines have `dimension`, `tier`, `quantity`, `unit` and `unit_price`.
    *
    * @generated from field: string dimension = 3;
    */
   dimension: string;
 
   /**
-   * Counts from 0.
+   * Index of the price tier, starting at 0.
    *
    * @generated from field: uint32 tier = 4;
    */
   tier: number;
 
   /**
-   * How much was used in the tier.
+   * Quantity used in this tier.
    *
    * @generated from field: uint64 quantity = 5;
    */
   quantity: bigint;
 
   /**
-   * The quantity the unit price is for.
+   * Quantity that the unit price applies to.
    *
    * @generated from field: uint64 unit = 6;
    */
   unit: bigint;
 
   /**
-   * In micro-units.
+   * Price per unit, in micro-units.
    *
    * @generated from field: int64 unit_price = 7;
    */
   unitPrice: bigint;
 
   /**
-   * What it adds to the total; credits and commitments take off.
+   * Amount of the line, in micro-units. Deductions from credits and commitments reduce the total.
    *
    * @generated from field: int64 amount = 8;
    */
   amount: bigint;
 
   /**
-   * Whose it is, where the tenant tells its costs apart: they sum to the line. Lists leave them out, and so do months of which
-   * no usage is kept.
+   * Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
+   * months whose usage is no longer retained.
    *
    * @generated from field: repeated takt.admin.v1.InvoicePart parts = 9;
    */
   parts: InvoicePart[];
 
   /**
-   * The first day of the price, as in `2026-11-15`, if it began within the month.
+   * First day of the price, such as `2026-11-15`, if it took effect during the month.
    *
    * @generated from field: string from = 10;
    */
   from: string;
 
   /**
-   * Tax only: its rate, in millionths.
+   * On tax lines, the tax rate in parts per million.
    *
    * @generated from field: uint32 tax_ppm = 11;
    */
   taxPpm: number;
 
   /**
-   * Tax only: what is taxed, in micro-units.
+   * On tax lines, the taxable amount in micro-units.
    *
    * @generated from field: int64 tax_base = 12;
    */
@@ -611,27 +611,27 @@ export const InvoiceLineSchema: GenMessage<InvoiceLine> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ledger, 9);
 
 /**
- * What usage with the same labels brought to a line of an invoice.
+ * The part of an invoice line that has one set of cost attribution labels.
  *
  * @generated from message takt.admin.v1.InvoicePart
  */
 export type InvoicePart = Message<"takt.admin.v1.InvoicePart"> & {
   /**
-   * Values by label; empty is nobody's in particular.
+   * Cost attribution labels and their values. Empty for unattributed usage.
    *
    * @generated from field: map<string, string> labels = 1;
    */
   labels: { [key: string]: string };
 
   /**
-   * How much was used.
+   * Quantity used.
    *
    * @generated from field: uint64 quantity = 2;
    */
   quantity: bigint;
 
   /**
-   * In micro-units.
+   * Amount, in micro-units.
    *
    * @generated from field: int64 amount = 3;
    */
@@ -650,14 +650,14 @@ export const InvoicePartSchema: GenMessage<InvoicePart> = /*@__PURE__*/
  */
 export type ListAccountsRequest = Message<"takt.admin.v1.ListAccountsRequest"> & {
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -676,14 +676,14 @@ export const ListAccountsRequestSchema: GenMessage<ListAccountsRequest> = /*@__P
  */
 export type ListAccountsResponse = Message<"takt.admin.v1.ListAccountsResponse"> & {
   /**
-   * By tenant.
+   * Accounts, sorted by tenant.
    *
    * @generated from field: repeated takt.admin.v1.Account accounts = 1;
    */
   accounts: Account[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -741,7 +741,7 @@ export type GetUsageRequest = Message<"takt.admin.v1.GetUsageRequest"> & {
   tenant: string;
 
   /**
-   * Empty: every period that is kept.
+   * Empty: all retained periods. Otherwise, one month in UTC, such as `2026-11`.
    *
    * @generated from field: string period = 2;
    */
@@ -760,14 +760,14 @@ export const GetUsageRequestSchema: GenMessage<GetUsageRequest> = /*@__PURE__*/
  */
 export type GetUsageResponse = Message<"takt.admin.v1.GetUsageResponse"> & {
   /**
-   * Earliest first.
+   * Usage per period, earliest first.
    *
    * @generated from field: repeated takt.admin.v1.Usage usage = 1;
    */
   usage: Usage[];
 
   /**
-   * How the month that is now stands against what the overrides `budget.*` expect of it.
+   * The current month's usage compared with the `budget.*` overrides.
    *
    * @generated from field: repeated takt.admin.v1.Budget budgets = 2;
    */
@@ -782,34 +782,34 @@ export const GetUsageResponseSchema: GenMessage<GetUsageResponse> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_ledger, 16);
 
 /**
- * What a month is expected to bring, and what it brings.
+ * A monthly budget and the usage against it.
  *
  * @generated from message takt.admin.v1.Budget
  */
 export type Budget = Message<"takt.admin.v1.Budget"> & {
   /**
-   * `received_bytes`, or the currency of an amount in micro-units.
+   * Unit of the budget: `received_bytes`, or a currency code for an amount in micro-units.
    *
    * @generated from field: string of = 1;
    */
   of: string;
 
   /**
-   * What the month is expected to bring.
+   * The budget for the month.
    *
    * @generated from field: uint64 budget = 2;
    */
   budget: bigint;
 
   /**
-   * What it has brought so far.
+   * Usage so far this month.
    *
    * @generated from field: uint64 used = 3;
    */
   used: bigint;
 
   /**
-   * What it comes to if it goes on like this; absent in its first three days.
+   * Projected usage at the end of the month. Absent during the first three days.
    *
    * @generated from field: optional uint64 forecast = 4;
    */
@@ -833,21 +833,21 @@ export type ListPostingsRequest = Message<"takt.admin.v1.ListPostingsRequest"> &
   tenant: string;
 
   /**
-   * Of this period only.
+   * Return only postings in this month, such as `2026-11`.
    *
    * @generated from field: string period = 2;
    */
   period: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 3;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 4;
    */
@@ -866,14 +866,14 @@ export const ListPostingsRequestSchema: GenMessage<ListPostingsRequest> = /*@__P
  */
 export type ListPostingsResponse = Message<"takt.admin.v1.ListPostingsResponse"> & {
   /**
-   * By number.
+   * Postings, sorted by number.
    *
    * @generated from field: repeated takt.control.log.v1.Posting postings = 1;
    */
   postings: Posting[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -902,7 +902,7 @@ export type ClosePeriodRequest = Message<"takt.admin.v1.ClosePeriodRequest"> & {
   tenant: string;
 
   /**
-   * A month in UTC, as in `2026-10`.
+   * The month to close, in UTC, such as `2026-10`.
    *
    * @generated from field: string period = 3;
    */
@@ -953,14 +953,14 @@ export type PostAdjustmentRequest = Message<"takt.admin.v1.PostAdjustmentRequest
   tenant: string;
 
   /**
-   * Debits and credits, equal in each currency.
+   * Debit and credit lines. They must balance in each currency.
    *
    * @generated from field: repeated takt.control.log.v1.EntryLine lines = 3;
    */
   lines: EntryLine[];
 
   /**
-   * Why.
+   * Explanation of the adjustment.
    *
    * @generated from field: string memo = 4;
    */
@@ -1011,21 +1011,21 @@ export type CorrectEntryRequest = Message<"takt.admin.v1.CorrectEntryRequest"> &
   tenant: string;
 
   /**
-   * The number of the posting to take back.
+   * Number of the posting to reverse.
    *
    * @generated from field: uint64 number = 3;
    */
   number: bigint;
 
   /**
-   * What it should have been; empty: nothing.
+   * Lines of the replacement entry. If empty, the posting is only reversed.
    *
    * @generated from field: repeated takt.control.log.v1.EntryLine lines = 4;
    */
   lines: EntryLine[];
 
   /**
-   * Why.
+   * Explanation of the correction.
    *
    * @generated from field: string memo = 5;
    */
@@ -1071,14 +1071,14 @@ export type RetireUsageSourceRequest = Message<"takt.admin.v1.RetireUsageSourceR
   change?: Change | undefined;
 
   /**
-   * Who measured, and never will again.
+   * Name of the usage source to retire.
    *
    * @generated from field: string source = 2;
    */
   source: string;
 
   /**
-   * The last epoch it may have had.
+   * Last epoch that the source may have used.
    *
    * @generated from field: uint64 epoch = 3;
    */
@@ -1114,14 +1114,14 @@ export const RetireUsageSourceResponseSchema: GenMessage<RetireUsageSourceRespon
  */
 export type ListRateCardsRequest = Message<"takt.admin.v1.ListRateCardsRequest"> & {
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -1140,14 +1140,14 @@ export const ListRateCardsRequestSchema: GenMessage<ListRateCardsRequest> = /*@_
  */
 export type ListRateCardsResponse = Message<"takt.admin.v1.ListRateCardsResponse"> & {
   /**
-   * By name.
+   * Rate cards, sorted by name.
    *
    * @generated from field: repeated takt.admin.v1.RateCard cards = 1;
    */
   cards: RateCard[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -1210,21 +1210,21 @@ export type UpdateRateCardRequest = Message<"takt.admin.v1.UpdateRateCardRequest
   card: string;
 
   /**
-   * Three capital letters, as in ISO 4217; for ever.
+   * ISO 4217 currency code, such as `EUR`. It cannot be changed later.
    *
    * @generated from field: string currency = 3;
    */
   currency: string;
 
   /**
-   * The first day the prices hold on: `2026-11` is the first of a month, `2026-11-15` one within it, which is still to come.
+   * First day on which the prices apply: `2026-11` for the first of a month, or a future day such as `2026-11-15`.
    *
    * @generated from field: string from = 4;
    */
   from: string;
 
   /**
-   * What things cost from then on.
+   * The price list that applies from that day on.
    *
    * @generated from field: takt.control.log.v1.PriceList list = 5;
    */
@@ -1314,7 +1314,7 @@ export type SetTermsRequest = Message<"takt.admin.v1.SetTermsRequest"> & {
   tenant: string;
 
   /**
-   * The first period they hold in.
+   * First month in which the terms apply, such as `2026-11`.
    *
    * @generated from field: string from = 3;
    */
@@ -1348,7 +1348,7 @@ export type SetTermsResponse = Message<"takt.admin.v1.SetTermsResponse"> & {
   account?: Account | undefined;
 
   /**
-   * Months that are over and have no invoice, as in `2026-11`: each gets one by this.
+   * Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
    *
    * @generated from field: repeated string to_bill = 3;
    */
@@ -1377,7 +1377,7 @@ export type GrantCreditRequest = Message<"takt.admin.v1.GrantCreditRequest"> & {
   tenant: string;
 
   /**
-   * What is granted.
+   * Amount and conditions of the credit.
    *
    * @generated from field: takt.control.log.v1.CreditGrant grant = 3;
    */
@@ -1418,21 +1418,21 @@ export const GrantCreditResponseSchema: GenMessage<GrantCreditResponse> = /*@__P
  */
 export type ListCreditsRequest = Message<"takt.admin.v1.ListCreditsRequest"> & {
   /**
-   * Empty: those of all tenants, for who may see them.
+   * Empty: all tenants, if the caller has permission. Otherwise, the tenant whose credits to list.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
@@ -1451,14 +1451,14 @@ export const ListCreditsRequestSchema: GenMessage<ListCreditsRequest> = /*@__PUR
  */
 export type ListCreditsResponse = Message<"takt.admin.v1.ListCreditsResponse"> & {
   /**
-   * By tenant and id.
+   * Credits, sorted by tenant and ID.
    *
    * @generated from field: repeated takt.admin.v1.Credit credits = 1;
    */
   credits: Credit[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -1546,7 +1546,7 @@ export type CreateCommitmentRequest = Message<"takt.admin.v1.CreateCommitmentReq
   currency: string;
 
   /**
-   * What is promised, in micro-units.
+   * Committed amount, in micro-units.
    *
    * @generated from field: int64 amount = 4;
    */
@@ -1558,7 +1558,7 @@ export type CreateCommitmentRequest = Message<"takt.admin.v1.CreateCommitmentReq
   from: string;
 
   /**
-   * The last period it covers.
+   * Last month that the commitment covers.
    *
    * @generated from field: string through = 6;
    */
@@ -1653,21 +1653,21 @@ export const VoidCommitmentResponseSchema: GenMessage<VoidCommitmentResponse> = 
  */
 export type ListCommitmentsRequest = Message<"takt.admin.v1.ListCommitmentsRequest"> & {
   /**
-   * Empty: those of all tenants, for who may see them.
+   * Empty: all tenants, if the caller has permission. Otherwise, the tenant whose commitments to list.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
@@ -1686,14 +1686,14 @@ export const ListCommitmentsRequestSchema: GenMessage<ListCommitmentsRequest> = 
  */
 export type ListCommitmentsResponse = Message<"takt.admin.v1.ListCommitmentsResponse"> & {
   /**
-   * By tenant and id.
+   * Commitments, sorted by tenant and ID.
    *
    * @generated from field: repeated takt.admin.v1.Commitment commitments = 1;
    */
   commitments: Commitment[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -1712,35 +1712,35 @@ export const ListCommitmentsResponseSchema: GenMessage<ListCommitmentsResponse> 
  */
 export type ListInvoicesRequest = Message<"takt.admin.v1.ListInvoicesRequest"> & {
   /**
-   * Empty: those of all tenants, for who may see them.
+   * Empty: all tenants, if the caller has permission. Otherwise, the tenant whose invoices to list.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
   pageToken: string;
 
   /**
-   * Only those of this month, as in `2026-11`.
+   * Return only invoices for this month, such as `2026-11`.
    *
    * @generated from field: string period = 4;
    */
   period: string;
 
   /**
-   * Only those that stand so; none is all.
+   * Return only invoices with one of these statuses.
    *
    * @generated from field: repeated takt.control.log.v1.InvoiceStanding standings = 5;
    */
@@ -1759,28 +1759,28 @@ export const ListInvoicesRequestSchema: GenMessage<ListInvoicesRequest> = /*@__P
  */
 export type ListInvoicesResponse = Message<"takt.admin.v1.ListInvoicesResponse"> & {
   /**
-   * By tenant and id.
+   * Invoices, sorted by tenant and ID.
    *
    * @generated from field: repeated takt.admin.v1.Invoice invoices = 1;
    */
   invoices: Invoice[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
 
   /**
-   * How many there are on all pages.
+   * Number of matching invoices across all pages.
    *
    * @generated from field: uint64 total = 3;
    */
   total: bigint;
 
   /**
-   * What they come to, by currency, in micro-units.
+   * Sum of the matching invoices by currency, in micro-units.
    *
    * @generated from field: map<string, int64> sums = 4;
    */
@@ -1848,14 +1848,15 @@ export type PreviewInvoiceRequest = Message<"takt.admin.v1.PreviewInvoiceRequest
   period: string;
 
   /**
-   * Empty: by the card agreed to. Otherwise by this one, to see what would be paid.
+   * Empty: the rate card in the tenant's terms. Otherwise, the name of another rate card to preview with.
    *
    * @generated from field: string card = 3;
    */
   card: string;
 
   /**
-   * Quantities by dimension, as `kept_bytes`: priced instead of all that was used, by the prices that the month begins with.
+   * Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
+   * start of the month apply.
    *
    * @generated from field: map<string, uint64> usage = 4;
    */
@@ -2004,7 +2005,7 @@ export type PayInvoiceRequest = Message<"takt.admin.v1.PayInvoiceRequest"> & {
   invoice: string;
 
   /**
-   * Of the payment.
+   * Payment reference.
    *
    * @generated from field: string reference = 4;
    */
@@ -2149,7 +2150,7 @@ export const VoidInvoiceResponseSchema: GenMessage<VoidInvoiceResponse> = /*@__P
   messageDesc(file_takt_admin_v1_ledger, 65);
 
 /**
- * What a line of an invoice is about.
+ * The kind of an invoice line.
  *
  * @generated from enum takt.admin.v1.InvoiceLineKind
  */
@@ -2160,42 +2161,42 @@ export enum InvoiceLineKind {
   UNSPECIFIED = 0,
 
   /**
-   * A quantity at a price.
+   * A charge for a quantity of usage.
    *
    * @generated from enum value: INVOICE_LINE_KIND_USAGE = 1;
    */
   USAGE = 1,
 
   /**
-   * What usage falls short of the minimum.
+   * The top-up from the usage charges to the minimum fee.
    *
    * @generated from enum value: INVOICE_LINE_KIND_MINIMUM = 2;
    */
   MINIMUM = 2,
 
   /**
-   * Taken off from a credit.
+   * A deduction paid from a credit.
    *
    * @generated from enum value: INVOICE_LINE_KIND_CREDIT = 3;
    */
   CREDIT = 3,
 
   /**
-   * Taken off from a commitment.
+   * A deduction paid from a commitment.
    *
    * @generated from enum value: INVOICE_LINE_KIND_COMMITMENT = 4;
    */
   COMMITMENT = 4,
 
   /**
-   * On what is owed.
+   * Tax on the charges.
    *
    * @generated from enum value: INVOICE_LINE_KIND_TAX = 5;
    */
   TAX = 5,
 
   /**
-   * What was promised to be used, once.
+   * The one-time charge for a commitment.
    *
    * @generated from enum value: INVOICE_LINE_KIND_PURCHASE = 6;
    */
@@ -2209,14 +2210,16 @@ export const InvoiceLineKindSchema: GenEnum<InvoiceLineKind> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_ledger, 0);
 
 /**
- * What was used, and the books. Amounts are micro-units: millionths of the unit of their currency; a debit is positive.
- * Periods are months in UTC, as in `2026-11`.
+ * Reads usage and manages the double-entry ledger.
+ *
+ * Amounts are in micro-units (millionths of the currency unit), and debits are positive. Periods are months in UTC,
+ * such as `2026-11`.
  *
  * @generated from service takt.admin.v1.LedgerService
  */
 export const LedgerService: GenService<{
   /**
-   * Shows the accounts of the books and what stands on them.
+   * Lists the tenants' ledger accounts and their balances.
    *
    * @generated from rpc takt.admin.v1.LedgerService.ListAccounts
    */
@@ -2226,7 +2229,7 @@ export const LedgerService: GenService<{
     output: typeof ListAccountsResponseSchema;
   },
   /**
-   * Shows one account.
+   * Returns a tenant's ledger account.
    *
    * @generated from rpc takt.admin.v1.LedgerService.GetAccount
    */
@@ -2236,7 +2239,7 @@ export const LedgerService: GenService<{
     output: typeof GetAccountResponseSchema;
   },
   /**
-   * What a tenant used, by period and dimension.
+   * Returns a tenant's usage by period and dimension.
    *
    * @generated from rpc takt.admin.v1.LedgerService.GetUsage
    */
@@ -2246,8 +2249,8 @@ export const LedgerService: GenService<{
     output: typeof GetUsageResponseSchema;
   },
   /**
-   * The last 128 entries of a tenant, with their place in its chain of hashes. Older ones, and usage posting by posting,
-   * are in the history.
+   * Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
+   * postings are in the history.
    *
    * @generated from rpc takt.admin.v1.LedgerService.ListPostings
    */
@@ -2257,7 +2260,7 @@ export const LedgerService: GenService<{
     output: typeof ListPostingsResponseSchema;
   },
   /**
-   * Takes no more usage for a period that is over; what comes late counts in the next one.
+   * Closes a period that has ended. Usage that is reported later counts towards the next period.
    *
    * @generated from rpc takt.admin.v1.LedgerService.ClosePeriod
    */
@@ -2267,7 +2270,7 @@ export const LedgerService: GenService<{
     output: typeof ClosePeriodResponseSchema;
   },
   /**
-   * Posts an entry by hand. Debits equal credits, currency by currency.
+   * Posts a manual ledger entry. Debits must equal credits in each currency.
    *
    * @generated from rpc takt.admin.v1.LedgerService.PostAdjustment
    */
@@ -2277,7 +2280,7 @@ export const LedgerService: GenService<{
     output: typeof PostAdjustmentResponseSchema;
   },
   /**
-   * Takes back an entry by hand by one that reverses it, and posts what it should have been, if anything.
+   * Reverses a manual ledger entry and optionally posts a replacement.
    *
    * @generated from rpc takt.admin.v1.LedgerService.CorrectEntry
    */
@@ -2287,7 +2290,7 @@ export const LedgerService: GenService<{
     output: typeof CorrectEntryResponseSchema;
   },
   /**
-   * A source of usage is no more: what is kept of it is dropped, and it may not post for past epochs.
+   * Retires a usage source. Takt discards its state and rejects its reports for past epochs.
    *
    * @generated from rpc takt.admin.v1.LedgerService.RetireUsageSource
    */
@@ -2300,13 +2303,15 @@ export const LedgerService: GenService<{
   serviceDesc(file_takt_admin_v1_ledger, 0);
 
 /**
- * Prices, credits and invoices. Amounts are micro-units, as in the ledger: 8900000 is 8.90.
+ * Manages rate cards, billing terms, credits, commitments and invoices.
+ *
+ * The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90.
  *
  * @generated from service takt.admin.v1.BillingService
  */
 export const BillingService: GenService<{
   /**
-   * Shows what usage costs: every rate card.
+   * Lists all rate cards. A rate card defines the prices of usage.
    *
    * @generated from rpc takt.admin.v1.BillingService.ListRateCards
    */
@@ -2316,7 +2321,7 @@ export const BillingService: GenService<{
     output: typeof ListRateCardsResponseSchema;
   },
   /**
-   * Shows one rate card.
+   * Returns one rate card.
    *
    * @generated from rpc takt.admin.v1.BillingService.GetRateCard
    */
@@ -2326,8 +2331,10 @@ export const BillingService: GenService<{
     output: typeof GetRateCardResponseSchema;
   },
   /**
-   * Sets the prices of a card from a month on, or from a day to come; the first makes the card. The list replaces the one that
-   * began then. Drafts that it changes are made anew; refused with `PERIOD_BILLED` where an invoice is final.
+   * Sets a rate card's prices from a month or a future day, and creates the card if needed.
+   *
+   * The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
+   * `PERIOD_BILLED` if an affected invoice is final.
    *
    * @generated from rpc takt.admin.v1.BillingService.UpdateRateCard
    */
@@ -2337,7 +2344,7 @@ export const BillingService: GenService<{
     output: typeof UpdateRateCardResponseSchema;
   },
   /**
-   * Refused with `RATE_CARD_IN_USE` while a tenant has terms on it.
+   * Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it.
    *
    * @generated from rpc takt.admin.v1.BillingService.DeleteRateCard
    */
@@ -2347,8 +2354,10 @@ export const BillingService: GenService<{
     output: typeof DeleteRateCardResponseSchema;
   },
   /**
-   * Sets what was agreed with a tenant from a period on, as a whole. Months that are over get an invoice, and drafts are made anew;
-   * refused with `PERIOD_BILLED` where an invoice is final.
+   * Replaces a tenant's billing terms from a given period on.
+   *
+   * Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
+   * final.
    *
    * @generated from rpc takt.admin.v1.BillingService.SetTerms
    */
@@ -2358,7 +2367,7 @@ export const BillingService: GenService<{
     output: typeof SetTermsResponseSchema;
   },
   /**
-   * Gives a tenant an amount that pays for usage before money does.
+   * Grants a tenant a credit, which is deducted from its usage charges.
    *
    * @generated from rpc takt.admin.v1.BillingService.GrantCredit
    */
@@ -2368,7 +2377,7 @@ export const BillingService: GenService<{
     output: typeof GrantCreditResponseSchema;
   },
   /**
-   * Shows what a tenant was given, or what all were, and what is left of it.
+   * Lists the credits of one tenant or all tenants, with their remaining amounts.
    *
    * @generated from rpc takt.admin.v1.BillingService.ListCredits
    */
@@ -2378,7 +2387,7 @@ export const BillingService: GenService<{
     output: typeof ListCreditsResponseSchema;
   },
   /**
-   * Takes back what is left of a credit.
+   * Voids the remaining amount of a credit.
    *
    * @generated from rpc takt.admin.v1.BillingService.VoidCredit
    */
@@ -2388,7 +2397,8 @@ export const BillingService: GenService<{
     output: typeof VoidCreditResponseSchema;
   },
   /**
-   * A tenant promises to use an amount: its first invoice asks for it, and what it uses burns it down.
+   * Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
+   * down.
    *
    * @generated from rpc takt.admin.v1.BillingService.CreateCommitment
    */
@@ -2398,7 +2408,7 @@ export const BillingService: GenService<{
     output: typeof CreateCommitmentResponseSchema;
   },
   /**
-   * Takes back a commitment that no final invoice has asked for.
+   * Voids a commitment that no final invoice has billed yet.
    *
    * @generated from rpc takt.admin.v1.BillingService.VoidCommitment
    */
@@ -2408,7 +2418,7 @@ export const BillingService: GenService<{
     output: typeof VoidCommitmentResponseSchema;
   },
   /**
-   * Shows what a tenant promised to use, or what all did.
+   * Lists the spending commitments of one tenant or all tenants.
    *
    * @generated from rpc takt.admin.v1.BillingService.ListCommitments
    */
@@ -2418,7 +2428,7 @@ export const BillingService: GenService<{
     output: typeof ListCommitmentsResponseSchema;
   },
   /**
-   * Shows invoices: of a tenant, or of all.
+   * Lists the invoices of one tenant or all tenants.
    *
    * @generated from rpc takt.admin.v1.BillingService.ListInvoices
    */
@@ -2428,7 +2438,7 @@ export const BillingService: GenService<{
     output: typeof ListInvoicesResponseSchema;
   },
   /**
-   * Shows one invoice with its lines.
+   * Returns one invoice with its lines.
    *
    * @generated from rpc takt.admin.v1.BillingService.GetInvoice
    */
@@ -2438,7 +2448,8 @@ export const BillingService: GenService<{
     output: typeof GetInvoiceResponseSchema;
   },
   /**
-   * What a period costs as its usage stands; nothing is written. Who may see every card may try another.
+   * Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
+   * preview with a different card.
    *
    * @generated from rpc takt.admin.v1.BillingService.PreviewInvoice
    */
@@ -2448,7 +2459,7 @@ export const BillingService: GenService<{
     output: typeof PreviewInvoiceResponseSchema;
   },
   /**
-   * Drafts the invoice of a closed period, anew if there is a draft already.
+   * Drafts the invoice for a closed period, replacing any existing draft.
    *
    * @generated from rpc takt.admin.v1.BillingService.DraftInvoice
    */
@@ -2458,7 +2469,7 @@ export const BillingService: GenService<{
     output: typeof DraftInvoiceResponseSchema;
   },
   /**
-   * Gives a draft its number; it never changes again.
+   * Finalises a draft invoice. It gets an invoice number, and its content can no longer change.
    *
    * @generated from rpc takt.admin.v1.BillingService.FinaliseInvoice
    */
@@ -2468,7 +2479,7 @@ export const BillingService: GenService<{
     output: typeof FinaliseInvoiceResponseSchema;
   },
   /**
-   * Books that an invoice was paid, once: another reference is refused with `INVOICE_SETTLED`.
+   * Records the payment of an invoice. A second payment with a different reference fails with `INVOICE_SETTLED`.
    *
    * @generated from rpc takt.admin.v1.BillingService.PayInvoice
    */
@@ -2478,7 +2489,7 @@ export const BillingService: GenService<{
     output: typeof PayInvoiceResponseSchema;
   },
   /**
-   * Books that an invoice will not be paid.
+   * Writes off an invoice that will not be paid.
    *
    * @generated from rpc takt.admin.v1.BillingService.WriteOffInvoice
    */
@@ -2488,7 +2499,7 @@ export const BillingService: GenService<{
     output: typeof WriteOffInvoiceResponseSchema;
   },
   /**
-   * Takes an invoice back, with the credits it used. The month gets another only by `DraftInvoice`.
+   * Voids an invoice and restores the credits that it used. To invoice the month again, call `DraftInvoice`.
    *
    * @generated from rpc takt.admin.v1.BillingService.VoidInvoice
    */

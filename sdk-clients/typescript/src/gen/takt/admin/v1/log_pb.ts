@@ -21,28 +21,28 @@ export const file_takt_admin_v1_log: GenFile = /*@__PURE__*/
  */
 export type ShowLogRequest = Message<"takt.admin.v1.ShowLogRequest"> & {
   /**
-   * Only later decisions; 0 is all that are kept.
+   * Return only changes after this revision. 0 returns all retained changes.
    *
    * @generated from field: uint64 after_revision = 1;
    */
   afterRevision: bigint;
 
   /**
-   * Only decisions about things of these kinds; none is all.
+   * Return only changes to these resource kinds.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 2;
    */
   resources: Resource[];
 
   /**
-   * Only decisions about things of this tenant.
+   * Return only changes to this tenant's resources.
    *
    * @generated from field: string tenant = 3;
    */
   tenant: string;
 
   /**
-   * Go on with every new decision, without an end.
+   * Keep the stream open and send new changes as they happen.
    *
    * @generated from field: bool follow = 4;
    */
@@ -78,28 +78,28 @@ export const ShowLogResponseSchema: GenMessage<ShowLogResponse> = /*@__PURE__*/
  */
 export type AtRequest = Message<"takt.admin.v1.AtRequest"> & {
   /**
-   * Decisions are wholes: within one, what stood before it.
+   * Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * Only these kinds; none is all.
+   * Return only resources of these kinds.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 2;
    */
   resources: Resource[];
 
   /**
-   * Only what is this tenant's.
+   * Return only this tenant's resources.
    *
    * @generated from field: string tenant = 3;
    */
   tenant: string;
 
   /**
-   * Only what has this name.
+   * Return only resources with this name.
    *
    * @generated from field: string name = 4;
    */
@@ -118,14 +118,14 @@ export const AtRequestSchema: GenMessage<AtRequest> = /*@__PURE__*/
  */
 export type AtResponse = Message<"takt.admin.v1.AtResponse"> & {
   /**
-   * The end of the last decision at or before the one asked for.
+   * Revision that was read: the end of the last change at or before the requested revision.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Time of that revision, in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_at = 2;
    */
@@ -145,7 +145,7 @@ export const AtResponseSchema: GenMessage<AtResponse> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_log, 3);
 
 /**
- * A thing as it stood.
+ * A resource as it was at a revision.
  *
  * @generated from message takt.admin.v1.Thing
  */
@@ -173,35 +173,35 @@ export const ThingSchema: GenMessage<Thing> = /*@__PURE__*/
  */
 export type DiffRequest = Message<"takt.admin.v1.DiffRequest"> & {
   /**
-   * The earlier of the two.
+   * The earlier revision.
    *
    * @generated from field: uint64 from_revision = 1;
    */
   fromRevision: bigint;
 
   /**
-   * Not before `from_revision`; 0 is the newest.
+   * The later revision; it must not be before `from_revision`. 0 means the latest revision.
    *
    * @generated from field: uint64 to_revision = 2;
    */
   toRevision: bigint;
 
   /**
-   * Only these kinds; none is all.
+   * Return only resources of these kinds.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 3;
    */
   resources: Resource[];
 
   /**
-   * Only what is this tenant's.
+   * Return only this tenant's resources.
    *
    * @generated from field: string tenant = 4;
    */
   tenant: string;
 
   /**
-   * Only what has this name.
+   * Return only resources with this name.
    *
    * @generated from field: string name = 5;
    */
@@ -225,14 +225,14 @@ export type DiffResponse = Message<"takt.admin.v1.DiffResponse"> & {
   subject?: Subject | undefined;
 
   /**
-   * Absent when it was not there.
+   * The resource at the earlier revision. Absent if it did not exist.
    *
    * @generated from field: takt.admin.v1.Row before = 2;
    */
   before?: Row | undefined;
 
   /**
-   * Absent when it is not there any more.
+   * The resource at the later revision. Absent if it no longer existed.
    *
    * @generated from field: takt.admin.v1.Row after = 3;
    */
@@ -264,7 +264,7 @@ export const BackupRequestSchema: GenMessage<BackupRequest> = /*@__PURE__*/
  */
 export type BackupResponse = Message<"takt.admin.v1.BackupResponse"> & {
   /**
-   * The next bytes of the file.
+   * The next chunk of the backup file.
    *
    * @generated from field: bytes piece = 1;
    */
@@ -279,13 +279,13 @@ export const BackupResponseSchema: GenMessage<BackupResponse> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_log, 8);
 
 /**
- * The control log itself: what was decided, what stood at any revision, and all of it as one file. Works at every node.
+ * Reads and backs up the control log, which records every control-plane change. Any node can serve these calls.
  *
  * @generated from service takt.admin.v1.LogService
  */
 export const LogService: GenService<{
   /**
-   * Every decision after a revision, oldest first.
+   * Streams all changes after a revision, oldest first.
    *
    * @generated from rpc takt.admin.v1.LogService.ShowLog
    */
@@ -295,7 +295,7 @@ export const LogService: GenService<{
     output: typeof ShowLogResponseSchema;
   },
   /**
-   * What stood at a revision, as far back as the log is kept.
+   * Returns the state of resources at a past revision, as far back as the log is retained.
    *
    * @generated from rpc takt.admin.v1.LogService.At
    */
@@ -305,7 +305,7 @@ export const LogService: GenService<{
     output: typeof AtResponseSchema;
   },
   /**
-   * What stands differently at two revisions.
+   * Returns the resources that differ between two revisions.
    *
    * @generated from rpc takt.admin.v1.LogService.Diff
    */
@@ -315,8 +315,8 @@ export const LogService: GenService<{
     output: typeof DiffResponseSchema;
   },
   /**
-   * The whole log as the bytes of one file, which `takt ctl log restore` makes a log of again. A file without its
-   * end is refused, so an answer that broke off does no harm.
+   * Streams a backup of the whole control log as one file. Restore it with `takt ctl log restore`, which rejects
+   * incomplete files.
    *
    * @generated from rpc takt.admin.v1.LogService.Backup
    */

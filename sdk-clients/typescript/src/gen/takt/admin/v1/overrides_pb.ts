@@ -15,7 +15,7 @@ export const file_takt_admin_v1_overrides: GenFile = /*@__PURE__*/
   fileDesc("Ch10YWt0L2FkbWluL3YxL292ZXJyaWRlcy5wcm90bxINdGFrdC5hZG1pbi52MSJTCgVTY29wZRIQCgZ0ZW5hbnQYASABKAlIABISCghkZWZhdWx0cxgCIAEoCEgAEhsKEXVzZXJfY29uZmlndXJhYmxlGAMgASgJSABCBwoFc2NvcGUipgEKCU92ZXJyaWRlcxIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSNAoGZmllbGRzGAIgAygLMiQudGFrdC5hZG1pbi52MS5PdmVycmlkZXMuRmllbGRzRW50cnkSDwoHdmVyc2lvbhgDIAEoBBotCgtGaWVsZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImQKCE92ZXJyaWRlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAkSLQoGc291cmNlGAMgASgOMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZVNvdXJjZRIMCgR1bml0GAQgASgJIrABCg1PdmVycmlkZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdW5pdBgCIAEoCRILCgNkb2MYAyABKAkSEAoIYnVpbHRfaW4YBCABKAkSEAoIYWN0ZWRfb24YBSABKAgSGQoRdXNlcl9jb25maWd1cmFibGUYBiABKAgSCwoDcGVyGAcgASgJEhkKEXplcm9faXNfdW5ib3VuZGVkGAggASgIEg8KB2Nob2ljZXMYCSADKAkiOgoTR2V0T3ZlcnJpZGVzUmVxdWVzdBIjCgVzY29wZRgBIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUi4gEKFEdldE92ZXJyaWRlc1Jlc3BvbnNlEisKCW92ZXJyaWRlcxgBIAEoCzIYLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVzEioKCWVmZmVjdGl2ZRgCIAMoCzIXLnRha3QuYWRtaW4udjEuT3ZlcnJpZGUSQQoHaWdub3JlZBgDIAMoCzIwLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVzcG9uc2UuSWdub3JlZEVudHJ5Gi4KDElnbm9yZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIisKGUxpc3RPdmVycmlkZUZpZWxkc1JlcXVlc3QSDgoGcHJlZml4GAEgASgJIkoKGkxpc3RPdmVycmlkZUZpZWxkc1Jlc3BvbnNlEiwKBmZpZWxkcxgBIAMoCzIcLnRha3QuYWRtaW4udjEuT3ZlcnJpZGVGaWVsZCLcAQoWQ2hhbmdlT3ZlcnJpZGVzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIjCgVzY29wZRgCIAEoCzIULnRha3QuYWRtaW4udjEuU2NvcGUSOwoDc2V0GAMgAygLMi4udGFrdC5hZG1pbi52MS5DaGFuZ2VPdmVycmlkZXNSZXF1ZXN0LlNldEVudHJ5Eg0KBWNsZWFyGAQgAygJGioKCFNldEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEibwoXQ2hhbmdlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyLYAQoXUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEkIKBmZpZWxkcxgDIAMoCzIyLnRha3QuYWRtaW4udjEuUmVwbGFjZU92ZXJyaWRlc1JlcXVlc3QuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJwChhSZXBsYWNlT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyJ7ChhSb2xsYmFja092ZXJyaWRlc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USIwoFc2NvcGUYAiABKAsyFC50YWt0LmFkbWluLnYxLlNjb3BlEhMKC3RvX3JldmlzaW9uGAMgASgEInEKGVJvbGxiYWNrT3ZlcnJpZGVzUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIrCglvdmVycmlkZXMYAiABKAsyGC50YWt0LmFkbWluLnYxLk92ZXJyaWRlcyqwAQoOT3ZlcnJpZGVTb3VyY2USHwobT1ZFUlJJREVfU09VUkNFX1VOU1BFQ0lGSUVEEAASHAoYT1ZFUlJJREVfU09VUkNFX0JVSUxUX0lOEAESHAoYT1ZFUlJJREVfU09VUkNFX0RFRkFVTFRTEAISGgoWT1ZFUlJJREVfU09VUkNFX1RFTkFOVBADEiUKIU9WRVJSSURFX1NPVVJDRV9VU0VSX0NPTkZJR1VSQUJMRRAEMoUEChBPdmVycmlkZXNTZXJ2aWNlElcKDEdldE92ZXJyaWRlcxIiLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuR2V0T3ZlcnJpZGVzUmVzcG9uc2USaQoSTGlzdE92ZXJyaWRlRmllbGRzEigudGFrdC5hZG1pbi52MS5MaXN0T3ZlcnJpZGVGaWVsZHNSZXF1ZXN0GikudGFrdC5hZG1pbi52MS5MaXN0T3ZlcnJpZGVGaWVsZHNSZXNwb25zZRJgCg9DaGFuZ2VPdmVycmlkZXMSJS50YWt0LmFkbWluLnYxLkNoYW5nZU92ZXJyaWRlc1JlcXVlc3QaJi50YWt0LmFkbWluLnYxLkNoYW5nZU92ZXJyaWRlc1Jlc3BvbnNlEmMKEFJlcGxhY2VPdmVycmlkZXMSJi50YWt0LmFkbWluLnYxLlJlcGxhY2VPdmVycmlkZXNSZXF1ZXN0GicudGFrdC5hZG1pbi52MS5SZXBsYWNlT3ZlcnJpZGVzUmVzcG9uc2USZgoRUm9sbGJhY2tPdmVycmlkZXMSJy50YWt0LmFkbWluLnYxLlJvbGxiYWNrT3ZlcnJpZGVzUmVxdWVzdBooLnRha3QuYWRtaW4udjEuUm9sbGJhY2tPdmVycmlkZXNSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common]);
 
 /**
- * One layer.
+ * Selects one layer of overrides.
  *
  * @generated from message takt.admin.v1.Scope
  */
@@ -25,7 +25,7 @@ export type Scope = Message<"takt.admin.v1.Scope"> & {
    */
   scope: {
     /**
-     * What is set for this tenant.
+     * Select the overrides set for this tenant.
      *
      * @generated from field: string tenant = 1;
      */
@@ -33,7 +33,7 @@ export type Scope = Message<"takt.admin.v1.Scope"> & {
     case: "tenant";
   } | {
     /**
-     * What every tenant inherits; must be true.
+     * Select the defaults that every tenant inherits. Must be true if set.
      *
      * @generated from field: bool defaults = 2;
      */
@@ -41,7 +41,7 @@ export type Scope = Message<"takt.admin.v1.Scope"> & {
     case: "defaults";
   } | {
     /**
-     * What this tenant set for itself.
+     * Select the overrides that this tenant set for itself.
      *
      * @generated from field: string user_configurable = 3;
      */
@@ -58,7 +58,7 @@ export const ScopeSchema: GenMessage<Scope> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_overrides, 0);
 
 /**
- * What is set in one layer.
+ * The overrides set in one layer.
  *
  * @generated from message takt.admin.v1.Overrides
  */
@@ -69,14 +69,14 @@ export type Overrides = Message<"takt.admin.v1.Overrides"> & {
   scope?: Scope | undefined;
 
   /**
-   * Value by dotted name, as in `ingestion.rate_limit_bytes`.
+   * Values by field name, such as `ingestion.rate_limit_bytes`.
    *
    * @generated from field: map<string, string> fields = 2;
    */
   fields: { [key: string]: string };
 
   /**
-   * Changes with every change of the layer; send it back as `if_match`. 0 is a layer nobody touched.
+   * Version of the layer; 0 if it was never changed. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 3;
    */
@@ -91,20 +91,20 @@ export const OverridesSchema: GenMessage<Overrides> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_overrides, 1);
 
 /**
- * What holds in the end for one field.
+ * The effective value of one field.
  *
  * @generated from message takt.admin.v1.Override
  */
 export type Override = Message<"takt.admin.v1.Override"> & {
   /**
-   * Dotted, as in `ingestion.rate_limit_bytes`.
+   * Field name, such as `ingestion.rate_limit_bytes`.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * As text.
+   * The value, as text.
    *
    * @generated from field: string value = 2;
    */
@@ -116,7 +116,7 @@ export type Override = Message<"takt.admin.v1.Override"> & {
   source: OverrideSource;
 
   /**
-   * `bytes`, `duration`, `count`, `true or false`…
+   * Unit or format of the value, such as `bytes`, `duration`, `count` or `true or false`.
    *
    * @generated from field: string unit = 4;
    */
@@ -131,69 +131,69 @@ export const OverrideSchema: GenMessage<Override> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_overrides, 2);
 
 /**
- * A field that may be set.
+ * A field that can be overridden.
  *
  * @generated from message takt.admin.v1.OverrideField
  */
 export type OverrideField = Message<"takt.admin.v1.OverrideField"> & {
   /**
-   * Dotted, as in `ingestion.rate_limit_bytes`.
+   * Field name, such as `ingestion.rate_limit_bytes`.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What its values count, or how they are written.
+   * Unit or format of the field's values.
    *
    * @generated from field: string unit = 2;
    */
   unit: string;
 
   /**
-   * What it is for.
+   * Description of the field.
    *
    * @generated from field: string doc = 3;
    */
   doc: string;
 
   /**
-   * What holds when nobody sets it; empty when nothing acts on the field yet.
+   * Value that applies when no override sets the field. Empty if Takt does not implement the field.
    *
    * @generated from field: string built_in = 4;
    */
   builtIn: string;
 
   /**
-   * Otherwise it is checked and kept, and nothing acts on it yet.
+   * True if Takt implements the field. Otherwise its value is validated and stored but has no effect.
    *
    * @generated from field: bool acted_on = 5;
    */
   actedOn: boolean;
 
   /**
-   * A tenant may set it for itself.
+   * True if a tenant may set the field for itself.
    *
    * @generated from field: bool user_configurable = 6;
    */
   userConfigurable: boolean;
 
   /**
-   * Within what time its values are counted, as in `second`; empty where that means nothing.
+   * Time unit of a rate, such as `second`. Empty if the field is not a rate.
    *
    * @generated from field: string per = 7;
    */
   per: string;
 
   /**
-   * 0 is no bound.
+   * True if 0 means unlimited.
    *
    * @generated from field: bool zero_is_unbounded = 8;
    */
   zeroIsUnbounded: boolean;
 
   /**
-   * All values there are; empty where there are more than a few.
+   * The allowed values, if the field has a small fixed set of them.
    *
    * @generated from field: repeated string choices = 9;
    */
@@ -234,14 +234,15 @@ export type GetOverridesResponse = Message<"takt.admin.v1.GetOverridesResponse">
   overrides?: Overrides | undefined;
 
   /**
-   * What holds in the end, every field that has a value, and which layer it comes from.
+   * Effective value of every field that has one, and the layer that it comes from.
    *
    * @generated from field: repeated takt.admin.v1.Override effective = 2;
    */
   effective: Override[];
 
   /**
-   * Names set in a layer that this version of Takt does not know or cannot read, and why; they have no effect.
+   * Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
+   * the reason.
    *
    * @generated from field: map<string, string> ignored = 3;
    */
@@ -260,7 +261,7 @@ export const GetOverridesResponseSchema: GenMessage<GetOverridesResponse> = /*@_
  */
 export type ListOverrideFieldsRequest = Message<"takt.admin.v1.ListOverrideFieldsRequest"> & {
   /**
-   * Those whose name begins so.
+   * Return only fields whose name starts with this prefix.
    *
    * @generated from field: string prefix = 1;
    */
@@ -306,14 +307,14 @@ export type ChangeOverridesRequest = Message<"takt.admin.v1.ChangeOverridesReque
   scope?: Scope | undefined;
 
   /**
-   * Value by dotted name, as in `ingestion.rate_limit_bytes=5MB`.
+   * Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
    *
    * @generated from field: map<string, string> set = 3;
    */
   set: { [key: string]: string };
 
   /**
-   * These inherit again.
+   * Fields to clear, so that they inherit their value again.
    *
    * @generated from field: repeated string clear = 4;
    */
@@ -364,7 +365,7 @@ export type ReplaceOverridesRequest = Message<"takt.admin.v1.ReplaceOverridesReq
   scope?: Scope | undefined;
 
   /**
-   * Value by dotted name; fields that are not here are cleared.
+   * New values by field name. Fields that are not listed are cleared.
    *
    * @generated from field: map<string, string> fields = 3;
    */
@@ -415,7 +416,7 @@ export type RollbackOverridesRequest = Message<"takt.admin.v1.RollbackOverridesR
   scope?: Scope | undefined;
 
   /**
-   * Refused when it is in the future or forgotten; `takt ctl resource list-history` shows which there are.
+   * Revision to restore. It must exist and still be retained; `takt ctl resource list-history` lists the revisions.
    *
    * @generated from field: uint64 to_revision = 3;
    */
@@ -452,7 +453,7 @@ export const RollbackOverridesResponseSchema: GenMessage<RollbackOverridesRespon
   messageDesc(file_takt_admin_v1_overrides, 13);
 
 /**
- * Which layer a value comes from.
+ * The layer that a value comes from.
  *
  * @generated from enum takt.admin.v1.OverrideSource
  */
@@ -463,28 +464,28 @@ export enum OverrideSource {
   UNSPECIFIED = 0,
 
   /**
-   * What Takt was started with.
+   * Takt's startup configuration.
    *
    * @generated from enum value: OVERRIDE_SOURCE_BUILT_IN = 1;
    */
   BUILT_IN = 1,
 
   /**
-   * Set for every tenant.
+   * The defaults for all tenants.
    *
    * @generated from enum value: OVERRIDE_SOURCE_DEFAULTS = 2;
    */
   DEFAULTS = 2,
 
   /**
-   * Set for the tenant.
+   * The overrides set for the tenant.
    *
    * @generated from enum value: OVERRIDE_SOURCE_TENANT = 3;
    */
   TENANT = 3,
 
   /**
-   * Set by the tenant for itself.
+   * The overrides that the tenant set for itself.
    *
    * @generated from enum value: OVERRIDE_SOURCE_USER_CONFIGURABLE = 4;
    */
@@ -498,14 +499,16 @@ export const OverrideSourceSchema: GenEnum<OverrideSource> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_overrides, 0);
 
 /**
- * What tenants may do. Four layers, the upper wins field by field: what a tenant set for itself, what was
- * set for the tenant, the defaults, and what Takt was started with.
+ * Manages per-tenant limits and settings (overrides).
+ *
+ * There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
+ * overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
  *
  * @generated from service takt.admin.v1.OverridesService
  */
 export const OverridesService: GenService<{
   /**
-   * Shows a layer, and what holds there in the end.
+   * Returns one layer of overrides and the effective values.
    *
    * @generated from rpc takt.admin.v1.OverridesService.GetOverrides
    */
@@ -515,7 +518,7 @@ export const OverridesService: GenService<{
     output: typeof GetOverridesResponseSchema;
   },
   /**
-   * Shows every field that may be set.
+   * Lists the fields that can be overridden.
    *
    * @generated from rpc takt.admin.v1.OverridesService.ListOverrideFields
    */
@@ -525,7 +528,7 @@ export const OverridesService: GenService<{
     output: typeof ListOverrideFieldsResponseSchema;
   },
   /**
-   * Sets and clears fields of a layer and leaves the others; all or nothing.
+   * Atomically sets and clears fields in a layer. Other fields stay unchanged.
    *
    * @generated from rpc takt.admin.v1.OverridesService.ChangeOverrides
    */
@@ -535,7 +538,7 @@ export const OverridesService: GenService<{
     output: typeof ChangeOverridesResponseSchema;
   },
   /**
-   * Makes a layer have exactly these fields.
+   * Replaces all fields in a layer.
    *
    * @generated from rpc takt.admin.v1.OverridesService.ReplaceOverrides
    */
@@ -545,7 +548,7 @@ export const OverridesService: GenService<{
     output: typeof ReplaceOverridesResponseSchema;
   },
   /**
-   * Makes a layer what it was at a revision.
+   * Restores a layer to its state at an earlier revision.
    *
    * @generated from rpc takt.admin.v1.OverridesService.RollbackOverrides
    */

@@ -17,7 +17,7 @@ export const file_takt_admin_v1_ring: GenFile = /*@__PURE__*/
   fileDesc("Chh0YWt0L2FkbWluL3YxL3JpbmcucHJvdG8SDXRha3QuYWRtaW4udjEiqgEKBFJpbmcSKAoEcmluZxgBIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USJQoEc3BlYxgCIAEoCzIXLnRha3QuYWRtaW4udjEuUmluZ1NwZWMSDwoHcGVuZGluZxgDIAEoDRIOCgZhY3RpdmUYBCABKA0SEAoIaW5hY3RpdmUYBSABKA0SDQoFZXBvY2gYBiABKAQSDwoHdmVyc2lvbhgHIAEoBCKeAgoIUmluZ1NwZWMSFwoKcGFydGl0aW9ucxgBIAEoDUgAiAEBEhAKCHBlcl9ub2RlGAIgASgNEhIKCm1pbl9vd25lcnMYAyABKA0SIgoVbWluX3dhaXRfbWlsbGlzZWNvbmRzGAQgASgESAGIAQESIgoVbG9va2JhY2tfbWlsbGlzZWNvbmRzGAUgASgESAKIAQESKAobcmVhc3NpZ25fYWZ0ZXJfbWlsbGlzZWNvbmRzGAYgASgESAOIAQFCDQoLX3BhcnRpdGlvbnNCGAoWX21pbl93YWl0X21pbGxpc2Vjb25kc0IYChZfbG9va2JhY2tfbWlsbGlzZWNvbmRzQh4KHF9yZWFzc2lnbl9hZnRlcl9taWxsaXNlY29uZHMi6AEKCVBhcnRpdGlvbhIoCgRyaW5nGAEgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZRIRCglwYXJ0aXRpb24YAiABKA0SLAoFc3RhdGUYAyABKA4yHS50YWt0LmFkbWluLnYxLlBhcnRpdGlvblN0YXRlEg0KBXNpbmNlGAQgASgGEhIKCmNyZWF0ZWRfYXQYBSABKAYSKwoFc2VhdHMYBiADKAsyHC50YWt0LmFkbWluLnYxLlBhcnRpdGlvblNlYXQSDwoHZmx1c2hlZBgHIAEoCBIPCgd2ZXJzaW9uGAggASgEIo4BCg1QYXJ0aXRpb25TZWF0EgwKBHpvbmUYASABKAkSLQoFb3duZXIYAiABKAsyHi50YWt0LmFkbWluLnYxLlBhcnRpdGlvbkhvbGRlchIsCgRoZWlyGAMgASgLMh4udGFrdC5hZG1pbi52MS5QYXJ0aXRpb25Ib2xkZXISEgoKZmx1c2hlZF9hdBgEIAEoBiI9Cg9QYXJ0aXRpb25Ib2xkZXISDAoEbm9kZRgBIAEoCRINCgVlcG9jaBgCIAEoBBINCgVzaW5jZRgDIAEoBiI6Cg5HZXRSaW5nUmVxdWVzdBIoCgRyaW5nGAEgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZSI0Cg9HZXRSaW5nUmVzcG9uc2USIQoEcmluZxgBIAEoCzITLnRha3QuYWRtaW4udjEuUmluZyISChBMaXN0UmluZ3NSZXF1ZXN0IjcKEUxpc3RSaW5nc1Jlc3BvbnNlEiIKBXJpbmdzGAEgAygLMhMudGFrdC5hZG1pbi52MS5SaW5nIosBChFVcGRhdGVSaW5nUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIoCgRyaW5nGAIgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZRIlCgRzcGVjGAMgASgLMhcudGFrdC5hZG1pbi52MS5SaW5nU3BlYyJgChJVcGRhdGVSaW5nUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIhCgRyaW5nGAIgASgLMhMudGFrdC5hZG1pbi52MS5SaW5nIlIKE0dldFBhcnRpdGlvblJlcXVlc3QSKAoEcmluZxgBIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEQoJcGFydGl0aW9uGAIgASgNIkMKFEdldFBhcnRpdGlvblJlc3BvbnNlEisKCXBhcnRpdGlvbhgBIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIqUBChVMaXN0UGFydGl0aW9uc1JlcXVlc3QSKAoEcmluZxgBIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USLQoGc3RhdGVzGAIgAygOMh0udGFrdC5hZG1pbi52MS5QYXJ0aXRpb25TdGF0ZRIMCgRub2RlGAMgASgJEhEKCXBhZ2Vfc2l6ZRgEIAEoDRISCgpwYWdlX3Rva2VuGAUgASgJIl8KFkxpc3RQYXJ0aXRpb25zUmVzcG9uc2USLAoKcGFydGl0aW9ucxgBIAMoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSKTAQoUQWRkUGFydGl0aW9uc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USKAoEcmluZxgCIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEAoGbnVtYmVyGAMgASgNSAASDwoFY291bnQYBCABKA1IAEIHCgV3aGljaCJjChVBZGRQYXJ0aXRpb25zUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIhCgRyaW5nGAIgASgLMhMudGFrdC5hZG1pbi52MS5SaW5nIn4KGEFjdGl2YXRlUGFydGl0aW9uUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIoCgRyaW5nGAIgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZRIRCglwYXJ0aXRpb24YAyABKA0icQoZQWN0aXZhdGVQYXJ0aXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEisKCXBhcnRpdGlvbhgCIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIoABChpEZWFjdGl2YXRlUGFydGl0aW9uUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIoCgRyaW5nGAIgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZRIRCglwYXJ0aXRpb24YAyABKA0icwobRGVhY3RpdmF0ZVBhcnRpdGlvblJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSKwoJcGFydGl0aW9uGAIgASgLMhgudGFrdC5hZG1pbi52MS5QYXJ0aXRpb24ijQEKFlJlbW92ZVBhcnRpdGlvblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USKAoEcmluZxgCIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEQoJcGFydGl0aW9uGAMgASgNEg8KB2FiYW5kb24YBCABKAgiQgoXUmVtb3ZlUGFydGl0aW9uUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZSKKAQoWQXNzaWduUGFydGl0aW9uUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIoCgRyaW5nGAIgASgOMhoudGFrdC5hZG1pbi52MS5SaW5nUHVycG9zZRIRCglwYXJ0aXRpb24YAyABKA0SDAoEbm9kZRgEIAEoCSJvChdBc3NpZ25QYXJ0aXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEisKCXBhcnRpdGlvbhgCIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIowBChhVbmFzc2lnblBhcnRpdGlvblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USKAoEcmluZxgCIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEQoJcGFydGl0aW9uGAMgASgNEgwKBHpvbmUYBCABKAkicQoZVW5hc3NpZ25QYXJ0aXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEisKCXBhcnRpdGlvbhgCIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIowBChhIYW5kT3ZlclBhcnRpdGlvblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USKAoEcmluZxgCIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEQoJcGFydGl0aW9uGAMgASgNEgwKBG5vZGUYBCABKAkicQoZSGFuZE92ZXJQYXJ0aXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEisKCXBhcnRpdGlvbhgCIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIokBChVDYW5jZWxIYW5kb3ZlclJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USKAoEcmluZxgCIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USEQoJcGFydGl0aW9uGAMgASgNEgwKBHpvbmUYBCABKAkibgoWQ2FuY2VsSGFuZG92ZXJSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEisKCXBhcnRpdGlvbhgCIAEoCzIYLnRha3QuYWRtaW4udjEuUGFydGl0aW9uIhQKElByZXZpZXdQbGFuUmVxdWVzdCJSChNQcmV2aWV3UGxhblJlc3BvbnNlEikKBXN0ZXBzGAEgAygLMhoudGFrdC5hZG1pbi52MS5QbGFubmVkU3RlcBIQCghyZXZpc2lvbhgCIAEoBCJMCgtQbGFubmVkU3RlcBIqCgZldmVudHMYASADKAsyGi50YWt0LmNvbnRyb2wubG9nLnYxLkV2ZW50EhEKCXNlbnRlbmNlcxgCIAMoCSJuChVHZXRUZW5hbnRTaGFyZFJlcXVlc3QSKAoEcmluZxgBIAEoDjIaLnRha3QuYWRtaW4udjEuUmluZ1B1cnBvc2USDgoGdGVuYW50GAIgASgJEgwKBHNpemUYAyABKA0SDQoFc2luY2UYBCABKAYiLAoWR2V0VGVuYW50U2hhcmRSZXNwb25zZRISCgpwYXJ0aXRpb25zGAEgAygNKpABCgtSaW5nUHVycG9zZRIcChhSSU5HX1BVUlBPU0VfVU5TUEVDSUZJRUQQABIXChNSSU5HX1BVUlBPU0VfSU5HRVNUEAESFgoSUklOR19QVVJQT1NFX0JVSUxEEAISGQoVUklOR19QVVJQT1NFX0dFTkVSQVRFEAMSFwoTUklOR19QVVJQT1NFX1NBTVBMRRAEKogBCg5QYXJ0aXRpb25TdGF0ZRIfChtQQVJUSVRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIbChdQQVJUSVRJT05fU1RBVEVfUEVORElORxABEhoKFlBBUlRJVElPTl9TVEFURV9BQ1RJVkUQAhIcChhQQVJUSVRJT05fU1RBVEVfSU5BQ1RJVkUQAzKMCwoLUmluZ1NlcnZpY2USSAoHR2V0UmluZxIdLnRha3QuYWRtaW4udjEuR2V0UmluZ1JlcXVlc3QaHi50YWt0LmFkbWluLnYxLkdldFJpbmdSZXNwb25zZRJOCglMaXN0UmluZ3MSHy50YWt0LmFkbWluLnYxLkxpc3RSaW5nc1JlcXVlc3QaIC50YWt0LmFkbWluLnYxLkxpc3RSaW5nc1Jlc3BvbnNlElEKClVwZGF0ZVJpbmcSIC50YWt0LmFkbWluLnYxLlVwZGF0ZVJpbmdSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5VcGRhdGVSaW5nUmVzcG9uc2USVwoMR2V0UGFydGl0aW9uEiIudGFrdC5hZG1pbi52MS5HZXRQYXJ0aXRpb25SZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5HZXRQYXJ0aXRpb25SZXNwb25zZRJdCg5MaXN0UGFydGl0aW9ucxIkLnRha3QuYWRtaW4udjEuTGlzdFBhcnRpdGlvbnNSZXF1ZXN0GiUudGFrdC5hZG1pbi52MS5MaXN0UGFydGl0aW9uc1Jlc3BvbnNlEloKDUFkZFBhcnRpdGlvbnMSIy50YWt0LmFkbWluLnYxLkFkZFBhcnRpdGlvbnNSZXF1ZXN0GiQudGFrdC5hZG1pbi52MS5BZGRQYXJ0aXRpb25zUmVzcG9uc2USZgoRQWN0aXZhdGVQYXJ0aXRpb24SJy50YWt0LmFkbWluLnYxLkFjdGl2YXRlUGFydGl0aW9uUmVxdWVzdBooLnRha3QuYWRtaW4udjEuQWN0aXZhdGVQYXJ0aXRpb25SZXNwb25zZRJsChNEZWFjdGl2YXRlUGFydGl0aW9uEikudGFrdC5hZG1pbi52MS5EZWFjdGl2YXRlUGFydGl0aW9uUmVxdWVzdBoqLnRha3QuYWRtaW4udjEuRGVhY3RpdmF0ZVBhcnRpdGlvblJlc3BvbnNlEmAKD1JlbW92ZVBhcnRpdGlvbhIlLnRha3QuYWRtaW4udjEuUmVtb3ZlUGFydGl0aW9uUmVxdWVzdBomLnRha3QuYWRtaW4udjEuUmVtb3ZlUGFydGl0aW9uUmVzcG9uc2USYAoPQXNzaWduUGFydGl0aW9uEiUudGFrdC5hZG1pbi52MS5Bc3NpZ25QYXJ0aXRpb25SZXF1ZXN0GiYudGFrdC5hZG1pbi52MS5Bc3NpZ25QYXJ0aXRpb25SZXNwb25zZRJmChFVbmFzc2lnblBhcnRpdGlvbhInLnRha3QuYWRtaW4udjEuVW5hc3NpZ25QYXJ0aXRpb25SZXF1ZXN0GigudGFrdC5hZG1pbi52MS5VbmFzc2lnblBhcnRpdGlvblJlc3BvbnNlEmYKEUhhbmRPdmVyUGFydGl0aW9uEicudGFrdC5hZG1pbi52MS5IYW5kT3ZlclBhcnRpdGlvblJlcXVlc3QaKC50YWt0LmFkbWluLnYxLkhhbmRPdmVyUGFydGl0aW9uUmVzcG9uc2USXQoOQ2FuY2VsSGFuZG92ZXISJC50YWt0LmFkbWluLnYxLkNhbmNlbEhhbmRvdmVyUmVxdWVzdBolLnRha3QuYWRtaW4udjEuQ2FuY2VsSGFuZG92ZXJSZXNwb25zZRJUCgtQcmV2aWV3UGxhbhIhLnRha3QuYWRtaW4udjEuUHJldmlld1BsYW5SZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5QcmV2aWV3UGxhblJlc3BvbnNlEl0KDkdldFRlbmFudFNoYXJkEiQudGFrdC5hZG1pbi52MS5HZXRUZW5hbnRTaGFyZFJlcXVlc3QaJS50YWt0LmFkbWluLnYxLkdldFRlbmFudFNoYXJkUmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common, file_takt_control_log_v1_log]);
 
 /**
- * The partitions of one purpose.
+ * The set of partitions for one purpose.
  *
  * @generated from message takt.admin.v1.Ring
  */
@@ -28,42 +28,42 @@ export type Ring = Message<"takt.admin.v1.Ring"> & {
   ring: RingPurpose;
 
   /**
-   * How it should be.
+   * Desired configuration of the ring.
    *
    * @generated from field: takt.admin.v1.RingSpec spec = 2;
    */
   spec?: RingSpec | undefined;
 
   /**
-   * How many partitions wait for owners.
+   * Number of partitions that are waiting for owners.
    *
    * @generated from field: uint32 pending = 3;
    */
   pending: number;
 
   /**
-   * How many partitions take writes and reads.
+   * Number of partitions that serve writes and reads.
    *
    * @generated from field: uint32 active = 4;
    */
   active: number;
 
   /**
-   * How many partitions take reads only.
+   * Number of partitions that serve only reads.
    *
    * @generated from field: uint32 inactive = 5;
    */
   inactive: number;
 
   /**
-   * The highest epoch given out.
+   * Highest ownership epoch issued so far.
    *
    * @generated from field: uint64 epoch = 6;
    */
   epoch: bigint;
 
   /**
-   * Changes with every change of the spec; send it back as `if_match`.
+   * Version of the spec. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 7;
    */
@@ -78,48 +78,49 @@ export const RingSchema: GenMessage<Ring> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ring, 0);
 
 /**
- * How the partitions of a purpose should be.
+ * The desired configuration of a ring.
  *
  * @generated from message takt.admin.v1.RingSpec
  */
 export type RingSpec = Message<"takt.admin.v1.RingSpec"> & {
   /**
-   * How many partitions. Absent: as many as the zone with the most nodes has nodes, times `per_node`.
+   * Number of partitions. Defaults to `per_node` times the number of nodes in the largest zone.
    *
    * @generated from field: optional uint32 partitions = 1;
    */
   partitions?: number | undefined;
 
   /**
-   * 0 is 1.
+   * Partitions per node, used if `partitions` is unset. 0 means the default of 1.
    *
    * @generated from field: uint32 per_node = 2;
    */
   perNode: number;
 
   /**
-   * Owners, each in its zone, before a partition takes writes; 0 is 1.
+   * Number of owners, each in a different zone, that a partition needs before it accepts writes. 0 means the default of
+   * 1.
    *
    * @generated from field: uint32 min_owners = 3;
    */
   minOwners: number;
 
   /**
-   * How long they have been there by then; absent: 10 seconds.
+   * How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
    *
    * @generated from field: optional uint64 min_wait_milliseconds = 4;
    */
   minWaitMilliseconds?: bigint | undefined;
 
   /**
-   * How long a partition stays readable after it stopped taking writes; absent: an hour.
+   * How long a partition stays readable after it stops accepting writes. Defaults to one hour.
    *
    * @generated from field: optional uint64 lookback_milliseconds = 5;
    */
   lookbackMilliseconds?: bigint | undefined;
 
   /**
-   * How long a lost owner may come back before another gets its partitions; absent: two minutes.
+   * How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
    *
    * @generated from field: optional uint64 reassign_after_milliseconds = 6;
    */
@@ -134,7 +135,7 @@ export const RingSpecSchema: GenMessage<RingSpec> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ring, 1);
 
 /**
- * A part of the journal and who owns it, zone by zone.
+ * A partition of the journal and its owner in each zone.
  *
  * @generated from message takt.admin.v1.Partition
  */
@@ -145,49 +146,49 @@ export type Partition = Message<"takt.admin.v1.Partition"> & {
   ring: RingPurpose;
 
   /**
-   * Its number.
+   * Number of the partition.
    *
    * @generated from field: uint32 partition = 2;
    */
   partition: number;
 
   /**
-   * What it takes.
+   * Current state of the partition.
    *
    * @generated from field: takt.admin.v1.PartitionState state = 3;
    */
   state: PartitionState;
 
   /**
-   * When it came to stand so, in Unix nanoseconds.
+   * Time at which the partition entered its current state, in Unix nanoseconds.
    *
    * @generated from field: fixed64 since = 4;
    */
   since: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 5;
    */
   createdAt: bigint;
 
   /**
-   * By zone.
+   * Assignments, sorted by zone.
    *
    * @generated from field: repeated takt.admin.v1.PartitionSeat seats = 6;
    */
   seats: PartitionSeat[];
 
   /**
-   * Nothing in it would be missed.
+   * True if the partition is flushed, so that removing it loses no data.
    *
    * @generated from field: bool flushed = 7;
    */
   flushed: boolean;
 
   /**
-   * Changes with every change of the partition; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 8;
    */
@@ -202,34 +203,34 @@ export const PartitionSchema: GenMessage<Partition> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ring, 2);
 
 /**
- * The place of a partition's owner in a zone.
+ * The assignment of a partition in one zone.
  *
  * @generated from message takt.admin.v1.PartitionSeat
  */
 export type PartitionSeat = Message<"takt.admin.v1.PartitionSeat"> & {
   /**
-   * Nodes of a zone fail together, so a partition has one owner in each.
+   * Availability zone. A partition has one owner in each zone.
    *
    * @generated from field: string zone = 1;
    */
   zone: string;
 
   /**
-   * Who has it; absent: nobody.
+   * Current owner. Absent if the partition is unassigned in this zone.
    *
    * @generated from field: takt.admin.v1.PartitionHolder owner = 2;
    */
   owner?: PartitionHolder | undefined;
 
   /**
-   * Who takes over as soon as it is ready.
+   * Node that becomes the owner as soon as it is ready.
    *
    * @generated from field: takt.admin.v1.PartitionHolder heir = 3;
    */
   heir?: PartitionHolder | undefined;
 
   /**
-   * When the owner said that everything is flushed, in Unix nanoseconds; 0: it did not.
+   * Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
    *
    * @generated from field: fixed64 flushed_at = 4;
    */
@@ -244,13 +245,13 @@ export const PartitionSeatSchema: GenMessage<PartitionSeat> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_ring, 3);
 
 /**
- * A node that owns a partition, or is to.
+ * A node that owns a partition or is about to own it.
  *
  * @generated from message takt.admin.v1.PartitionHolder
  */
 export type PartitionHolder = Message<"takt.admin.v1.PartitionHolder"> & {
   /**
-   * Its name.
+   * Name of the node.
    *
    * @generated from field: string node = 1;
    */
@@ -264,7 +265,7 @@ export type PartitionHolder = Message<"takt.admin.v1.PartitionHolder"> & {
   epoch: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Time of the assignment, in Unix nanoseconds.
    *
    * @generated from field: fixed64 since = 3;
    */
@@ -357,7 +358,7 @@ export type UpdateRingRequest = Message<"takt.admin.v1.UpdateRingRequest"> & {
   ring: RingPurpose;
 
   /**
-   * How it should be.
+   * Desired configuration of the ring.
    *
    * @generated from field: takt.admin.v1.RingSpec spec = 3;
    */
@@ -442,28 +443,28 @@ export type ListPartitionsRequest = Message<"takt.admin.v1.ListPartitionsRequest
   ring: RingPurpose;
 
   /**
-   * Only these; empty: all.
+   * Return only partitions in these states.
    *
    * @generated from field: repeated takt.admin.v1.PartitionState states = 2;
    */
   states: PartitionState[];
 
   /**
-   * Only what this node owns or is about to own; empty: all.
+   * Return only partitions that this node owns or is about to own.
    *
    * @generated from field: string node = 3;
    */
   node: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 4;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 5;
    */
@@ -482,14 +483,14 @@ export const ListPartitionsRequestSchema: GenMessage<ListPartitionsRequest> = /*
  */
 export type ListPartitionsResponse = Message<"takt.admin.v1.ListPartitionsResponse"> & {
   /**
-   * By number.
+   * Partitions, sorted by number.
    *
    * @generated from field: repeated takt.admin.v1.Partition partitions = 1;
    */
   partitions: Partition[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -522,7 +523,7 @@ export type AddPartitionsRequest = Message<"takt.admin.v1.AddPartitionsRequest">
    */
   which: {
     /**
-     * The only one to add; absent: `count` of them with the lowest free numbers.
+     * Add the single partition with this number. Set either this or `count`.
      *
      * @generated from field: uint32 number = 3;
      */
@@ -530,7 +531,7 @@ export type AddPartitionsRequest = Message<"takt.admin.v1.AddPartitionsRequest">
     case: "number";
   } | {
     /**
-     * At most 256.
+     * Add this many partitions (at most 256), using the lowest free numbers.
      *
      * @generated from field: uint32 count = 4;
      */
@@ -686,7 +687,7 @@ export type RemovePartitionRequest = Message<"takt.admin.v1.RemovePartitionReque
   partition: number;
 
   /**
-   * Give up what is not in the object store.
+   * Remove the partition even if data that is not yet in the object store is lost.
    *
    * @generated from field: bool abandon = 4;
    */
@@ -737,7 +738,7 @@ export type AssignPartitionRequest = Message<"takt.admin.v1.AssignPartitionReque
   partition: number;
 
   /**
-   * Who gets the seat of its zone.
+   * Node that becomes the partition's owner in its zone.
    *
    * @generated from field: string node = 4;
    */
@@ -847,7 +848,7 @@ export type HandOverPartitionRequest = Message<"takt.admin.v1.HandOverPartitionR
   partition: number;
 
   /**
-   * The node that is to own it.
+   * Node to hand the partition over to.
    *
    * @generated from field: string node = 4;
    */
@@ -955,14 +956,14 @@ export const PreviewPlanRequestSchema: GenMessage<PreviewPlanRequest> = /*@__PUR
  */
 export type PreviewPlanResponse = Message<"takt.admin.v1.PreviewPlanResponse"> & {
   /**
-   * In the order they would be carried out; more may follow from what comes of them.
+   * Steps in execution order. Their results may lead to further steps.
    *
    * @generated from field: repeated takt.admin.v1.PlannedStep steps = 1;
    */
   steps: PlannedStep[];
 
   /**
-   * The revision this was planned on.
+   * Revision that the plan is based on.
    *
    * @generated from field: uint64 revision = 2;
    */
@@ -977,18 +978,20 @@ export const PreviewPlanResponseSchema: GenMessage<PreviewPlanResponse> = /*@__P
   messageDesc(file_takt_admin_v1_ring, 32);
 
 /**
- * Something the control plane would do next.
+ * A step that the control plane would take next.
  *
  * @generated from message takt.admin.v1.PlannedStep
  */
 export type PlannedStep = Message<"takt.admin.v1.PlannedStep"> & {
   /**
+   * Events that the step would write.
+   *
    * @generated from field: repeated takt.control.log.v1.Event events = 1;
    */
   events: Event[];
 
   /**
-   * What each of them says, for people.
+   * A human-readable sentence for each event.
    *
    * @generated from field: repeated string sentences = 2;
    */
@@ -1017,14 +1020,15 @@ export type GetTenantShardRequest = Message<"takt.admin.v1.GetTenantShardRequest
   tenant: string;
 
   /**
-   * How many partitions; 0 is all of them. See the limit `ingestion.tenant_shard_size`.
+   * Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
    *
    * @generated from field: uint32 size = 3;
    */
   size: number;
 
   /**
-   * Also the partitions that may have taken its spans since then; Unix nanoseconds, 0: only those that do now.
+   * Also include partitions that may have received the tenant's spans since this time, in Unix nanoseconds. 0 returns
+   * only the current ones.
    *
    * @generated from field: fixed64 since = 4;
    */
@@ -1043,7 +1047,7 @@ export const GetTenantShardRequestSchema: GenMessage<GetTenantShardRequest> = /*
  */
 export type GetTenantShardResponse = Message<"takt.admin.v1.GetTenantShardResponse"> & {
   /**
-   * Best first.
+   * Partition numbers, in order of preference.
    *
    * @generated from field: repeated uint32 partitions = 1;
    */
@@ -1058,7 +1062,7 @@ export const GetTenantShardResponseSchema: GenMessage<GetTenantShardResponse> = 
   messageDesc(file_takt_admin_v1_ring, 35);
 
 /**
- * What a ring is for.
+ * The purpose of a ring.
  *
  * @generated from enum takt.admin.v1.RingPurpose
  */
@@ -1069,14 +1073,14 @@ export enum RingPurpose {
   UNSPECIFIED = 0,
 
   /**
-   * Spans on their way in: ingesters, or live stores where the journal is Kafka.
+   * Ingestion: ingesters, or live stores if the journal is Kafka.
    *
    * @generated from enum value: RING_PURPOSE_INGEST = 1;
    */
   INGEST = 1,
 
   /**
-   * Block builders, where the journal is Kafka.
+   * Block builders, if the journal is Kafka.
    *
    * @generated from enum value: RING_PURPOSE_BUILD = 2;
    */
@@ -1104,7 +1108,7 @@ export const RingPurposeSchema: GenEnum<RingPurpose> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_ring, 0);
 
 /**
- * What a partition takes.
+ * The state of a partition.
  *
  * @generated from enum takt.admin.v1.PartitionState
  */
@@ -1115,21 +1119,21 @@ export enum PartitionState {
   UNSPECIFIED = 0,
 
   /**
-   * Neither writes nor reads: it waits for owners.
+   * Waiting for owners; serves neither writes nor reads.
    *
    * @generated from enum value: PARTITION_STATE_PENDING = 1;
    */
   PENDING = 1,
 
   /**
-   * Writes and reads.
+   * Serves writes and reads.
    *
    * @generated from enum value: PARTITION_STATE_ACTIVE = 2;
    */
   ACTIVE = 2,
 
   /**
-   * Reads only.
+   * Serves only reads.
    *
    * @generated from enum value: PARTITION_STATE_INACTIVE = 3;
    */
@@ -1143,18 +1147,18 @@ export const PartitionStateSchema: GenEnum<PartitionState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_ring, 1);
 
 /**
- * Partitions of the journal and who owns them.
+ * Manages journal partitions and their owners.
  *
- * There is a ring for each purpose. A partition is pending until it has owners, active while it takes writes and
- * reads, inactive while it takes reads only, and is removed once everything in it is in the object store. The
- * control plane brings a ring to what its spec says by itself; the calls that change one partition are for
- * people who know better.
+ * There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
+ * reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
+ * plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+ * intervention.
  *
  * @generated from service takt.admin.v1.RingService
  */
 export const RingService: GenService<{
   /**
-   * The ring and how it should be.
+   * Returns a ring and its desired configuration.
    *
    * @generated from rpc takt.admin.v1.RingService.GetRing
    */
@@ -1164,7 +1168,7 @@ export const RingService: GenService<{
     output: typeof GetRingResponseSchema;
   },
   /**
-   * Shows every ring.
+   * Lists all rings.
    *
    * @generated from rpc takt.admin.v1.RingService.ListRings
    */
@@ -1174,7 +1178,7 @@ export const RingService: GenService<{
     output: typeof ListRingsResponseSchema;
   },
   /**
-   * Says how a ring should be, whole; the first call makes the ring.
+   * Replaces the desired configuration of a ring, and creates the ring if needed.
    *
    * @generated from rpc takt.admin.v1.RingService.UpdateRing
    */
@@ -1184,7 +1188,7 @@ export const RingService: GenService<{
     output: typeof UpdateRingResponseSchema;
   },
   /**
-   * Shows one partition and its owners.
+   * Returns one partition and its owners.
    *
    * @generated from rpc takt.admin.v1.RingService.GetPartition
    */
@@ -1194,7 +1198,7 @@ export const RingService: GenService<{
     output: typeof GetPartitionResponseSchema;
   },
   /**
-   * Shows the partitions of a ring.
+   * Lists the partitions of a ring.
    *
    * @generated from rpc takt.admin.v1.RingService.ListPartitions
    */
@@ -1204,7 +1208,7 @@ export const RingService: GenService<{
     output: typeof ListPartitionsResponseSchema;
   },
   /**
-   * Adds pending partitions: one of a number, or some with the lowest free numbers.
+   * Adds pending partitions: either one with a given number, or several with the lowest free numbers.
    *
    * @generated from rpc takt.admin.v1.RingService.AddPartitions
    */
@@ -1214,7 +1218,7 @@ export const RingService: GenService<{
     output: typeof AddPartitionsResponseSchema;
   },
   /**
-   * A pending or inactive partition takes writes from now on.
+   * Activates a pending or inactive partition, so that it accepts writes.
    *
    * @generated from rpc takt.admin.v1.RingService.ActivatePartition
    */
@@ -1224,7 +1228,7 @@ export const RingService: GenService<{
     output: typeof ActivatePartitionResponseSchema;
   },
   /**
-   * An active partition takes reads only from now on; never the last one.
+   * Makes an active partition read-only. The last active partition cannot be deactivated.
    *
    * @generated from rpc takt.admin.v1.RingService.DeactivatePartition
    */
@@ -1234,7 +1238,7 @@ export const RingService: GenService<{
     output: typeof DeactivatePartitionResponseSchema;
   },
   /**
-   * A pending partition goes at once, an inactive one when it is flushed and nobody reads it any more.
+   * Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
    *
    * @generated from rpc takt.admin.v1.RingService.RemovePartition
    */
@@ -1244,7 +1248,7 @@ export const RingService: GenService<{
     output: typeof RemovePartitionResponseSchema;
   },
   /**
-   * Gives a seat that is empty, or whose owner is gone, to a node of that zone.
+   * Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
    *
    * @generated from rpc takt.admin.v1.RingService.AssignPartition
    */
@@ -1254,7 +1258,7 @@ export const RingService: GenService<{
     output: typeof AssignPartitionResponseSchema;
   },
   /**
-   * Empties a seat whose owner is gone.
+   * Removes a partition's assignment in a zone whose owner is gone.
    *
    * @generated from rpc takt.admin.v1.RingService.UnassignPartition
    */
@@ -1264,7 +1268,8 @@ export const RingService: GenService<{
     output: typeof UnassignPartitionResponseSchema;
   },
   /**
-   * Begins to hand a partition over to another node of the owner's zone. It is done when that node is ready.
+   * Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
+   * ready.
    *
    * @generated from rpc takt.admin.v1.RingService.HandOverPartition
    */
@@ -1274,7 +1279,7 @@ export const RingService: GenService<{
     output: typeof HandOverPartitionResponseSchema;
   },
   /**
-   * Leaves a partition with the owner it was about to leave.
+   * Cancels a handover. The partition stays with its current owner.
    *
    * @generated from rpc takt.admin.v1.RingService.CancelHandover
    */
@@ -1284,7 +1289,7 @@ export const RingService: GenService<{
     output: typeof CancelHandoverResponseSchema;
   },
   /**
-   * What the control plane would do next if no node said anything new, and writes nothing.
+   * Returns the steps that the control plane would take next, given the nodes' current state. Changes nothing.
    *
    * @generated from rpc takt.admin.v1.RingService.PreviewPlan
    */
@@ -1294,7 +1299,7 @@ export const RingService: GenService<{
     output: typeof PreviewPlanResponseSchema;
   },
   /**
-   * The partitions that a tenant's spans go to, or may have gone to.
+   * Returns the partitions that receive a tenant's spans, or may have received them.
    *
    * @generated from rpc takt.admin.v1.RingService.GetTenantShard
    */

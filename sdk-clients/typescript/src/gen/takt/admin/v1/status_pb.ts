@@ -32,21 +32,21 @@ export const GetStatusRequestSchema: GenMessage<GetStatusRequest> = /*@__PURE__*
  */
 export type GetStatusResponse = Message<"takt.admin.v1.GetStatusResponse"> & {
   /**
-   * The node that was asked.
+   * ID of the node that served the request.
    *
    * @generated from field: uint64 node = 1;
    */
   node: bigint;
 
   /**
-   * How many events have been applied here.
+   * Number of events that this node has applied.
    *
    * @generated from field: uint64 revision = 2;
    */
   revision: bigint;
 
   /**
-   * Rises with every election.
+   * Current Raft term. It increases with every election.
    *
    * @generated from field: uint64 term = 3;
    */
@@ -58,14 +58,14 @@ export type GetStatusResponse = Message<"takt.admin.v1.GetStatusResponse"> & {
   leader?: bigint | undefined;
 
   /**
-   * By number.
+   * Node IDs of the voters, in ascending order.
    *
    * @generated from field: repeated uint64 voters = 5;
    */
   voters: bigint[];
 
   /**
-   * When the newest decision was made, in Unix nanoseconds.
+   * Time of the latest change, in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_at = 6;
    */
@@ -93,20 +93,20 @@ export const WatchStatusRequestSchema: GenMessage<WatchStatusRequest> = /*@__PUR
   messageDesc(file_takt_admin_v1_status, 2);
 
 /**
- * Heard with every change, and without one every two seconds, so that silence means trouble.
+ * Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
  *
  * @generated from message takt.admin.v1.WatchStatusResponse
  */
 export type WatchStatusResponse = Message<"takt.admin.v1.WatchStatusResponse"> & {
   /**
-   * How many events have been applied here.
+   * Number of events that this node has applied.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * What is not as it was when this was last heard.
+   * Kinds of resources that changed since the previous message.
    *
    * @generated from field: repeated takt.admin.v1.Resource changed = 2;
    */
@@ -121,13 +121,13 @@ export const WatchStatusResponseSchema: GenMessage<WatchStatusResponse> = /*@__P
   messageDesc(file_takt_admin_v1_status, 3);
 
 /**
- * How the node that is asked stands.
+ * Reports the control-plane status of the node that you call.
  *
  * @generated from service takt.admin.v1.StatusService
  */
 export const StatusService: GenService<{
   /**
-   * Shows how far this node is, and whom it follows.
+   * Returns this node's revision, the current leader and the voters.
    *
    * @generated from rpc takt.admin.v1.StatusService.GetStatus
    */
@@ -137,8 +137,7 @@ export const StatusService: GenService<{
     output: typeof GetStatusResponseSchema;
   },
   /**
-   * Tells how far this node is, from now on, and of which kinds the things are that have changed: whoever shows some asks for
-   * them again.
+   * Streams this node's revision and the kinds of resources that changed, so that a client knows what to reload.
    *
    * @generated from rpc takt.admin.v1.StatusService.WatchStatus
    */

@@ -15,20 +15,20 @@ export const file_takt_admin_v1_tenants: GenFile = /*@__PURE__*/
   fileDesc("Cht0YWt0L2FkbWluL3YxL3RlbmFudHMucHJvdG8SDXRha3QuYWRtaW4udjEi3QIKBlRlbmFudBIOCgZ0ZW5hbnQYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJEikKBXN0YXRlGAMgASgOMhoudGFrdC5hZG1pbi52MS5UZW5hbnRTdGF0ZRIWCg5zdXNwZW5kX3JlYXNvbhgEIAEoCRISCgpjcmVhdGVkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQSMQoGbGFiZWxzGAcgAygLMiEudGFrdC5hZG1pbi52MS5UZW5hbnQuTGFiZWxzRW50cnkSMAoMYmxvY2tfZm9ybWF0GAggASgOMhoudGFrdC5hZG1pbi52MS5CbG9ja0Zvcm1hdBIMCgRjZWxsGAkgASgJEiMKBXB1cmdlGAogASgLMhQudGFrdC5hZG1pbi52MS5QdXJnZRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl4KBVB1cmdlEhIKCmRlbGV0ZWRfYXQYASABKAYSFQoNYmxvY2tzX3B1cmdlZBgCIAEoBBIUCgxieXRlc19wdXJnZWQYAyABKAQSFAoMbGFzdF9mYWlsdXJlGAQgASgJIqQCChNDcmVhdGVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIUCgxkaXNwbGF5X25hbWUYAyABKAkSPgoGbGFiZWxzGAQgAygLMi4udGFrdC5hZG1pbi52MS5DcmVhdGVUZW5hbnRSZXF1ZXN0LkxhYmVsc0VudHJ5EjAKDGJsb2NrX2Zvcm1hdBgFIAEoDjIaLnRha3QuYWRtaW4udjEuQmxvY2tGb3JtYXQSDAoEY2VsbBgGIAEoCRIRCglzdXNwZW5kZWQYByABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJmChRDcmVhdGVUZW5hbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiUKBnRlbmFudBgCIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50IiIKEEdldFRlbmFudFJlcXVlc3QSDgoGdGVuYW50GAEgASgJIjoKEUdldFRlbmFudFJlc3BvbnNlEiUKBnRlbmFudBgBIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50Iq0CChJMaXN0VGVuYW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDgoGcHJlZml4GAMgASgJEikKBXN0YXRlGAQgASgOMhoudGFrdC5hZG1pbi52MS5UZW5hbnRTdGF0ZRI9CgZsYWJlbHMYBSADKAsyLS50YWt0LmFkbWluLnYxLkxpc3RUZW5hbnRzUmVxdWVzdC5MYWJlbHNFbnRyeRIMCgRjZWxsGAYgASgJEg4KBnNlYXJjaBgHIAEoCRIpCgVvcmRlchgIIAEoDjIaLnRha3QuYWRtaW4udjEuVGVuYW50T3JkZXIaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJlChNMaXN0VGVuYW50c1Jlc3BvbnNlEiYKB3RlbmFudHMYASADKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSDQoFdG90YWwYAyABKAQi+wIKE1VwZGF0ZVRlbmFudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEhkKDGRpc3BsYXlfbmFtZRgDIAEoCUgAiAEBEkUKCnNldF9sYWJlbHMYBCADKAsyMS50YWt0LmFkbWluLnYxLlVwZGF0ZVRlbmFudFJlcXVlc3QuU2V0TGFiZWxzRW50cnkSFAoMY2xlYXJfbGFiZWxzGAUgAygJEjAKDGJsb2NrX2Zvcm1hdBgGIAEoDjIaLnRha3QuYWRtaW4udjEuQmxvY2tGb3JtYXQSEQoEY2VsbBgHIAEoCUgBiAEBEhYKCXN1c3BlbmRlZBgIIAEoCEgCiAEBGjAKDlNldExhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNX2Rpc3BsYXlfbmFtZUIHCgVfY2VsbEIMCgpfc3VzcGVuZGVkImYKFFVwZGF0ZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQiXQoUU3VzcGVuZFRlbmFudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEg4KBnJlYXNvbhgDIAEoCSJnChVTdXNwZW5kVGVuYW50UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZ0ZW5hbnQYAiABKAsyFS50YWt0LmFkbWluLnYxLlRlbmFudCJMChNSZXN1bWVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCSJmChRSZXN1bWVUZW5hbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiUKBnRlbmFudBgCIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50IkwKE0RlbGV0ZVRlbmFudFJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJImYKFERlbGV0ZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQiTgoVVW5kZWxldGVUZW5hbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCSJoChZVbmRlbGV0ZVRlbmFudFJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGdGVuYW50GAIgASgLMhUudGFrdC5hZG1pbi52MS5UZW5hbnQqlQEKC1RlbmFudFN0YXRlEhwKGFRFTkFOVF9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1RFTkFOVF9TVEFURV9BQ1RJVkUQARIaChZURU5BTlRfU1RBVEVfU1VTUEVOREVEEAISGQoVVEVOQU5UX1NUQVRFX0RFTEVUSU5HEAMSGAoUVEVOQU5UX1NUQVRFX0RFTEVURUQQBCp8CgtCbG9ja0Zvcm1hdBIcChhCTE9DS19GT1JNQVRfVU5TUEVDSUZJRUQQABIXChNCTE9DS19GT1JNQVRfTkFUSVZFEAESGgoWQkxPQ0tfRk9STUFUX1ZQQVJRVUVUNBACEhoKFkJMT0NLX0ZPUk1BVF9WUEFSUVVFVDUQAypbCgtUZW5hbnRPcmRlchIcChhURU5BTlRfT1JERVJfVU5TUEVDSUZJRUQQABIVChFURU5BTlRfT1JERVJfTkFNRRABEhcKE1RFTkFOVF9PUkRFUl9ORVdFU1QQAjLUBQoNVGVuYW50U2VydmljZRJXCgxDcmVhdGVUZW5hbnQSIi50YWt0LmFkbWluLnYxLkNyZWF0ZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkNyZWF0ZVRlbmFudFJlc3BvbnNlEk4KCUdldFRlbmFudBIfLnRha3QuYWRtaW4udjEuR2V0VGVuYW50UmVxdWVzdBogLnRha3QuYWRtaW4udjEuR2V0VGVuYW50UmVzcG9uc2USVAoLTGlzdFRlbmFudHMSIS50YWt0LmFkbWluLnYxLkxpc3RUZW5hbnRzUmVxdWVzdBoiLnRha3QuYWRtaW4udjEuTGlzdFRlbmFudHNSZXNwb25zZRJXCgxVcGRhdGVUZW5hbnQSIi50YWt0LmFkbWluLnYxLlVwZGF0ZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLlVwZGF0ZVRlbmFudFJlc3BvbnNlEloKDVN1c3BlbmRUZW5hbnQSIy50YWt0LmFkbWluLnYxLlN1c3BlbmRUZW5hbnRSZXF1ZXN0GiQudGFrdC5hZG1pbi52MS5TdXNwZW5kVGVuYW50UmVzcG9uc2USVwoMUmVzdW1lVGVuYW50EiIudGFrdC5hZG1pbi52MS5SZXN1bWVUZW5hbnRSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5SZXN1bWVUZW5hbnRSZXNwb25zZRJXCgxEZWxldGVUZW5hbnQSIi50YWt0LmFkbWluLnYxLkRlbGV0ZVRlbmFudFJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkRlbGV0ZVRlbmFudFJlc3BvbnNlEl0KDlVuZGVsZXRlVGVuYW50EiQudGFrdC5hZG1pbi52MS5VbmRlbGV0ZVRlbmFudFJlcXVlc3QaJS50YWt0LmFkbWluLnYxLlVuZGVsZXRlVGVuYW50UmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common]);
 
 /**
- * Somebody who uses this installation.
+ * A team or customer whose traces and settings are separate from those of others.
  *
  * @generated from message takt.admin.v1.Tenant
  */
 export type Tenant = Message<"takt.admin.v1.Tenant"> & {
   /**
-   * The id, as in the header `X-Scope-OrgID`.
+   * Tenant ID, as sent in the `X-Scope-OrgID` header.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * A name for people.
+   * Human-readable name.
    *
    * @generated from field: string display_name = 2;
    */
@@ -40,49 +40,49 @@ export type Tenant = Message<"takt.admin.v1.Tenant"> & {
   state: TenantState;
 
   /**
-   * Why it is suspended.
+   * Reason for the suspension, if the tenant is suspended.
    *
    * @generated from field: string suspend_reason = 4;
    */
   suspendReason: string;
 
   /**
-   * When it was created.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 5;
    */
   createdAt: bigint;
 
   /**
-   * Changes with every change of the tenant; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 6;
    */
   version: bigint;
 
   /**
-   * For people and for finding it again.
+   * Labels for organising and filtering.
    *
    * @generated from field: map<string, string> labels = 7;
    */
   labels: { [key: string]: string };
 
   /**
-   * How its new blocks are written.
+   * Format of the tenant's new blocks.
    *
    * @generated from field: takt.admin.v1.BlockFormat block_format = 8;
    */
   blockFormat: BlockFormat;
 
   /**
-   * Which cell of the installation serves it; empty is any.
+   * Cell of the installation that serves the tenant. If empty, any cell can serve it.
    *
    * @generated from field: string cell = 9;
    */
   cell: string;
 
   /**
-   * How far its deletion has come.
+   * Progress of the tenant's deletion.
    *
    * @generated from field: takt.admin.v1.Purge purge = 10;
    */
@@ -97,34 +97,34 @@ export const TenantSchema: GenMessage<Tenant> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_tenants, 0);
 
 /**
- * How far the deletion of a tenant has come.
+ * The progress of a tenant's deletion.
  *
  * @generated from message takt.admin.v1.Purge
  */
 export type Purge = Message<"takt.admin.v1.Purge"> & {
   /**
-   * When the tenant was deleted.
+   * Time at which the tenant was deleted, in Unix nanoseconds.
    *
    * @generated from field: fixed64 deleted_at = 1;
    */
   deletedAt: bigint;
 
   /**
-   * How many blocks are deleted.
+   * Number of blocks deleted so far.
    *
    * @generated from field: uint64 blocks_purged = 2;
    */
   blocksPurged: bigint;
 
   /**
-   * How many bytes of blocks are deleted.
+   * Size of the blocks deleted so far, in bytes.
    *
    * @generated from field: uint64 bytes_purged = 3;
    */
   bytesPurged: bigint;
 
   /**
-   * What went wrong the last time; empty if nothing did since.
+   * The most recent error. Empty if there was none or the purge has recovered.
    *
    * @generated from field: string last_failure = 4;
    */
@@ -148,7 +148,7 @@ export type CreateTenantRequest = Message<"takt.admin.v1.CreateTenantRequest"> &
   change?: Change | undefined;
 
   /**
-   * Letters, digits and `!-_.*'()`, at most 150.
+   * Tenant ID: up to 150 characters from letters, digits and `!-_.*'()`.
    *
    * @generated from field: string tenant = 2;
    */
@@ -160,14 +160,14 @@ export type CreateTenantRequest = Message<"takt.admin.v1.CreateTenantRequest"> &
   displayName: string;
 
   /**
-   * For people and for filters.
+   * Labels for organising and filtering.
    *
    * @generated from field: map<string, string> labels = 4;
    */
   labels: { [key: string]: string };
 
   /**
-   * Unspecified is native.
+   * Format of the tenant's new blocks. Defaults to native.
    *
    * @generated from field: takt.admin.v1.BlockFormat block_format = 5;
    */
@@ -179,7 +179,7 @@ export type CreateTenantRequest = Message<"takt.admin.v1.CreateTenantRequest"> &
   cell: string;
 
   /**
-   * Made suspended: it may not write until it is resumed.
+   * Create the tenant as suspended. It cannot write until you resume it.
    *
    * @generated from field: bool suspended = 7;
    */
@@ -254,56 +254,56 @@ export const GetTenantResponseSchema: GenMessage<GetTenantResponse> = /*@__PURE_
  */
 export type ListTenantsRequest = Message<"takt.admin.v1.ListTenantsRequest"> & {
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
 
   /**
-   * Those whose id begins so.
+   * Return only tenants whose ID starts with this prefix.
    *
    * @generated from field: string prefix = 3;
    */
   prefix: string;
 
   /**
-   * Those in this state.
+   * Return only tenants in this state.
    *
    * @generated from field: takt.admin.v1.TenantState state = 4;
    */
   state: TenantState;
 
   /**
-   * Those with all of these labels.
+   * Return only tenants with all of these labels.
    *
    * @generated from field: map<string, string> labels = 5;
    */
   labels: { [key: string]: string };
 
   /**
-   * Those of this cell.
+   * Return only tenants in this cell.
    *
    * @generated from field: string cell = 6;
    */
   cell: string;
 
   /**
-   * Those whose id or name has this in it, in capitals or not.
+   * Return only tenants whose ID or display name contains this text, ignoring case.
    *
    * @generated from field: string search = 7;
    */
   search: string;
 
   /**
-   * By id if nothing is said.
+   * Sort order. By default, tenants are sorted by ID.
    *
    * @generated from field: takt.admin.v1.TenantOrder order = 8;
    */
@@ -322,21 +322,21 @@ export const ListTenantsRequestSchema: GenMessage<ListTenantsRequest> = /*@__PUR
  */
 export type ListTenantsResponse = Message<"takt.admin.v1.ListTenantsResponse"> & {
   /**
-   * In the order that was asked for.
+   * Tenants, in the requested order.
    *
    * @generated from field: repeated takt.admin.v1.Tenant tenants = 1;
    */
   tenants: Tenant[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
 
   /**
-   * How many there are on all pages.
+   * Number of matching tenants across all pages.
    *
    * @generated from field: uint64 total = 3;
    */
@@ -370,21 +370,21 @@ export type UpdateTenantRequest = Message<"takt.admin.v1.UpdateTenantRequest"> &
   displayName?: string | undefined;
 
   /**
-   * These are set, the others stay.
+   * Labels to add or update. Other labels stay unchanged.
    *
    * @generated from field: map<string, string> set_labels = 4;
    */
   setLabels: { [key: string]: string };
 
   /**
-   * These are taken off.
+   * Keys of the labels to remove.
    *
    * @generated from field: repeated string clear_labels = 5;
    */
   clearLabels: string[];
 
   /**
-   * Unspecified leaves it.
+   * Format of the tenant's new blocks. If unspecified, the format stays unchanged.
    *
    * @generated from field: takt.admin.v1.BlockFormat block_format = 6;
    */
@@ -396,7 +396,8 @@ export type UpdateTenantRequest = Message<"takt.admin.v1.UpdateTenantRequest"> &
   cell?: string | undefined;
 
   /**
-   * Suspends or resumes it, together with the rest. One that is suspended already keeps its reason.
+   * Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
+   * reason.
    *
    * @generated from field: optional bool suspended = 8;
    */
@@ -447,7 +448,7 @@ export type SuspendTenantRequest = Message<"takt.admin.v1.SuspendTenantRequest">
   tenant: string;
 
   /**
-   * Why, for whoever looks it up later.
+   * Reason for the suspension, kept for the record.
    *
    * @generated from field: string reason = 3;
    */
@@ -616,7 +617,7 @@ export const UndeleteTenantResponseSchema: GenMessage<UndeleteTenantResponse> = 
   messageDesc(file_takt_admin_v1_tenants, 17);
 
 /**
- * What a tenant may do.
+ * The state of a tenant.
  *
  * @generated from enum takt.admin.v1.TenantState
  */
@@ -627,28 +628,28 @@ export enum TenantState {
   UNSPECIFIED = 0,
 
   /**
-   * It may write and read.
+   * The tenant can write and read.
    *
    * @generated from enum value: TENANT_STATE_ACTIVE = 1;
    */
   ACTIVE = 1,
 
   /**
-   * It may read and not write.
+   * The tenant can read but not write.
    *
    * @generated from enum value: TENANT_STATE_SUSPENDED = 2;
    */
   SUSPENDED = 2,
 
   /**
-   * It may do nothing, and its blocks are being purged.
+   * The tenant has no access, and its blocks are being purged.
    *
    * @generated from enum value: TENANT_STATE_DELETING = 3;
    */
   DELETING = 3,
 
   /**
-   * Nothing of it is left but its id.
+   * All data is purged; only the tenant ID remains.
    *
    * @generated from enum value: TENANT_STATE_DELETED = 4;
    */
@@ -662,7 +663,7 @@ export const TenantStateSchema: GenEnum<TenantState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_tenants, 0);
 
 /**
- * How a tenant's spans are stored.
+ * The storage format of a tenant's blocks.
  *
  * @generated from enum takt.admin.v1.BlockFormat
  */
@@ -673,7 +674,7 @@ export enum BlockFormat {
   UNSPECIFIED = 0,
 
   /**
-   * Takt's own: one row per span.
+   * Takt's native format, with one row per span.
    *
    * @generated from enum value: BLOCK_FORMAT_NATIVE = 1;
    */
@@ -701,7 +702,7 @@ export const BlockFormatSchema: GenEnum<BlockFormat> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_tenants, 1);
 
 /**
- * In which order tenants are listed; those that are alike in it, by id.
+ * The sort order of a tenant list. Ties are sorted by ID.
  *
  * @generated from enum takt.admin.v1.TenantOrder
  */
@@ -712,14 +713,14 @@ export enum TenantOrder {
   UNSPECIFIED = 0,
 
   /**
-   * By name, in capitals or not; the id stands in for a name that is not there.
+   * By display name, ignoring case. Tenants without a display name are sorted by ID.
    *
    * @generated from enum value: TENANT_ORDER_NAME = 1;
    */
   NAME = 1,
 
   /**
-   * The one that was created last comes first.
+   * By creation time, newest first.
    *
    * @generated from enum value: TENANT_ORDER_NEWEST = 2;
    */
@@ -733,15 +734,15 @@ export const TenantOrderSchema: GenEnum<TenantOrder> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_tenants, 2);
 
 /**
- * Who may use this installation.
+ * Manages the tenants of this installation.
  *
- * Every refusal carries `google.rpc.ErrorInfo` with domain `takt` and a stable reason.
+ * Every error carries `google.rpc.ErrorInfo` with the domain `takt` and a stable reason code.
  *
  * @generated from service takt.admin.v1.TenantService
  */
 export const TenantService: GenService<{
   /**
-   * Lets a tenant in.
+   * Creates a tenant.
    *
    * @generated from rpc takt.admin.v1.TenantService.CreateTenant
    */
@@ -751,7 +752,7 @@ export const TenantService: GenService<{
     output: typeof CreateTenantResponseSchema;
   },
   /**
-   * Shows one tenant.
+   * Returns one tenant.
    *
    * @generated from rpc takt.admin.v1.TenantService.GetTenant
    */
@@ -761,7 +762,7 @@ export const TenantService: GenService<{
     output: typeof GetTenantResponseSchema;
   },
   /**
-   * Shows every tenant, or those that the filters leave.
+   * Lists tenants, optionally filtered.
    *
    * @generated from rpc takt.admin.v1.TenantService.ListTenants
    */
@@ -771,7 +772,7 @@ export const TenantService: GenService<{
     output: typeof ListTenantsResponseSchema;
   },
   /**
-   * Changes what is named in the request and leaves the rest.
+   * Updates the fields that the request sets. Other fields stay unchanged.
    *
    * @generated from rpc takt.admin.v1.TenantService.UpdateTenant
    */
@@ -781,7 +782,7 @@ export const TenantService: GenService<{
     output: typeof UpdateTenantResponseSchema;
   },
   /**
-   * Stops a tenant from writing; it may still read.
+   * Suspends a tenant: it can still read but cannot write.
    *
    * @generated from rpc takt.admin.v1.TenantService.SuspendTenant
    */
@@ -791,7 +792,7 @@ export const TenantService: GenService<{
     output: typeof SuspendTenantResponseSchema;
   },
   /**
-   * Lets a suspended tenant write again.
+   * Resumes a suspended tenant, so that it can write again.
    *
    * @generated from rpc takt.admin.v1.TenantService.ResumeTenant
    */
@@ -801,8 +802,8 @@ export const TenantService: GenService<{
     output: typeof ResumeTenantResponseSchema;
   },
   /**
-   * Takes a tenant out: it may neither write nor read, its overrides are cleared, and workers purge its
-   * blocks. Its id is not given out again.
+   * Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
+   * cannot be reused.
    *
    * @generated from rpc takt.admin.v1.TenantService.DeleteTenant
    */
@@ -812,8 +813,7 @@ export const TenantService: GenService<{
     output: typeof DeleteTenantResponseSchema;
   },
   /**
-   * Takes a deletion back, as long as nothing was purged. What went with it (overrides, policies, a
-   * suspension) does not come back.
+   * Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
    *
    * @generated from rpc takt.admin.v1.TenantService.UndeleteTenant
    */

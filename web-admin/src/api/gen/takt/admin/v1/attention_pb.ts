@@ -34,14 +34,14 @@ export const GetAttentionRequestSchema: GenMessage<GetAttentionRequest> = /*@__P
  */
 export type GetAttentionResponse = Message<"takt.admin.v1.GetAttentionResponse"> & {
   /**
-   * The grave first; none is the good news.
+   * Problems, critical ones first. Empty if nothing needs attention.
    *
    * @generated from field: repeated takt.admin.v1.Need needs = 1;
    */
   needs: Need[];
 
   /**
-   * What is odd about sampling policies, by tenant. Whose are well is left out.
+   * Warnings about sampling policies, by tenant. Tenants without warnings are omitted.
    *
    * @generated from field: repeated takt.admin.v1.OddPolicySet odd_policy_sets = 2;
    */
@@ -56,41 +56,41 @@ export const GetAttentionResponseSchema: GenMessage<GetAttentionResponse> = /*@_
   messageDesc(file_takt_admin_v1_attention, 1);
 
 /**
- * Something that a person has to do.
+ * A problem that needs action from an operator.
  *
  * @generated from message takt.admin.v1.Need
  */
 export type Need = Message<"takt.admin.v1.Need"> & {
   /**
-   * What it is about; without a name, several of the kind.
+   * The affected resource. If it has no name, several resources of that kind are affected.
    *
    * @generated from field: takt.admin.v1.Subject subject = 1;
    */
   subject?: Subject | undefined;
 
   /**
-   * Something is broken or lost as long as nobody does it.
+   * True if the problem is critical: something is broken or being lost until it is fixed.
    *
    * @generated from field: bool grave = 2;
    */
   grave: boolean;
 
   /**
-   * For people, as in `Node takt-3 is lost`.
+   * Human-readable summary, such as `Node takt-3 is lost`.
    *
    * @generated from field: string what = 3;
    */
   what: string;
 
   /**
-   * Why, or what there is to know before one does it.
+   * The cause, or what to know before you act.
    *
    * @generated from field: string why = 4;
    */
   why: string;
 
   /**
-   * Unix nanoseconds; 0 is not known.
+   * Time at which the problem began, in Unix nanoseconds. 0 if unknown.
    *
    * @generated from field: fixed64 since = 5;
    */
@@ -105,7 +105,7 @@ export const NeedSchema: GenMessage<Need> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_attention, 2);
 
 /**
- * The policies of a tenant that are valid and may yet be wrong.
+ * Warnings about a tenant's sampling policies, which are valid but may not work as intended.
  *
  * @generated from message takt.admin.v1.OddPolicySet
  */
@@ -129,13 +129,13 @@ export const OddPolicySetSchema: GenMessage<OddPolicySet> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_attention, 3);
 
 /**
- * What somebody should look at.
+ * Reports problems that need an operator's attention.
  *
  * @generated from service takt.admin.v1.AttentionService
  */
 export const AttentionService: GenService<{
   /**
-   * What needs a person now, as far as the caller may see it. Works at every node.
+   * Returns the current problems that the caller is allowed to see. Any node can serve this call.
    *
    * @generated from rpc takt.admin.v1.AttentionService.GetAttention
    */

@@ -10,33 +10,34 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/common.proto.
  */
 export const file_takt_admin_v1_common: GenFile = /*@__PURE__*/
-  fileDesc("Chp0YWt0L2FkbWluL3YxL2NvbW1vbi5wcm90bxINdGFrdC5hZG1pbi52MSJRCgZDaGFuZ2USEgoKY29tbWFuZF9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEhUKCGlmX21hdGNoGAMgASgESACIAQFCCwoJX2lmX21hdGNoIlEKB091dGNvbWUSEAoIcmV2aXNpb24YASABKAQSDwoHZHJ5X3J1bhgCIAEoCBIQCghyZXBlYXRlZBgEIAEoCBIRCglzZW50ZW5jZXMYBSADKAliBnByb3RvMw");
+  fileDesc("Chp0YWt0L2FkbWluL3YxL2NvbW1vbi5wcm90bxINdGFrdC5hZG1pbi52MSJRCgZDaGFuZ2USEgoKY29tbWFuZF9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEhUKCGlmX21hdGNoGAMgASgESACIAQFCCwoJX2lmX21hdGNoImMKB091dGNvbWUSEAoIcmV2aXNpb24YASABKAQSDwoHZHJ5X3J1bhgCIAEoCBIQCghyZXBlYXRlZBgEIAEoCBIRCglzZW50ZW5jZXMYBSADKAkSEAoId2FybmluZ3MYBiADKAliBnByb3RvMw");
 
 /**
- * What every request that changes something has in common.
+ * Options that all mutating requests share.
  *
  * @generated from message takt.admin.v1.Change
  */
 export type Change = Message<"takt.admin.v1.Change"> & {
   /**
-   * A UUID, best a random one; who sends the same request with the same id again gets the events of the first time, as
-   * long as it is among the last 65,536 commands, and sees what it is about as it stands now. With another request, or of somebody else, it is refused with
-   * `COMMAND_ID_REUSED`. Left empty, the server makes one up and a retry is another command.
+   * Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
+   * commands, the server returns the original events and the current state of the resource. Reusing the ID for a
+   * different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
+   * so a retry counts as a new command.
    *
    * @generated from field: string command_id = 1;
    */
   commandId: string;
 
   /**
-   * Decide and answer with the events that would be written, and write nothing.
+   * Validate the request and return the events that it would write, without writing anything.
    *
    * @generated from field: bool dry_run = 2;
    */
   dryRun: boolean;
 
   /**
-   * Refused with `VERSION_MISMATCH` unless what is changed has this version; where something is made, or added to
-   * what is there, there is none, and it is refused with `IF_MATCH_UNFIT`.
+   * Apply the change only if the resource has this version; otherwise fail with `VERSION_MISMATCH`. Requests that
+   * create or append something have no version to compare, and fail with `IF_MATCH_UNFIT` if this is set.
    *
    * @generated from field: optional uint64 if_match = 3;
    */
@@ -51,39 +52,46 @@ export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_common, 0);
 
 /**
- * What became of a change.
+ * The result of a mutating request.
  *
  * @generated from message takt.admin.v1.Outcome
  */
 export type Outcome = Message<"takt.admin.v1.Outcome"> & {
   /**
-   * How many events the control plane had decided after it.
+   * Revision of the control log (its total number of events) after the change.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * Nothing was written.
+   * True if this was a dry run and nothing was written.
    *
    * @generated from field: bool dry_run = 2;
    */
   dryRun: boolean;
 
   /**
-   * A command of this id was carried out before, and this is what it came to then; without events if the history
-   * does not go back so far.
+   * True if a command with this ID already ran, so this is its original result. `events` is empty if the history no
+   * longer reaches back to that command.
    *
    * @generated from field: bool repeated = 4;
    */
   repeated: boolean;
 
   /**
-   * The events as sentences, one for each.
+   * A human-readable sentence for each event.
    *
    * @generated from field: repeated string sentences = 5;
    */
   sentences: string[];
+
+  /**
+   * Consequences to read before you apply the change, such as how much data a shorter retention deletes. Set only for a dry run.
+   *
+   * @generated from field: repeated string warnings = 6;
+   */
+  warnings: string[];
 };
 
 /**

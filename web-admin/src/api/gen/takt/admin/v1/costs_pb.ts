@@ -17,28 +17,28 @@ export const file_takt_admin_v1_costs: GenFile = /*@__PURE__*/
  */
 export type ListCostsRequest = Message<"takt.admin.v1.ListCostsRequest"> & {
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
 
   /**
-   * A month in UTC, as in `2026-11`; empty is the one that is now.
+   * Month in UTC, such as `2026-11`. Defaults to the current month.
    *
    * @generated from field: string period = 3;
    */
   period: string;
 
   /**
-   * Also whose it was, where tenants tell their costs apart.
+   * Include a breakdown by cost attribution labels, for tenants that use them.
    *
    * @generated from field: bool parts = 4;
    */
@@ -57,14 +57,14 @@ export const ListCostsRequestSchema: GenMessage<ListCostsRequest> = /*@__PURE__*
  */
 export type ListCostsResponse = Message<"takt.admin.v1.ListCostsResponse"> & {
   /**
-   * By tenant; who used nothing and owes nothing is left out.
+   * Costs, sorted by tenant. Tenants with no usage and no charges are omitted.
    *
    * @generated from field: repeated takt.admin.v1.Cost costs = 1;
    */
   costs: Cost[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -79,7 +79,7 @@ export const ListCostsResponseSchema: GenMessage<ListCostsResponse> = /*@__PURE_
   messageDesc(file_takt_admin_v1_costs, 1);
 
 /**
- * What a tenant's month comes to. Amounts are micro-units: millionths of the unit of their currency.
+ * A tenant's cost for one month. Amounts are in micro-units: millionths of the currency unit.
  *
  * @generated from message takt.admin.v1.Cost
  */
@@ -90,42 +90,42 @@ export type Cost = Message<"takt.admin.v1.Cost"> & {
   tenant: string;
 
   /**
-   * Bytes of spans that were acknowledged.
+   * Size of the acknowledged spans, in bytes.
    *
    * @generated from field: uint64 received_bytes = 2;
    */
   receivedBytes: bigint;
 
   /**
-   * Three capital letters, as in ISO 4217; empty: no prices are agreed, and there are no amounts.
+   * ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
    *
    * @generated from field: string currency = 3;
    */
   currency: string;
 
   /**
-   * What the invoice comes to, with credits and tax.
+   * Invoice total, including credits and tax.
    *
    * @generated from field: int64 total = 4;
    */
   total: bigint;
 
   /**
-   * What usage costs, with what it falls short of the minimum, before credits and tax.
+   * Cost of usage, including any top-up to the minimum fee, before credits and tax.
    *
    * @generated from field: int64 usage = 5;
    */
   usage: bigint;
 
   /**
-   * Whose it was (`cost_attribution.dimensions`), if that was asked for. What is left of `usage` is of no one in particular.
+   * Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
    *
    * @generated from field: repeated takt.admin.v1.CostPart parts = 6;
    */
   parts: CostPart[];
 
   /**
-   * What `usage` comes to if the month goes on as it has begun. Only of the month that is now, from its fourth day on.
+   * Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
    *
    * @generated from field: optional int64 forecast = 7;
    */
@@ -140,13 +140,13 @@ export const CostSchema: GenMessage<Cost> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_costs, 2);
 
 /**
- * What usage with the same labels costs.
+ * The cost of usage with one set of cost attribution labels.
  *
  * @generated from message takt.admin.v1.CostPart
  */
 export type CostPart = Message<"takt.admin.v1.CostPart"> & {
   /**
-   * Values by label; empty is nobody's in particular.
+   * Cost attribution labels and their values. Empty for unattributed usage.
    *
    * @generated from field: map<string, string> labels = 1;
    */
@@ -158,6 +158,8 @@ export type CostPart = Message<"takt.admin.v1.CostPart"> & {
   receivedBytes: bigint;
 
   /**
+   * Cost of this usage, in micro-units.
+   *
    * @generated from field: int64 amount = 3;
    */
   amount: bigint;
@@ -171,13 +173,13 @@ export const CostPartSchema: GenMessage<CostPart> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_costs, 3);
 
 /**
- * What a month costs, tenant by tenant.
+ * Reports monthly costs per tenant.
  *
  * @generated from service takt.admin.v1.CostService
  */
 export const CostService: GenService<{
   /**
-   * What each tenant has used in a month, and what that comes to by the prices that hold; nothing is written.
+   * Lists each tenant's usage in a month and its cost at the applicable prices. Changes nothing.
    *
    * @generated from rpc takt.admin.v1.CostService.ListCosts
    */

@@ -17,146 +17,146 @@ export const file_takt_admin_v1_jobs: GenFile = /*@__PURE__*/
   fileDesc("Chh0YWt0L2FkbWluL3YxL2pvYnMucHJvdG8SDXRha3QuYWRtaW4udjEiqgMKA0pvYhILCgNqb2IYASABKAkSDgoGdGVuYW50GAIgASgJEgwKBGtpbmQYAyABKAkSJgoFc3RhdGUYBCABKA4yFy50YWt0LmFkbWluLnYxLkpvYlN0YXRlEg0KBWJhdGNoGAUgASgJEhAKCHByaW9yaXR5GAYgASgNEjAKB3BheWxvYWQYByABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLkpvYlBheWxvYWQSEgoKbm90X2JlZm9yZRgIIAEoBhIQCghhdHRlbXB0cxgJIAEoDRIUCgxtYXhfYXR0ZW1wdHMYCiABKA0SEgoKcGxhbm5lZF9hdBgLIAEoBhINCgVzaW5jZRgMIAEoBhINCgVlcnJvchgNIAEoCRIOCgZ3b3JrZXIYDiABKAkSDQoFZmVuY2UYDyABKAQSEgoKZXhwaXJlc19hdBgQIAEoBhIMCgRkb25lGBEgASgEEg0KBXRvdGFsGBIgASgEEi4KBnJlc3VsdBgTIAEoCzIeLnRha3QuY29udHJvbC5sb2cudjEuSm9iUmVzdWx0Eg8KB3ZlcnNpb24YFCABKAQilwEKCEpvYkRyYWZ0Eg4KBnRlbmFudBgBIAEoCRIwCgdwYXlsb2FkGAIgASgLMh8udGFrdC5jb250cm9sLmxvZy52MS5Kb2JQYXlsb2FkEg0KBWJhdGNoGAMgASgJEhAKCHByaW9yaXR5GAQgASgNEhIKCm5vdF9iZWZvcmUYBSABKAYSFAoMbWF4X2F0dGVtcHRzGAYgASgNIhwKDUdldEpvYlJlcXVlc3QSCwoDam9iGAEgASgJIjEKDkdldEpvYlJlc3BvbnNlEh8KA2pvYhgBIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIo8BCg9MaXN0Sm9ic1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEicKBnN0YXRlcxgCIAMoDjIXLnRha3QuYWRtaW4udjEuSm9iU3RhdGUSDQoFa2luZHMYAyADKAkSDQoFYmF0Y2gYBCABKAkSEQoJcGFnZV9zaXplGAUgASgNEhIKCnBhZ2VfdG9rZW4YBiABKAkiTQoQTGlzdEpvYnNSZXNwb25zZRIgCgRqb2JzGAEgAygLMhIudGFrdC5hZG1pbi52MS5Kb2ISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKE0xpc3RCYWNrbG9nc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJIkAKFExpc3RCYWNrbG9nc1Jlc3BvbnNlEigKCGJhY2tsb2dzGAEgAygLMhYudGFrdC5hZG1pbi52MS5CYWNrbG9nIlUKB0JhY2tsb2cSDgoGdGVuYW50GAEgASgJEgwKBGpvYnMYAiABKAQSDgoGYmxvY2tzGAMgASgEEg0KBWJ5dGVzGAQgASgEEg0KBWhvdXJzGAUgASgEImEKEUNyZWF0ZUpvYnNSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEiUKBGpvYnMYAiADKAsyFy50YWt0LmFkbWluLnYxLkpvYkRyYWZ0Il8KEkNyZWF0ZUpvYnNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEiAKBGpvYnMYAiADKAsyEi50YWt0LmFkbWluLnYxLkpvYiKxAQoTUmVkYWN0VHJhY2VzUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSEQoJdHJhY2VfaWRzGAMgAygJEg0KBXF1ZXJ5GAQgASgJEhIKCmNvdW50X29ubHkYBSABKAgSDQoFc3RhcnQYBiABKAYSCwoDZW5kGAcgASgGEhEKCWhlcmVfb25seRgIIAEoCCJgChRSZWRhY3RUcmFjZXNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEh8KA2pvYhgCIAEoCzISLnRha3QuYWRtaW4udjEuSm9iIkYKEENhbmNlbEpvYlJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USCwoDam9iGAIgASgJIl0KEUNhbmNlbEpvYlJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSHwoDam9iGAIgASgLMhIudGFrdC5hZG1pbi52MS5Kb2IiRQoPUmV0cnlKb2JSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgsKA2pvYhgCIAEoCSJcChBSZXRyeUpvYlJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSHwoDam9iGAIgASgLMhIudGFrdC5hZG1pbi52MS5Kb2IqlwEKCEpvYlN0YXRlEhkKFUpPQl9TVEFURV9VTlNQRUNJRklFRBAAEhUKEUpPQl9TVEFURV9XQUlUSU5HEAESFAoQSk9CX1NUQVRFX0xFQVNFRBACEhIKDkpPQl9TVEFURV9ET05FEAMSFgoSSk9CX1NUQVRFX1BPSVNPTkVEEAQSFwoTSk9CX1NUQVRFX0NBTkNFTExFRBAFMsIECgpKb2JTZXJ2aWNlEkUKBkdldEpvYhIcLnRha3QuYWRtaW4udjEuR2V0Sm9iUmVxdWVzdBodLnRha3QuYWRtaW4udjEuR2V0Sm9iUmVzcG9uc2USSwoITGlzdEpvYnMSHi50YWt0LmFkbWluLnYxLkxpc3RKb2JzUmVxdWVzdBofLnRha3QuYWRtaW4udjEuTGlzdEpvYnNSZXNwb25zZRJXCgxMaXN0QmFja2xvZ3MSIi50YWt0LmFkbWluLnYxLkxpc3RCYWNrbG9nc1JlcXVlc3QaIy50YWt0LmFkbWluLnYxLkxpc3RCYWNrbG9nc1Jlc3BvbnNlElEKCkNyZWF0ZUpvYnMSIC50YWt0LmFkbWluLnYxLkNyZWF0ZUpvYnNSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5DcmVhdGVKb2JzUmVzcG9uc2USVwoMUmVkYWN0VHJhY2VzEiIudGFrdC5hZG1pbi52MS5SZWRhY3RUcmFjZXNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5SZWRhY3RUcmFjZXNSZXNwb25zZRJOCglDYW5jZWxKb2ISHy50YWt0LmFkbWluLnYxLkNhbmNlbEpvYlJlcXVlc3QaIC50YWt0LmFkbWluLnYxLkNhbmNlbEpvYlJlc3BvbnNlEksKCFJldHJ5Sm9iEh4udGFrdC5hZG1pbi52MS5SZXRyeUpvYlJlcXVlc3QaHy50YWt0LmFkbWluLnYxLlJldHJ5Sm9iUmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common, file_takt_control_log_v1_jobs]);
 
 /**
- * Work that some worker carries out.
+ * A background job that a worker runs.
  *
  * @generated from message takt.admin.v1.Job
  */
 export type Job = Message<"takt.admin.v1.Job"> & {
   /**
-   * A UUID.
+   * UUID of the job.
    *
    * @generated from field: string job = 1;
    */
   job: string;
 
   /**
-   * Whose data it works on.
+   * Tenant whose data the job works on.
    *
    * @generated from field: string tenant = 2;
    */
   tenant: string;
 
   /**
-   * As `compaction`.
+   * Kind of job, such as `compaction`.
    *
    * @generated from field: string kind = 3;
    */
   kind: string;
 
   /**
-   * How far it is.
+   * Current state of the job.
    *
    * @generated from field: takt.admin.v1.JobState state = 4;
    */
   state: JobState;
 
   /**
-   * Jobs that belong together; may be empty.
+   * Optional name that groups related jobs.
    *
    * @generated from field: string batch = 5;
    */
   batch: string;
 
   /**
-   * Higher goes first; 0 to 9.
+   * Priority from 0 to 9. Jobs with a higher priority run first.
    *
    * @generated from field: uint32 priority = 6;
    */
   priority: number;
 
   /**
-   * What is to be done.
+   * The work to do.
    *
    * @generated from field: takt.control.log.v1.JobPayload payload = 7;
    */
   payload?: JobPayload | undefined;
 
   /**
-   * Not leased before, in Unix nanoseconds.
+   * Earliest start time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 not_before = 8;
    */
   notBefore: bigint;
 
   /**
-   * How often it was leased.
+   * Number of attempts so far.
    *
    * @generated from field: uint32 attempts = 9;
    */
   attempts: number;
 
   /**
-   * How often it may be leased before it is given up.
+   * Maximum number of attempts before the job is poisoned.
    *
    * @generated from field: uint32 max_attempts = 10;
    */
   maxAttempts: number;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 planned_at = 11;
    */
   plannedAt: bigint;
 
   /**
-   * When it came to stand so.
+   * Time at which the job entered its current state, in Unix nanoseconds.
    *
    * @generated from field: fixed64 since = 12;
    */
   since: bigint;
 
   /**
-   * What the last attempt that did not work said.
+   * Error from the last failed attempt.
    *
    * @generated from field: string error = 13;
    */
   error: string;
 
   /**
-   * Who has it.
+   * Worker that is running the job.
    *
    * @generated from field: string worker = 14;
    */
   worker: string;
 
   /**
-   * The fencing token of the lease: what a worker with an older one says is refused.
+   * Fencing token of the lease. Reports from a worker with an older token are rejected.
    *
    * @generated from field: uint64 fence = 15;
    */
   fence: bigint;
 
   /**
-   * When the lease ends.
+   * Time at which the lease expires, in Unix nanoseconds.
    *
    * @generated from field: fixed64 expires_at = 16;
    */
   expiresAt: bigint;
 
   /**
-   * How many units of work are done, and of how many.
+   * Number of completed units of work, out of `total`.
    *
    * @generated from field: uint64 done = 17;
    */
   done: bigint;
 
   /**
-   * See `done`.
+   * Total number of units of work.
    *
    * @generated from field: uint64 total = 18;
    */
   total: bigint;
 
   /**
-   * What came of it.
+   * Result of the completed job.
    *
    * @generated from field: takt.control.log.v1.JobResult result = 19;
    */
   result?: JobResult | undefined;
 
   /**
-   * Changes with every change of the job; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 20;
    */
@@ -171,7 +171,7 @@ export const JobSchema: GenMessage<Job> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_jobs, 0);
 
 /**
- * A job to be planned.
+ * A job to create.
  *
  * @generated from message takt.admin.v1.JobDraft
  */
@@ -187,28 +187,28 @@ export type JobDraft = Message<"takt.admin.v1.JobDraft"> & {
   payload?: JobPayload | undefined;
 
   /**
-   * Jobs that belong together; may be empty.
+   * Optional name that groups related jobs.
    *
    * @generated from field: string batch = 3;
    */
   batch: string;
 
   /**
-   * Higher goes first; 0 to 9.
+   * Priority from 0 to 9. Jobs with a higher priority run first.
    *
    * @generated from field: uint32 priority = 4;
    */
   priority: number;
 
   /**
-   * Not leased before, in Unix nanoseconds; 0: at once.
+   * Earliest start time, in Unix nanoseconds. 0 means immediately.
    *
    * @generated from field: fixed64 not_before = 5;
    */
   notBefore: bigint;
 
   /**
-   * From 1 to 100; 0 is 5.
+   * Maximum number of attempts, from 1 to 100. 0 means the default of 5.
    *
    * @generated from field: uint32 max_attempts = 6;
    */
@@ -261,42 +261,42 @@ export const GetJobResponseSchema: GenMessage<GetJobResponse> = /*@__PURE__*/
  */
 export type ListJobsRequest = Message<"takt.admin.v1.ListJobsRequest"> & {
   /**
-   * Only this tenant's; empty: all.
+   * Return only this tenant's jobs.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * Only these; empty: all.
+   * Return only jobs in these states.
    *
    * @generated from field: repeated takt.admin.v1.JobState states = 2;
    */
   states: JobState[];
 
   /**
-   * Only these, as `compaction`; empty: all.
+   * Return only jobs of these kinds, such as `compaction`.
    *
    * @generated from field: repeated string kinds = 3;
    */
   kinds: string[];
 
   /**
-   * Only those of this batch; empty: all.
+   * Return only jobs in this batch.
    *
    * @generated from field: string batch = 4;
    */
   batch: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 5;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 6;
    */
@@ -315,14 +315,14 @@ export const ListJobsRequestSchema: GenMessage<ListJobsRequest> = /*@__PURE__*/
  */
 export type ListJobsResponse = Message<"takt.admin.v1.ListJobsResponse"> & {
   /**
-   * By id.
+   * Jobs, sorted by ID.
    *
    * @generated from field: repeated takt.admin.v1.Job jobs = 1;
    */
   jobs: Job[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -341,7 +341,7 @@ export const ListJobsResponseSchema: GenMessage<ListJobsResponse> = /*@__PURE__*
  */
 export type ListBacklogsRequest = Message<"takt.admin.v1.ListBacklogsRequest"> & {
   /**
-   * Only this tenant's; empty: all.
+   * Return only this tenant's backlog.
    *
    * @generated from field: string tenant = 1;
    */
@@ -360,7 +360,7 @@ export const ListBacklogsRequestSchema: GenMessage<ListBacklogsRequest> = /*@__P
  */
 export type ListBacklogsResponse = Message<"takt.admin.v1.ListBacklogsResponse"> & {
   /**
-   * The largest first.
+   * Backlogs, largest first.
    *
    * @generated from field: repeated takt.admin.v1.Backlog backlogs = 1;
    */
@@ -375,7 +375,7 @@ export const ListBacklogsResponseSchema: GenMessage<ListBacklogsResponse> = /*@_
   messageDesc(file_takt_admin_v1_jobs, 7);
 
 /**
- * Blocks of a tenant that wait to be merged, or are being merged.
+ * A tenant's blocks that are waiting for compaction or being compacted.
  *
  * @generated from message takt.admin.v1.Backlog
  */
@@ -386,28 +386,28 @@ export type Backlog = Message<"takt.admin.v1.Backlog"> & {
   tenant: string;
 
   /**
-   * Merges that are planned or under way.
+   * Number of queued or running compaction jobs.
    *
    * @generated from field: uint64 jobs = 2;
    */
   jobs: bigint;
 
   /**
-   * How many blocks they are about.
+   * Number of blocks in these jobs.
    *
    * @generated from field: uint64 blocks = 3;
    */
   blocks: bigint;
 
   /**
-   * What they take in the object store.
+   * Size of these blocks in the object store, in bytes.
    *
    * @generated from field: uint64 bytes = 4;
    */
   bytes: bigint;
 
   /**
-   * How long the one that waits longest has waited.
+   * Longest waiting time in the backlog, in hours.
    *
    * @generated from field: uint64 hours = 5;
    */
@@ -431,7 +431,7 @@ export type CreateJobsRequest = Message<"takt.admin.v1.CreateJobsRequest"> & {
   change?: Change | undefined;
 
   /**
-   * All of them are planned, or none.
+   * Jobs to create. Either all are created or none.
    *
    * @generated from field: repeated takt.admin.v1.JobDraft jobs = 2;
    */
@@ -455,7 +455,7 @@ export type CreateJobsResponse = Message<"takt.admin.v1.CreateJobsResponse"> & {
   outcome?: Outcome | undefined;
 
   /**
-   * In the order of the request. Empty when the command had been carried out before.
+   * The new jobs, in request order. Empty if this command already ran.
    *
    * @generated from field: repeated takt.admin.v1.Job jobs = 2;
    */
@@ -484,42 +484,43 @@ export type RedactTracesRequest = Message<"takt.admin.v1.RedactTracesRequest"> &
   tenant: string;
 
   /**
-   * In hexadecimal; at most 10,000. Or none, and a query.
+   * Hexadecimal IDs of the traces to remove, at most 10,000. Set either this or `query`.
    *
    * @generated from field: repeated string trace_ids = 3;
    */
   traceIds: string[];
 
   /**
-   * A TraceQL filter as `{ span.customer = "7" }`: traces in which it finds a span, whole.
+   * A TraceQL filter, such as `{ span.customer = "7" }`. Every trace with a matching span is removed completely.
    *
    * @generated from field: string query = 4;
    */
   query: string;
 
   /**
-   * Counts the traces, and leaves them where they are.
+   * Count the matching traces without removing them.
    *
    * @generated from field: bool count_only = 5;
    */
   countOnly: boolean;
 
   /**
-   * With a query: only traces that overlap this time, in Unix nanoseconds; 0 and 0: all.
+   * With `query`, the start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are
+   * both 0, there is no time limit.
    *
    * @generated from field: fixed64 start = 6;
    */
   start: bigint;
 
   /**
-   * See `start`.
+   * With `query`, the end of the time range that traces must overlap, in Unix nanoseconds.
    *
    * @generated from field: fixed64 end = 7;
    */
   end: bigint;
 
   /**
-   * Of a tenant with spans in other cells, those of this one; without it such a tenant is refused.
+   * Redact only this cell's data. Required if the tenant also has spans in other cells.
    *
    * @generated from field: bool here_only = 8;
    */
@@ -543,7 +544,7 @@ export type RedactTracesResponse = Message<"takt.admin.v1.RedactTracesResponse">
   outcome?: Outcome | undefined;
 
   /**
-   * Empty when the command had been carried out before.
+   * The redaction job. Empty if this command already ran.
    *
    * @generated from field: takt.admin.v1.Job job = 2;
    */
@@ -646,7 +647,7 @@ export const RetryJobResponseSchema: GenMessage<RetryJobResponse> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_jobs, 16);
 
 /**
- * How far a job is.
+ * The state of a job.
  *
  * @generated from enum takt.admin.v1.JobState
  */
@@ -657,35 +658,35 @@ export enum JobState {
   UNSPECIFIED = 0,
 
   /**
-   * For its turn, or for the time of its next attempt.
+   * Queued, or waiting for its next attempt.
    *
    * @generated from enum value: JOB_STATE_WAITING = 1;
    */
   WAITING = 1,
 
   /**
-   * A worker has it.
+   * A worker is running the job.
    *
    * @generated from enum value: JOB_STATE_LEASED = 2;
    */
   LEASED = 2,
 
   /**
-   * Carried out.
+   * Completed successfully.
    *
    * @generated from enum value: JOB_STATE_DONE = 3;
    */
   DONE = 3,
 
   /**
-   * Given up: somebody has to look at it.
+   * No longer retried because it failed; an operator needs to investigate.
    *
    * @generated from enum value: JOB_STATE_POISONED = 4;
    */
   POISONED = 4,
 
   /**
-   * Called off.
+   * Cancelled before it completed.
    *
    * @generated from enum value: JOB_STATE_CANCELLED = 5;
    */
@@ -699,16 +700,16 @@ export const JobStateSchema: GenEnum<JobState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_jobs, 0);
 
 /**
- * Work for workers: compaction, retention, redaction and the like.
+ * Manages background jobs such as compaction, retention and redaction.
  *
- * A job waits for its turn, is leased to a worker, and ends done, cancelled or poisoned; an attempt that does not
- * work is followed by another after a while, until there were too many.
+ * A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
+ * after a delay. A job that uses up its attempts is poisoned.
  *
  * @generated from service takt.admin.v1.JobService
  */
 export const JobService: GenService<{
   /**
-   * Shows one job.
+   * Returns one job.
    *
    * @generated from rpc takt.admin.v1.JobService.GetJob
    */
@@ -718,7 +719,7 @@ export const JobService: GenService<{
     output: typeof GetJobResponseSchema;
   },
   /**
-   * Shows the jobs, or those that the filters leave.
+   * Lists jobs, optionally filtered.
    *
    * @generated from rpc takt.admin.v1.JobService.ListJobs
    */
@@ -728,7 +729,7 @@ export const JobService: GenService<{
     output: typeof ListJobsResponseSchema;
   },
   /**
-   * Says what waits to be merged, by tenant.
+   * Lists the compaction backlog of each tenant.
    *
    * @generated from rpc takt.admin.v1.JobService.ListBacklogs
    */
@@ -738,7 +739,7 @@ export const JobService: GenService<{
     output: typeof ListBacklogsResponseSchema;
   },
   /**
-   * Plans jobs, all of them or none; at most 1,000.
+   * Creates up to 1,000 jobs atomically.
    *
    * @generated from rpc takt.admin.v1.JobService.CreateJobs
    */
@@ -748,8 +749,8 @@ export const JobService: GenService<{
     output: typeof CreateJobsResponseSchema;
   },
   /**
-   * Takes traces out of everything that is stored of a tenant, recent spans and the journal among it. The result of the
-   * job says how many there were.
+   * Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
+   * number of traces.
    *
    * @generated from rpc takt.admin.v1.JobService.RedactTraces
    */
@@ -759,7 +760,7 @@ export const JobService: GenService<{
     output: typeof RedactTracesResponseSchema;
   },
   /**
-   * Ends a job before it is done, also under a worker, whose next report is refused.
+   * Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
    *
    * @generated from rpc takt.admin.v1.JobService.CancelJob
    */
@@ -769,7 +770,7 @@ export const JobService: GenService<{
     output: typeof CancelJobResponseSchema;
   },
   /**
-   * Tries a poisoned job from the start, or one that waits for another attempt at once.
+   * Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
    *
    * @generated from rpc takt.admin.v1.JobService.RetryJob
    */

@@ -17,55 +17,55 @@ export const file_takt_admin_v1_licences: GenFile = /*@__PURE__*/
   fileDesc("Chx0YWt0L2FkbWluL3YxL2xpY2VuY2VzLnByb3RvEg10YWt0LmFkbWluLnYxIswBCgdMaWNlbmNlEg8KB2xpY2VuY2UYASABKAkSMgoGY2xhaW1zGAIgASgLMiIudGFrdC5jb250cm9sLmxvZy52MS5MaWNlbmNlQ2xhaW1zEg8KB3NpZ25lcnMYAyADKAkSNgoIc3RhbmRpbmcYBCABKA4yJC50YWt0LmNvbnRyb2wubG9nLnYxLkxpY2VuY2VTdGFuZGluZxIQCghhZGRlZF9hdBgFIAEoBhIQCghlbnZlbG9wZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgEIjwKE0xpc3RMaWNlbmNlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkiWQoUTGlzdExpY2VuY2VzUmVzcG9uc2USKAoIbGljZW5jZXMYASADKAsyFi50YWt0LmFkbWluLnYxLkxpY2VuY2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiQKEUdldExpY2VuY2VSZXF1ZXN0Eg8KB2xpY2VuY2UYASABKAkiPQoSR2V0TGljZW5jZVJlc3BvbnNlEicKB2xpY2VuY2UYASABKAsyFi50YWt0LmFkbWluLnYxLkxpY2VuY2UiXgoRQWRkTGljZW5jZVJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USEAoIZW52ZWxvcGUYAiABKAkSEAoIcmVwbGFjZXMYAyABKAkiZgoSQWRkTGljZW5jZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJwoHbGljZW5jZRgCIAEoCzIWLnRha3QuYWRtaW4udjEuTGljZW5jZSJeChRSZW1vdmVMaWNlbmNlUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIPCgdsaWNlbmNlGAIgASgJEg4KBnJlYXNvbhgDIAEoCSJAChVSZW1vdmVMaWNlbmNlUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZSJQChVBZGRSZXZvY2F0aW9uc1JlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USEAoIZW52ZWxvcGUYAiABKAkiUAoWQWRkUmV2b2NhdGlvbnNSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEg0KBWVwb2NoGAIgASgEIhkKF0dldExpY2VuY2VTdGF0dXNSZXF1ZXN0IrMCChhHZXRMaWNlbmNlU3RhdHVzUmVzcG9uc2USKgoFc3RhdGUYASABKA4yGy50YWt0LmFkbWluLnYxLkxpY2VuY2VTdGF0ZRIQCghlZGl0aW9ucxgCIAMoCRIQCghmZWF0dXJlcxgDIAMoCRJDCgZsaW1pdHMYBCADKAsyMy50YWt0LmFkbWluLnYxLkdldExpY2VuY2VTdGF0dXNSZXNwb25zZS5MaW1pdHNFbnRyeRIVCg1zdXBwb3J0X3VudGlsGAUgASgGEi8KCHdhcm5pbmdzGAYgAygLMh0udGFrdC5hZG1pbi52MS5MaWNlbmNlV2FybmluZxILCgNub3cYByABKAYaLQoLTGltaXRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASJqCg5MaWNlbmNlV2FybmluZxIPCgdsaWNlbmNlGAEgASgJEjYKCHN0YW5kaW5nGAIgASgOMiQudGFrdC5jb250cm9sLmxvZy52MS5MaWNlbmNlU3RhbmRpbmcSDwoHZXhwaXJlcxgDIAEoBiq1AQoMTGljZW5jZVN0YXRlEh0KGUxJQ0VOQ0VfU1RBVEVfVU5TUEVDSUZJRUQQABIcChhMSUNFTkNFX1NUQVRFX1VOTElDRU5TRUQQARIXChNMSUNFTkNFX1NUQVRFX1ZBTElEEAISGgoWTElDRU5DRV9TVEFURV9FWFBJUklORxADEhcKE0xJQ0VOQ0VfU1RBVEVfR1JBQ0UQBBIaChZMSUNFTkNFX1NUQVRFX0RFR1JBREVEEAUyrwQKDkxpY2VuY2VTZXJ2aWNlElcKDExpc3RMaWNlbmNlcxIiLnRha3QuYWRtaW4udjEuTGlzdExpY2VuY2VzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdExpY2VuY2VzUmVzcG9uc2USUQoKR2V0TGljZW5jZRIgLnRha3QuYWRtaW4udjEuR2V0TGljZW5jZVJlcXVlc3QaIS50YWt0LmFkbWluLnYxLkdldExpY2VuY2VSZXNwb25zZRJRCgpBZGRMaWNlbmNlEiAudGFrdC5hZG1pbi52MS5BZGRMaWNlbmNlUmVxdWVzdBohLnRha3QuYWRtaW4udjEuQWRkTGljZW5jZVJlc3BvbnNlEloKDVJlbW92ZUxpY2VuY2USIy50YWt0LmFkbWluLnYxLlJlbW92ZUxpY2VuY2VSZXF1ZXN0GiQudGFrdC5hZG1pbi52MS5SZW1vdmVMaWNlbmNlUmVzcG9uc2USXQoOQWRkUmV2b2NhdGlvbnMSJC50YWt0LmFkbWluLnYxLkFkZFJldm9jYXRpb25zUmVxdWVzdBolLnRha3QuYWRtaW4udjEuQWRkUmV2b2NhdGlvbnNSZXNwb25zZRJjChBHZXRMaWNlbmNlU3RhdHVzEiYudGFrdC5hZG1pbi52MS5HZXRMaWNlbmNlU3RhdHVzUmVxdWVzdBonLnRha3QuYWRtaW4udjEuR2V0TGljZW5jZVN0YXR1c1Jlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_licences]);
 
 /**
- * A licence that was added.
+ * An installed licence.
  *
  * @generated from message takt.admin.v1.Licence
  */
 export type Licence = Message<"takt.admin.v1.Licence"> & {
   /**
-   * Its id, as whoever issued it gave it.
+   * ID of the licence, assigned by its issuer.
    *
    * @generated from field: string licence = 1;
    */
   licence: string;
 
   /**
-   * What it says.
+   * The terms stated in the licence.
    *
    * @generated from field: takt.control.log.v1.LicenceClaims claims = 2;
    */
   claims?: LicenceClaims | undefined;
 
   /**
-   * The keys that vouch for it, the root first.
+   * The chain of signing keys, root first.
    *
    * @generated from field: repeated string signers = 3;
    */
   signers: string[];
 
   /**
-   * As it stands now.
+   * Current status of the licence.
    *
    * @generated from field: takt.control.log.v1.LicenceStanding standing = 4;
    */
   standing: LicenceStanding;
 
   /**
-   * Unix nanoseconds.
+   * Time at which the licence was added, in Unix nanoseconds.
    *
    * @generated from field: fixed64 added_at = 5;
    */
   addedAt: bigint;
 
   /**
-   * The envelope it came in.
+   * The signed licence as it was submitted.
    *
    * @generated from field: string envelope = 6;
    */
   envelope: string;
 
   /**
-   * Changes with every change of the licence; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 7;
    */
@@ -84,14 +84,14 @@ export const LicenceSchema: GenMessage<Licence> = /*@__PURE__*/
  */
 export type ListLicencesRequest = Message<"takt.admin.v1.ListLicencesRequest"> & {
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -110,14 +110,14 @@ export const ListLicencesRequestSchema: GenMessage<ListLicencesRequest> = /*@__P
  */
 export type ListLicencesResponse = Message<"takt.admin.v1.ListLicencesResponse"> & {
   /**
-   * By id.
+   * Licences, sorted by ID.
    *
    * @generated from field: repeated takt.admin.v1.Licence licences = 1;
    */
   licences: Licence[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -175,14 +175,14 @@ export type AddLicenceRequest = Message<"takt.admin.v1.AddLicenceRequest"> & {
   change?: Change | undefined;
 
   /**
-   * A JWS in compact form: `header.payload.signature`.
+   * The signed licence, as a JWS in compact form: `header.payload.signature`.
    *
    * @generated from field: string envelope = 2;
    */
   envelope: string;
 
   /**
-   * The id of another licence that goes with this one's coming.
+   * ID of another licence to remove when this one is added.
    *
    * @generated from field: string replaces = 3;
    */
@@ -233,7 +233,7 @@ export type RemoveLicenceRequest = Message<"takt.admin.v1.RemoveLicenceRequest">
   licence: string;
 
   /**
-   * Why; it stands in the audit log.
+   * Reason for the removal, recorded in the audit log.
    *
    * @generated from field: string reason = 3;
    */
@@ -274,7 +274,7 @@ export type AddRevocationsRequest = Message<"takt.admin.v1.AddRevocationsRequest
   change?: Change | undefined;
 
   /**
-   * A JWS in compact form, signed by a root.
+   * The revocation list, as a JWS in compact form signed by a root key.
    *
    * @generated from field: string envelope = 2;
    */
@@ -298,7 +298,7 @@ export type AddRevocationsResponse = Message<"takt.admin.v1.AddRevocationsRespon
   outcome?: Outcome | undefined;
 
   /**
-   * The epoch of the list that holds now.
+   * Epoch of the revocation list now in effect.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -335,28 +335,28 @@ export type GetLicenceStatusResponse = Message<"takt.admin.v1.GetLicenceStatusRe
   state: LicenceState;
 
   /**
-   * Of the licences that hold.
+   * Editions of the licences in effect.
    *
    * @generated from field: repeated string editions = 2;
    */
   editions: string[];
 
   /**
-   * Of any licence that counts.
+   * Features that any licence in effect grants.
    *
    * @generated from field: repeated string features = 3;
    */
   features: string[];
 
   /**
-   * Summed over the licences that count; what none names is without limit.
+   * Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
    *
    * @generated from field: map<string, uint64> limits = 4;
    */
   limits: { [key: string]: bigint };
 
   /**
-   * Unix nanoseconds; 0 is none.
+   * End of support, in Unix nanoseconds. 0 if there is none.
    *
    * @generated from field: fixed64 support_until = 5;
    */
@@ -368,7 +368,8 @@ export type GetLicenceStatusResponse = Message<"takt.admin.v1.GetLicenceStatusRe
   warnings: LicenceWarning[];
 
   /**
-   * The time that counts for licences: the clock, or, if that was set back, what is known to have happened.
+   * Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
+   * known to have passed.
    *
    * @generated from field: fixed64 now = 7;
    */
@@ -383,7 +384,7 @@ export const GetLicenceStatusResponseSchema: GenMessage<GetLicenceStatusResponse
   messageDesc(file_takt_admin_v1_licences, 12);
 
 /**
- * A licence that somebody should look after.
+ * A licence that needs attention.
  *
  * @generated from message takt.admin.v1.LicenceWarning
  */
@@ -399,7 +400,7 @@ export type LicenceWarning = Message<"takt.admin.v1.LicenceWarning"> & {
   standing: LicenceStanding;
 
   /**
-   * Unix nanoseconds.
+   * Expiry time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 expires = 3;
    */
@@ -414,7 +415,7 @@ export const LicenceWarningSchema: GenMessage<LicenceWarning> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_licences, 13);
 
 /**
- * What all licences together come to.
+ * The combined status of all licences.
  *
  * @generated from enum takt.admin.v1.LicenceState
  */
@@ -425,35 +426,35 @@ export enum LicenceState {
   UNSPECIFIED = 0,
 
   /**
-   * The open edition: there is no licence, and nothing is restricted.
+   * No licence is installed. This is the open edition, and nothing is restricted.
    *
    * @generated from enum value: LICENCE_STATE_UNLICENSED = 1;
    */
   UNLICENSED = 1,
 
   /**
-   * There is a licence, and it lasts.
+   * A valid licence is installed.
    *
    * @generated from enum value: LICENCE_STATE_VALID = 2;
    */
   VALID = 2,
 
   /**
-   * The best licence ends within 30 days.
+   * The best installed licence expires within 30 days.
    *
    * @generated from enum value: LICENCE_STATE_EXPIRING = 3;
    */
   EXPIRING = 3,
 
   /**
-   * The best licence is over, and everything still works.
+   * The best installed licence has expired and is in its grace period. Everything still works.
    *
    * @generated from enum value: LICENCE_STATE_GRACE = 4;
    */
   GRACE = 4,
 
   /**
-   * All licences are over: no new tenants or policies; ingest and reads go on.
+   * All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
    *
    * @generated from enum value: LICENCE_STATE_DEGRADED = 5;
    */
@@ -467,13 +468,15 @@ export const LicenceStateSchema: GenEnum<LicenceState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_licences, 0);
 
 /**
- * Licences: signed envelopes, verified offline and merged. Whatever they say, ingest and reads go on.
+ * Manages licences.
+ *
+ * Licences are signed, verified offline and combined. They never block ingestion or queries.
  *
  * @generated from service takt.admin.v1.LicenceService
  */
 export const LicenceService: GenService<{
   /**
-   * Shows every licence, and what became of it.
+   * Lists all licences and their status.
    *
    * @generated from rpc takt.admin.v1.LicenceService.ListLicences
    */
@@ -483,7 +486,7 @@ export const LicenceService: GenService<{
     output: typeof ListLicencesResponseSchema;
   },
   /**
-   * Shows one licence.
+   * Returns one licence.
    *
    * @generated from rpc takt.admin.v1.LicenceService.GetLicence
    */
@@ -493,7 +496,8 @@ export const LicenceService: GenService<{
     output: typeof GetLicenceResponseSchema;
   },
   /**
-   * Adds a licence, or renews the one of the same id. What it says of products, cluster, time and keys is checked.
+   * Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
+   * signing keys.
    *
    * @generated from rpc takt.admin.v1.LicenceService.AddLicence
    */
@@ -503,7 +507,7 @@ export const LicenceService: GenService<{
     output: typeof AddLicenceResponseSchema;
   },
   /**
-   * Takes a licence out, and what it alone allowed.
+   * Removes a licence and the entitlements that no other licence grants.
    *
    * @generated from rpc takt.admin.v1.LicenceService.RemoveLicence
    */
@@ -513,7 +517,7 @@ export const LicenceService: GenService<{
     output: typeof RemoveLicenceResponseSchema;
   },
   /**
-   * Takes in a signed list of licences and keys that no longer count.
+   * Installs a signed list of revoked licences and keys.
    *
    * @generated from rpc takt.admin.v1.LicenceService.AddRevocations
    */
@@ -523,7 +527,7 @@ export const LicenceService: GenService<{
     output: typeof AddRevocationsResponseSchema;
   },
   /**
-   * What all licences together come to now.
+   * Returns the combined status and entitlements of all licences.
    *
    * @generated from rpc takt.admin.v1.LicenceService.GetLicenceStatus
    */

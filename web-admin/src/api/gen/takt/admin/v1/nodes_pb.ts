@@ -15,83 +15,83 @@ export const file_takt_admin_v1_nodes: GenFile = /*@__PURE__*/
   fileDesc("Chl0YWt0L2FkbWluL3YxL25vZGVzLnByb3RvEg10YWt0LmFkbWluLnYxItkBCgROb2RlEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSJwoFc3RhdGUYAyABKA4yGC50YWt0LmFkbWluLnYxLk5vZGVTdGF0ZRINCgVyb2xlcxgEIAMoCRIMCgR6b25lGAUgASgJEg0KBWJ1aWxkGAYgASgJEhUKDWZlYXR1cmVfbGV2ZWwYByABKA0SDwoHYWRkcmVzcxgIIAEoCRINCgVzaW5jZRgJIAEoBhIRCglqb2luZWRfYXQYCiABKAYSDwoHdmVyc2lvbhgLIAEoBCJtCgVMZWFzZRINCgVsZWFzZRgBIAEoCRIMCgRub2RlGAIgASgJEhMKC2luY2FybmF0aW9uGAMgASgEEg0KBWZlbmNlGAQgASgEEhIKCmdyYW50ZWRfYXQYBSABKAYSDwoHdmVyc2lvbhgGIAEoBCIeCg5HZXROb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIjQKD0dldE5vZGVSZXNwb25zZRIhCgRub2RlGAEgASgLMhMudGFrdC5hZG1pbi52MS5Ob2RlIn8KEExpc3ROb2Rlc1JlcXVlc3QSKAoGc3RhdGVzGAEgAygOMhgudGFrdC5hZG1pbi52MS5Ob2RlU3RhdGUSDAoEcm9sZRgCIAEoCRIMCgR6b25lGAMgASgJEhEKCXBhZ2Vfc2l6ZRgEIAEoDRISCgpwYWdlX3Rva2VuGAUgASgJIlAKEUxpc3ROb2Rlc1Jlc3BvbnNlEiIKBW5vZGVzGAEgAygLMhMudGFrdC5hZG1pbi52MS5Ob2RlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJHChBEcmFpbk5vZGVSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBG5vZGUYAiABKAkiXwoRRHJhaW5Ob2RlUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIhCgRub2RlGAIgASgLMhMudGFrdC5hZG1pbi52MS5Ob2RlIkgKEVJlc3VtZU5vZGVSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEgwKBG5vZGUYAiABKAkiYAoSUmVzdW1lTm9kZVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSIQoEbm9kZRgCIAEoCzITLnRha3QuYWRtaW4udjEuTm9kZSJIChFGb3JnZXROb2RlUmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIMCgRub2RlGAIgASgJIj0KEkZvcmdldE5vZGVSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lIkgKEUxpc3RMZWFzZXNSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoJcGFnZV9zaXplGAIgASgNEhIKCnBhZ2VfdG9rZW4YAyABKAkiUwoSTGlzdExlYXNlc1Jlc3BvbnNlEiQKBmxlYXNlcxgBIAMoCzIULnRha3QuYWRtaW4udjEuTGVhc2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJKoEBCglOb2RlU3RhdGUSGgoWTk9ERV9TVEFURV9VTlNQRUNJRklFRBAAEhUKEU5PREVfU1RBVEVfSk9JTkVEEAESFwoTTk9ERV9TVEFURV9EUkFJTklORxACEhMKD05PREVfU1RBVEVfTEVGVBADEhMKD05PREVfU1RBVEVfTE9TVBAEMvADCgtOb2RlU2VydmljZRJICgdHZXROb2RlEh0udGFrdC5hZG1pbi52MS5HZXROb2RlUmVxdWVzdBoeLnRha3QuYWRtaW4udjEuR2V0Tm9kZVJlc3BvbnNlEk4KCUxpc3ROb2RlcxIfLnRha3QuYWRtaW4udjEuTGlzdE5vZGVzUmVxdWVzdBogLnRha3QuYWRtaW4udjEuTGlzdE5vZGVzUmVzcG9uc2USTgoJRHJhaW5Ob2RlEh8udGFrdC5hZG1pbi52MS5EcmFpbk5vZGVSZXF1ZXN0GiAudGFrdC5hZG1pbi52MS5EcmFpbk5vZGVSZXNwb25zZRJRCgpSZXN1bWVOb2RlEiAudGFrdC5hZG1pbi52MS5SZXN1bWVOb2RlUmVxdWVzdBohLnRha3QuYWRtaW4udjEuUmVzdW1lTm9kZVJlc3BvbnNlElEKCkZvcmdldE5vZGUSIC50YWt0LmFkbWluLnYxLkZvcmdldE5vZGVSZXF1ZXN0GiEudGFrdC5hZG1pbi52MS5Gb3JnZXROb2RlUmVzcG9uc2USUQoKTGlzdExlYXNlcxIgLnRha3QuYWRtaW4udjEuTGlzdExlYXNlc1JlcXVlc3QaIS50YWt0LmFkbWluLnYxLkxpc3RMZWFzZXNSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_common]);
 
 /**
- * A process that takes part.
+ * A Takt process in the installation.
  *
  * @generated from message takt.admin.v1.Node
  */
 export type Node = Message<"takt.admin.v1.Node"> & {
   /**
-   * Its name.
+   * Name of the node.
    *
    * @generated from field: string node = 1;
    */
   node: string;
 
   /**
-   * Which process of that name.
+   * Number that distinguishes runs of the node with this name.
    *
    * @generated from field: uint64 incarnation = 2;
    */
   incarnation: bigint;
 
   /**
-   * How it stands.
+   * Current state of the node.
    *
    * @generated from field: takt.admin.v1.NodeState state = 3;
    */
   state: NodeState;
 
   /**
-   * As `ingester`, `querier`, `worker`.
+   * Roles of the node, such as `ingester`, `querier` or `worker`.
    *
    * @generated from field: repeated string roles = 4;
    */
   roles: string[];
 
   /**
-   * Where it stands: what fails together.
+   * Availability zone (failure domain) of the node.
    *
    * @generated from field: string zone = 5;
    */
   zone: string;
 
   /**
-   * The version of its binary.
+   * Version of the node's binary.
    *
    * @generated from field: string build = 6;
    */
   build: string;
 
   /**
-   * The newest set of events it understands.
+   * Highest feature level (set of control log events) that the node supports.
    *
    * @generated from field: uint32 feature_level = 7;
    */
   featureLevel: number;
 
   /**
-   * Where others reach it.
+   * Address at which other nodes reach this node.
    *
    * @generated from field: string address = 8;
    */
   address: string;
 
   /**
-   * When it came to stand so, in Unix nanoseconds.
+   * Time at which the node entered its current state, in Unix nanoseconds.
    *
    * @generated from field: fixed64 since = 9;
    */
   since: bigint;
 
   /**
-   * When this process joined.
+   * Time at which this process joined, in Unix nanoseconds.
    *
    * @generated from field: fixed64 joined_at = 10;
    */
   joinedAt: bigint;
 
   /**
-   * Changes with every change of the node; send it back as `if_match`.
+   * Version of the resource. Pass it as `if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 11;
    */
@@ -106,27 +106,27 @@ export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_nodes, 0);
 
 /**
- * Something that one node at a time has.
+ * An exclusive right that one node has at a time.
  *
  * @generated from message takt.admin.v1.Lease
  */
 export type Lease = Message<"takt.admin.v1.Lease"> & {
   /**
-   * What is had.
+   * Name of the lease.
    *
    * @generated from field: string lease = 1;
    */
   lease: string;
 
   /**
-   * Who has it.
+   * Node that owns the lease.
    *
    * @generated from field: string node = 2;
    */
   node: string;
 
   /**
-   * Which run of that node.
+   * The run of that node that owns the lease.
    *
    * @generated from field: uint64 incarnation = 3;
    */
@@ -140,14 +140,14 @@ export type Lease = Message<"takt.admin.v1.Lease"> & {
   fence: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Time at which the lease was granted, in Unix nanoseconds.
    *
    * @generated from field: fixed64 granted_at = 5;
    */
   grantedAt: bigint;
 
   /**
-   * Changes with every change.
+   * Version of the lease. It changes with every update.
    *
    * @generated from field: uint64 version = 6;
    */
@@ -200,35 +200,35 @@ export const GetNodeResponseSchema: GenMessage<GetNodeResponse> = /*@__PURE__*/
  */
 export type ListNodesRequest = Message<"takt.admin.v1.ListNodesRequest"> & {
   /**
-   * Only these; empty: all.
+   * Return only nodes in these states.
    *
    * @generated from field: repeated takt.admin.v1.NodeState states = 1;
    */
   states: NodeState[];
 
   /**
-   * Only nodes with this role; empty: all.
+   * Return only nodes with this role.
    *
    * @generated from field: string role = 2;
    */
   role: string;
 
   /**
-   * Only nodes of this zone; empty: all.
+   * Return only nodes in this zone.
    *
    * @generated from field: string zone = 3;
    */
   zone: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 4;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 5;
    */
@@ -247,14 +247,14 @@ export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*
  */
 export type ListNodesResponse = Message<"takt.admin.v1.ListNodesResponse"> & {
   /**
-   * By name.
+   * Nodes, sorted by name.
    *
    * @generated from field: repeated takt.admin.v1.Node nodes = 1;
    */
   nodes: Node[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -400,21 +400,21 @@ export const ForgetNodeResponseSchema: GenMessage<ForgetNodeResponse> = /*@__PUR
  */
 export type ListLeasesRequest = Message<"takt.admin.v1.ListLeasesRequest"> & {
   /**
-   * Only what this node holds; empty: all.
+   * Return only leases that this node owns.
    *
    * @generated from field: string node = 1;
    */
   node: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
@@ -433,14 +433,14 @@ export const ListLeasesRequestSchema: GenMessage<ListLeasesRequest> = /*@__PURE_
  */
 export type ListLeasesResponse = Message<"takt.admin.v1.ListLeasesResponse"> & {
   /**
-   * By name.
+   * Leases, sorted by name.
    *
    * @generated from field: repeated takt.admin.v1.Lease leases = 1;
    */
   leases: Lease[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -455,7 +455,7 @@ export const ListLeasesResponseSchema: GenMessage<ListLeasesResponse> = /*@__PUR
   messageDesc(file_takt_admin_v1_nodes, 13);
 
 /**
- * How a node stands.
+ * The state of a node.
  *
  * @generated from enum takt.admin.v1.NodeState
  */
@@ -466,28 +466,28 @@ export enum NodeState {
   UNSPECIFIED = 0,
 
   /**
-   * It takes part.
+   * The node is active.
    *
    * @generated from enum value: NODE_STATE_JOINED = 1;
    */
   JOINED = 1,
 
   /**
-   * It takes part and gets nothing new.
+   * The node is active but gets no new work.
    *
    * @generated from enum value: NODE_STATE_DRAINING = 2;
    */
   DRAINING = 2,
 
   /**
-   * It went on purpose.
+   * The node left deliberately.
    *
    * @generated from enum value: NODE_STATE_LEFT = 3;
    */
   LEFT = 3,
 
   /**
-   * It was not heard of any more.
+   * The node stopped sending heartbeats.
    *
    * @generated from enum value: NODE_STATE_LOST = 4;
    */
@@ -501,15 +501,15 @@ export const NodeStateSchema: GenEnum<NodeState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_nodes, 0);
 
 /**
- * The processes that take part.
+ * Manages the nodes (Takt processes) of the installation.
  *
- * Nodes join by themselves: they say that they live to whichever replica of the control plane they follow.
+ * Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
  *
  * @generated from service takt.admin.v1.NodeService
  */
 export const NodeService: GenService<{
   /**
-   * Shows one node, and what it holds.
+   * Returns one node.
    *
    * @generated from rpc takt.admin.v1.NodeService.GetNode
    */
@@ -519,7 +519,7 @@ export const NodeService: GenService<{
     output: typeof GetNodeResponseSchema;
   },
   /**
-   * Shows every node that is known, lost ones included.
+   * Lists all known nodes, including lost ones.
    *
    * @generated from rpc takt.admin.v1.NodeService.ListNodes
    */
@@ -529,7 +529,7 @@ export const NodeService: GenService<{
     output: typeof ListNodesResponseSchema;
   },
   /**
-   * It gives away what it has and takes nothing new, also after a restart.
+   * Drains a node: it hands over its work and gets no new work, even after a restart.
    *
    * @generated from rpc takt.admin.v1.NodeService.DrainNode
    */
@@ -539,7 +539,7 @@ export const NodeService: GenService<{
     output: typeof DrainNodeResponseSchema;
   },
   /**
-   * Ends a drain.
+   * Stops draining a node, so that it gets work again.
    *
    * @generated from rpc takt.admin.v1.NodeService.ResumeNode
    */
@@ -549,7 +549,7 @@ export const NodeService: GenService<{
     output: typeof ResumeNodeResponseSchema;
   },
   /**
-   * A node that is gone will not come back. Refused while it owns partitions.
+   * Removes the record of a node that is permanently gone. Fails while the node owns partitions.
    *
    * @generated from rpc takt.admin.v1.NodeService.ForgetNode
    */
@@ -559,7 +559,7 @@ export const NodeService: GenService<{
     output: typeof ForgetNodeResponseSchema;
   },
   /**
-   * What only one node does at a time, and which.
+   * Lists leases and their owners. A lease gives one node at a time the right to run a task.
    *
    * @generated from rpc takt.admin.v1.NodeService.ListLeases
    */

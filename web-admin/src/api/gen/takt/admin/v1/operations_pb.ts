@@ -13,69 +13,70 @@ export const file_takt_admin_v1_operations: GenFile = /*@__PURE__*/
   fileDesc("Ch50YWt0L2FkbWluL3YxL29wZXJhdGlvbnMucHJvdG8SDXRha3QuYWRtaW4udjEi2gEKCU9wZXJhdGlvbhIRCglvcGVyYXRpb24YASABKAkSKgoEa2luZBgCIAEoDjIcLnRha3QuYWRtaW4udjEuT3BlcmF0aW9uS2luZBIsCgVzdGF0ZRgDIAEoDjIdLnRha3QuYWRtaW4udjEuT3BlcmF0aW9uU3RhdGUSDgoGdGVuYW50GAQgASgJEhIKCnN0YXJ0ZWRfYXQYBSABKAYSEAoIZW5kZWRfYXQYBiABKAYSDAoEZG9uZRgHIAEoBBINCgV0b3RhbBgIIAEoBBINCgVlcnJvchgJIAEoCSIoChNHZXRPcGVyYXRpb25SZXF1ZXN0EhEKCW9wZXJhdGlvbhgBIAEoCSJDChRHZXRPcGVyYXRpb25SZXNwb25zZRIrCglvcGVyYXRpb24YASABKAsyGC50YWt0LmFkbWluLnYxLk9wZXJhdGlvbiKqAQoVTGlzdE9wZXJhdGlvbnNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIrCgVraW5kcxgCIAMoDjIcLnRha3QuYWRtaW4udjEuT3BlcmF0aW9uS2luZBItCgZzdGF0ZXMYAyADKA4yHS50YWt0LmFkbWluLnYxLk9wZXJhdGlvblN0YXRlEhEKCXBhZ2Vfc2l6ZRgEIAEoDRISCgpwYWdlX3Rva2VuGAUgASgJIl8KFkxpc3RPcGVyYXRpb25zUmVzcG9uc2USLAoKb3BlcmF0aW9ucxgBIAMoCzIYLnRha3QuYWRtaW4udjEuT3BlcmF0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJHChRXYWl0T3BlcmF0aW9uUmVxdWVzdBIRCglvcGVyYXRpb24YASABKAkSHAoUdGltZW91dF9taWxsaXNlY29uZHMYAiABKA0iRAoVV2FpdE9wZXJhdGlvblJlc3BvbnNlEisKCW9wZXJhdGlvbhgBIAEoCzIYLnRha3QuYWRtaW4udjEuT3BlcmF0aW9uKooBCg1PcGVyYXRpb25LaW5kEh4KGk9QRVJBVElPTl9LSU5EX1VOU1BFQ0lGSUVEEAASIgoeT1BFUkFUSU9OX0tJTkRfVEVOQU5UX0RFTEVUSU9OEAESFgoST1BFUkFUSU9OX0tJTkRfSk9CEAISHQoZT1BFUkFUSU9OX0tJTkRfTk9ERV9EUkFJThADKqMBCg5PcGVyYXRpb25TdGF0ZRIfChtPUEVSQVRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIbChdPUEVSQVRJT05fU1RBVEVfUlVOTklORxABEhgKFE9QRVJBVElPTl9TVEFURV9ET05FEAISGgoWT1BFUkFUSU9OX1NUQVRFX0ZBSUxFRBADEh0KGU9QRVJBVElPTl9TVEFURV9DQU5DRUxMRUQQBDKmAgoQT3BlcmF0aW9uU2VydmljZRJXCgxHZXRPcGVyYXRpb24SIi50YWt0LmFkbWluLnYxLkdldE9wZXJhdGlvblJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkdldE9wZXJhdGlvblJlc3BvbnNlEl0KDkxpc3RPcGVyYXRpb25zEiQudGFrdC5hZG1pbi52MS5MaXN0T3BlcmF0aW9uc1JlcXVlc3QaJS50YWt0LmFkbWluLnYxLkxpc3RPcGVyYXRpb25zUmVzcG9uc2USWgoNV2FpdE9wZXJhdGlvbhIjLnRha3QuYWRtaW4udjEuV2FpdE9wZXJhdGlvblJlcXVlc3QaJC50YWt0LmFkbWluLnYxLldhaXRPcGVyYXRpb25SZXNwb25zZWIGcHJvdG8z");
 
 /**
- * Something that takes longer than a call.
+ * A long-running operation.
  *
  * @generated from message takt.admin.v1.Operation
  */
 export type Operation = Message<"takt.admin.v1.Operation"> & {
   /**
-   * Kind and what it is about, as `tenant-deletion/shop`, `job/` and its UUID, or `node-drain/ingester-a-0`.
+   * Name of the operation, such as `tenant-deletion/shop`, `node-drain/ingester-a-0`, or `job/` followed by the job's
+   * UUID.
    *
    * @generated from field: string operation = 1;
    */
   operation: string;
 
   /**
-   * What it does.
+   * Kind of operation.
    *
    * @generated from field: takt.admin.v1.OperationKind kind = 2;
    */
   kind: OperationKind;
 
   /**
-   * How it stands.
+   * Current state of the operation.
    *
    * @generated from field: takt.admin.v1.OperationState state = 3;
    */
   state: OperationState;
 
   /**
-   * Whose data it is about; empty if nobody's.
+   * Tenant whose data the operation affects, if any.
    *
    * @generated from field: string tenant = 4;
    */
   tenant: string;
 
   /**
-   * When it was decided, in Unix nanoseconds; 0 where that is not kept.
+   * Start time, in Unix nanoseconds. 0 if it is not recorded.
    *
    * @generated from field: fixed64 started_at = 5;
    */
   startedAt: bigint;
 
   /**
-   * When it was over, in Unix nanoseconds; 0: it is not, or that is not kept.
+   * End time, in Unix nanoseconds. 0 if the operation is still running or the time is not recorded.
    *
    * @generated from field: fixed64 ended_at = 6;
    */
   endedAt: bigint;
 
   /**
-   * How many units of work are done: blocks of a tenant, or what the worker of a job counts.
+   * Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
    *
    * @generated from field: uint64 done = 7;
    */
   done: bigint;
 
   /**
-   * Of how many; 0 if that is not known.
+   * Total units of work. 0 if unknown.
    *
    * @generated from field: uint64 total = 8;
    */
   total: bigint;
 
   /**
-   * What went wrong the last time; empty if nothing did since.
+   * The most recent error. Empty if there was none or the operation has recovered.
    *
    * @generated from field: string error = 9;
    */
@@ -128,35 +129,35 @@ export const GetOperationResponseSchema: GenMessage<GetOperationResponse> = /*@_
  */
 export type ListOperationsRequest = Message<"takt.admin.v1.ListOperationsRequest"> & {
   /**
-   * Only this tenant's; empty: all.
+   * Return only this tenant's operations.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * Only these; empty: all.
+   * Return only operations of these kinds.
    *
    * @generated from field: repeated takt.admin.v1.OperationKind kinds = 2;
    */
   kinds: OperationKind[];
 
   /**
-   * Only these; empty: all.
+   * Return only operations in these states.
    *
    * @generated from field: repeated takt.admin.v1.OperationState states = 3;
    */
   states: OperationState[];
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 4;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 5;
    */
@@ -175,14 +176,14 @@ export const ListOperationsRequestSchema: GenMessage<ListOperationsRequest> = /*
  */
 export type ListOperationsResponse = Message<"takt.admin.v1.ListOperationsResponse"> & {
   /**
-   * By name.
+   * Operations, sorted by name.
    *
    * @generated from field: repeated takt.admin.v1.Operation operations = 1;
    */
   operations: Operation[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -206,7 +207,7 @@ export type WaitOperationRequest = Message<"takt.admin.v1.WaitOperationRequest">
   operation: string;
 
   /**
-   * At most 30000; 0 is 5000.
+   * Maximum time to wait in milliseconds, up to 30000. 0 means the default of 5000.
    *
    * @generated from field: uint32 timeout_milliseconds = 2;
    */
@@ -225,7 +226,7 @@ export const WaitOperationRequestSchema: GenMessage<WaitOperationRequest> = /*@_
  */
 export type WaitOperationResponse = Message<"takt.admin.v1.WaitOperationResponse"> & {
   /**
-   * How it stands; still running if the time was over first.
+   * The operation. Its state is still running if the timeout expired first.
    *
    * @generated from field: takt.admin.v1.Operation operation = 1;
    */
@@ -240,7 +241,7 @@ export const WaitOperationResponseSchema: GenMessage<WaitOperationResponse> = /*
   messageDesc(file_takt_admin_v1_operations, 6);
 
 /**
- * What an operation does.
+ * The kind of a long-running operation.
  *
  * @generated from enum takt.admin.v1.OperationKind
  */
@@ -251,21 +252,21 @@ export enum OperationKind {
   UNSPECIFIED = 0,
 
   /**
-   * A tenant that was deleted is emptied.
+   * Purging the data of a deleted tenant.
    *
    * @generated from enum value: OPERATION_KIND_TENANT_DELETION = 1;
    */
   TENANT_DELETION = 1,
 
   /**
-   * A job waits for a worker, or one is at it.
+   * A queued or running job.
    *
    * @generated from enum value: OPERATION_KIND_JOB = 2;
    */
   JOB = 2,
 
   /**
-   * A node gives away what it has.
+   * Moving work off a draining node.
    *
    * @generated from enum value: OPERATION_KIND_NODE_DRAIN = 3;
    */
@@ -279,7 +280,7 @@ export const OperationKindSchema: GenEnum<OperationKind> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_operations, 0);
 
 /**
- * How an operation stands.
+ * The state of a long-running operation.
  *
  * @generated from enum takt.admin.v1.OperationState
  */
@@ -290,28 +291,28 @@ export enum OperationState {
   UNSPECIFIED = 0,
 
   /**
-   * It goes on.
+   * The operation is in progress.
    *
    * @generated from enum value: OPERATION_STATE_RUNNING = 1;
    */
   RUNNING = 1,
 
   /**
-   * It came to its end.
+   * The operation completed.
    *
    * @generated from enum value: OPERATION_STATE_DONE = 2;
    */
   DONE = 2,
 
   /**
-   * It was given up: somebody has to look at it.
+   * The operation failed; an operator needs to investigate.
    *
    * @generated from enum value: OPERATION_STATE_FAILED = 3;
    */
   FAILED = 3,
 
   /**
-   * It was called off.
+   * The operation was cancelled.
    *
    * @generated from enum value: OPERATION_STATE_CANCELLED = 4;
    */
@@ -325,16 +326,16 @@ export const OperationStateSchema: GenEnum<OperationState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_operations, 1);
 
 /**
- * What takes longer than a call: the deletion of a tenant, a job, the draining of a node.
+ * Tracks long-running operations: tenant deletions, jobs and node drains.
  *
- * An operation begins with the call that decides it (`DeleteTenant`, `CreateJobs`, `DrainNode`) and is a way to look at what
- * that is about; it is called off there too (`UndeleteTenant`, `CancelJob`, `ResumeNode`).
+ * `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
+ * `ResumeNode`.
  *
  * @generated from service takt.admin.v1.OperationService
  */
 export const OperationService: GenService<{
   /**
-   * Shows one.
+   * Returns one operation.
    *
    * @generated from rpc takt.admin.v1.OperationService.GetOperation
    */
@@ -344,7 +345,7 @@ export const OperationService: GenService<{
     output: typeof GetOperationResponseSchema;
   },
   /**
-   * Shows those under way, and those that ended as long as that is kept.
+   * Lists running operations, and finished ones that are still retained.
    *
    * @generated from rpc takt.admin.v1.OperationService.ListOperations
    */
@@ -354,7 +355,7 @@ export const OperationService: GenService<{
     output: typeof ListOperationsResponseSchema;
   },
   /**
-   * Answers when the operation is over, or with how it stands when the time is.
+   * Waits until an operation finishes or the timeout expires, then returns its state.
    *
    * @generated from rpc takt.admin.v1.OperationService.WaitOperation
    */

@@ -17,20 +17,20 @@ export const file_takt_admin_v1_policies: GenFile = /*@__PURE__*/
   fileDesc("Chx0YWt0L2FkbWluL3YxL3BvbGljaWVzLnByb3RvEg10YWt0LmFkbWluLnYxIowBCgZQb2xpY3kSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgNEi0KBHNwZWMYAyABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMSEgoKY3JlYXRlZF9hdBgEIAEoBhISCgpjaGFuZ2VkX2F0GAUgASgGEg8KB3ZlcnNpb24YBiABKAQiVQoJUG9saWN5U2V0Eg4KBnRlbmFudBgBIAEoCRInCghwb2xpY2llcxgCIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5Eg8KB3ZlcnNpb24YAyABKAQiVQoMV2FudGVkUG9saWN5Eg8KAmlkGAEgASgNSACIAQESLQoEc3BlYxgCIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlY0IFCgNfaWQilgEKEFBvbGljeURpZmZlcmVuY2USJAoFYWRkZWQYASADKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRItCgdyZW1vdmVkGAIgAygLMhwudGFrdC5hZG1pbi52MS5SZW1vdmVkUG9saWN5Ei0KB2NoYW5nZWQYAyADKAsyHC50YWt0LmFkbWluLnYxLkNoYW5nZWRQb2xpY3kiKQoNUmVtb3ZlZFBvbGljeRIKCgJpZBgBIAEoDRIMCgRuYW1lGAIgASgJImgKDUNoYW5nZWRQb2xpY3kSJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSMAoGZmllbGRzGAIgAygOMiAudGFrdC5jb250cm9sLmxvZy52MS5Qb2xpY3lGaWVsZCJvCg1Qb2xpY3lGaW5kaW5nEikKBGNvZGUYASABKA4yGy50YWt0LmFkbWluLnYxLlBvbGljeU9kZGl0eRIOCgZwb2xpY3kYAiABKAkSEgoKYmVjYXVzZV9vZhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJIiUKE0dldFBvbGljeVNldFJlcXVlc3QSDgoGdGVuYW50GAEgASgJIj0KFEdldFBvbGljeVNldFJlc3BvbnNlEiUKA3NldBgBIAEoCzIYLnRha3QuYWRtaW4udjEuUG9saWN5U2V0In8KF1JlcGxhY2VQb2xpY3lTZXRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRItCghwb2xpY2llcxgDIAMoCzIbLnRha3QuYWRtaW4udjEuV2FudGVkUG9saWN5Is8BChhSZXBsYWNlUG9saWN5U2V0UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgNzZXQYAiABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldBIzCgpkaWZmZXJlbmNlGAMgASgLMh8udGFrdC5hZG1pbi52MS5Qb2xpY3lEaWZmZXJlbmNlEi4KCGZpbmRpbmdzGAQgAygLMhwudGFrdC5hZG1pbi52MS5Qb2xpY3lGaW5kaW5nIlkKFExpbnRQb2xpY3lTZXRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIxCghwb2xpY2llcxgCIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyJHChVMaW50UG9saWN5U2V0UmVzcG9uc2USLgoIZmluZGluZ3MYASADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmci+AEKE0xpc3RQb2xpY2llc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEgwKBHR5cGUYBCABKAkSDQoFb3duZXIYBSABKAkSEwoGc2hhZG93GAYgASgISACIAQESPgoGbGFiZWxzGAcgAygLMi4udGFrdC5hZG1pbi52MS5MaXN0UG9saWNpZXNSZXF1ZXN0LkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCQoHX3NoYWRvdyJYChRMaXN0UG9saWNpZXNSZXNwb25zZRInCghwb2xpY2llcxgBIAMoCzIVLnRha3QuYWRtaW4udjEuUG9saWN5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIyChBHZXRQb2xpY3lSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZwb2xpY3kYAiABKAkiOgoRR2V0UG9saWN5UmVzcG9uc2USJQoGcG9saWN5GAEgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kiewoTQ3JlYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSLQoEc3BlYxgDIAEoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYyKWAQoUQ3JlYXRlUG9saWN5UmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgZwb2xpY3kYAiABKAsyFS50YWt0LmFkbWluLnYxLlBvbGljeRIuCghmaW5kaW5ncxgDIAMoCzIcLnRha3QuYWRtaW4udjEuUG9saWN5RmluZGluZyKLAQoTVXBkYXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJEi0KBHNwZWMYBCABKAsyHy50YWt0LmNvbnRyb2wubG9nLnYxLlBvbGljeVNwZWMilgEKFFVwZGF0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoGcG9saWN5GAIgASgLMhUudGFrdC5hZG1pbi52MS5Qb2xpY3kSLgoIZmluZGluZ3MYAyADKAsyHC50YWt0LmFkbWluLnYxLlBvbGljeUZpbmRpbmciXAoTRGVsZXRlUG9saWN5UmVxdWVzdBIlCgZjaGFuZ2UYASABKAsyFS50YWt0LmFkbWluLnYxLkNoYW5nZRIOCgZ0ZW5hbnQYAiABKAkSDgoGcG9saWN5GAMgASgJImYKFERlbGV0ZVBvbGljeVJlc3BvbnNlEicKB291dGNvbWUYASABKAsyFi50YWt0LmFkbWluLnYxLk91dGNvbWUSJQoDc2V0GAIgASgLMhgudGFrdC5hZG1pbi52MS5Qb2xpY3lTZXQiGAoWTGlzdFBvbGljeVR5cGVzUmVxdWVzdCJDChdMaXN0UG9saWN5VHlwZXNSZXNwb25zZRIoCgV0eXBlcxgBIAMoCzIZLnRha3QuYWRtaW4udjEuUG9saWN5VHlwZSJbCgpQb2xpY3lUeXBlEgwKBG5hbWUYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIuCgZmaWVsZHMYAyADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCLGAQoPUG9saWN5VHlwZUZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRIQCghyZXBlYXRlZBgDIAEoCBIQCghvcHRpb25hbBgEIAEoCBITCgtkZXNjcmlwdGlvbhgFIAEoCRIuCgZ2YWx1ZXMYBiADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVWYWx1ZRIuCgZmaWVsZHMYByADKAsyHi50YWt0LmFkbWluLnYxLlBvbGljeVR5cGVGaWVsZCI0Cg9Qb2xpY3lUeXBlVmFsdWUSDAoEbmFtZRgBIAEoCRITCgtkZXNjcmlwdGlvbhgCIAEoCSKhAQoOUmVjb21tZW5kYXRpb24SCgoCaWQYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIxCghwb2xpY2llcxgDIAMoCzIfLnRha3QuY29udHJvbC5sb2cudjEuUG9saWN5U3BlYxIsCghmb3JlY2FzdBgEIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMSEQoJZGlzbWlzc2VkGAUgASgIIl0KC1RyYWNlQ291bnRzEg4KBnRyYWNlcxgBIAEoBBINCgVzcGFucxgCIAEoBBINCgVieXRlcxgDIAEoBBIOCgZlcnJvcnMYBCABKAQSEAoIcGF0dGVybnMYBSABKAQiPwoaTGlzdFJlY29tbWVuZGF0aW9uc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCWRpc21pc3NlZBgCIAEoCCKpAQobTGlzdFJlY29tbWVuZGF0aW9uc1Jlc3BvbnNlEjYKD3JlY29tbWVuZGF0aW9ucxgBIAMoCzIdLnRha3QuYWRtaW4udjEuUmVjb21tZW5kYXRpb24SKAoEc2VlbhgCIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMSKAoEa2VwdBgDIAEoCzIaLnRha3QuYWRtaW4udjEuVHJhY2VDb3VudHMiawoaQXBwbHlSZWNvbW1lbmRhdGlvblJlcXVlc3QSJQoGY2hhbmdlGAEgASgLMhUudGFrdC5hZG1pbi52MS5DaGFuZ2USDgoGdGVuYW50GAIgASgJEhYKDnJlY29tbWVuZGF0aW9uGAMgASgJIp0BChtBcHBseVJlY29tbWVuZGF0aW9uUmVzcG9uc2USJwoHb3V0Y29tZRgBIAEoCzIWLnRha3QuYWRtaW4udjEuT3V0Y29tZRIlCgNzZXQYAiABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldBIuCghmaW5kaW5ncxgDIAMoCzIcLnRha3QuYWRtaW4udjEuUG9saWN5RmluZGluZyJtChxEaXNtaXNzUmVjb21tZW5kYXRpb25SZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIWCg5yZWNvbW1lbmRhdGlvbhgDIAEoCSJICh1EaXNtaXNzUmVjb21tZW5kYXRpb25SZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lKtwCCgxQb2xpY3lPZGRpdHkSHQoZUE9MSUNZX09ERElUWV9VTlNQRUNJRklFRBAAEhkKFVBPTElDWV9PRERJVFlfSU5WQUxJRBABEh8KG1BPTElDWV9PRERJVFlfQ09OVFJBRElDVE9SWRACEhkKFVBPTElDWV9PRERJVFlfRVhQSVJFRBADEhsKF1BPTElDWV9PRERJVFlfRFVQTElDQVRFEAQSGgoWUE9MSUNZX09ERElUWV9TSEFET1dFRBAFEh0KGVBPTElDWV9PRERJVFlfVU5SRUFDSEFCTEUQBhIXChNQT0xJQ1lfT0RESVRZX0JST0FEEAcSIQodUE9MSUNZX09ERElUWV9QQVRURVJOX0FTX1RFWFQQCBIfChtQT0xJQ1lfT0RESVRZX0tFRVBTX05PVEhJTkcQCRIhCh1QT0xJQ1lfT0RESVRZX05PVF9DQVJSSUVEX09VVBAKMo8JCg1Qb2xpY3lTZXJ2aWNlElcKDEdldFBvbGljeVNldBIiLnRha3QuYWRtaW4udjEuR2V0UG9saWN5U2V0UmVxdWVzdBojLnRha3QuYWRtaW4udjEuR2V0UG9saWN5U2V0UmVzcG9uc2USYwoQUmVwbGFjZVBvbGljeVNldBImLnRha3QuYWRtaW4udjEuUmVwbGFjZVBvbGljeVNldFJlcXVlc3QaJy50YWt0LmFkbWluLnYxLlJlcGxhY2VQb2xpY3lTZXRSZXNwb25zZRJaCg1MaW50UG9saWN5U2V0EiMudGFrdC5hZG1pbi52MS5MaW50UG9saWN5U2V0UmVxdWVzdBokLnRha3QuYWRtaW4udjEuTGludFBvbGljeVNldFJlc3BvbnNlElcKDExpc3RQb2xpY2llcxIiLnRha3QuYWRtaW4udjEuTGlzdFBvbGljaWVzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdFBvbGljaWVzUmVzcG9uc2USTgoJR2V0UG9saWN5Eh8udGFrdC5hZG1pbi52MS5HZXRQb2xpY3lSZXF1ZXN0GiAudGFrdC5hZG1pbi52MS5HZXRQb2xpY3lSZXNwb25zZRJXCgxDcmVhdGVQb2xpY3kSIi50YWt0LmFkbWluLnYxLkNyZWF0ZVBvbGljeVJlcXVlc3QaIy50YWt0LmFkbWluLnYxLkNyZWF0ZVBvbGljeVJlc3BvbnNlElcKDFVwZGF0ZVBvbGljeRIiLnRha3QuYWRtaW4udjEuVXBkYXRlUG9saWN5UmVxdWVzdBojLnRha3QuYWRtaW4udjEuVXBkYXRlUG9saWN5UmVzcG9uc2USVwoMRGVsZXRlUG9saWN5EiIudGFrdC5hZG1pbi52MS5EZWxldGVQb2xpY3lSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5EZWxldGVQb2xpY3lSZXNwb25zZRJgCg9MaXN0UG9saWN5VHlwZXMSJS50YWt0LmFkbWluLnYxLkxpc3RQb2xpY3lUeXBlc1JlcXVlc3QaJi50YWt0LmFkbWluLnYxLkxpc3RQb2xpY3lUeXBlc1Jlc3BvbnNlEmwKE0xpc3RSZWNvbW1lbmRhdGlvbnMSKS50YWt0LmFkbWluLnYxLkxpc3RSZWNvbW1lbmRhdGlvbnNSZXF1ZXN0GioudGFrdC5hZG1pbi52MS5MaXN0UmVjb21tZW5kYXRpb25zUmVzcG9uc2USbAoTQXBwbHlSZWNvbW1lbmRhdGlvbhIpLnRha3QuYWRtaW4udjEuQXBwbHlSZWNvbW1lbmRhdGlvblJlcXVlc3QaKi50YWt0LmFkbWluLnYxLkFwcGx5UmVjb21tZW5kYXRpb25SZXNwb25zZRJyChVEaXNtaXNzUmVjb21tZW5kYXRpb24SKy50YWt0LmFkbWluLnYxLkRpc21pc3NSZWNvbW1lbmRhdGlvblJlcXVlc3QaLC50YWt0LmFkbWluLnYxLkRpc21pc3NSZWNvbW1lbmRhdGlvblJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_policies]);
 
 /**
- * A rule about which traces of a tenant are kept.
+ * A sampling policy: a rule that decides which of a tenant's traces are kept.
  *
  * @generated from message takt.admin.v1.Policy
  */
 export type Policy = Message<"takt.admin.v1.Policy"> & {
   /**
-   * Whose traces it is about.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * Its number within the tenant; given once and never to another policy.
+   * Numeric ID of the policy, unique within the tenant and never reused.
    *
    * @generated from field: uint32 id = 2;
    */
@@ -42,21 +42,21 @@ export type Policy = Message<"takt.admin.v1.Policy"> & {
   spec?: PolicySpec | undefined;
 
   /**
-   * Unix nanoseconds.
+   * Creation time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 created_at = 4;
    */
   createdAt: bigint;
 
   /**
-   * Unix nanoseconds.
+   * Time of the last change, in Unix nanoseconds.
    *
    * @generated from field: fixed64 changed_at = 5;
    */
   changedAt: bigint;
 
   /**
-   * Changes with every change of the policy; send it back as `change.if_match`.
+   * Version of the policy. Pass it as `change.if_match` to detect concurrent changes.
    *
    * @generated from field: uint64 version = 6;
    */
@@ -71,27 +71,28 @@ export const PolicySchema: GenMessage<Policy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 0);
 
 /**
- * All policies of a tenant. A trace is kept that any of them keeps, unless one drops it.
+ * All sampling policies of a tenant. A trace is kept if any policy keeps it and none drops it.
  *
  * @generated from message takt.admin.v1.PolicySet
  */
 export type PolicySet = Message<"takt.admin.v1.PolicySet"> & {
   /**
-   * Whose traces they are about.
+   * Tenant ID.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * By number.
+   * Policies, sorted by ID.
    *
    * @generated from field: repeated takt.admin.v1.Policy policies = 2;
    */
   policies: Policy[];
 
   /**
-   * Changes with every change of any policy; send it back as `change.if_match`. 0: nobody touched it.
+   * Version of the set; 0 if it was never changed. It changes whenever a policy does. Pass it as `change.if_match` to
+   * detect concurrent changes.
    *
    * @generated from field: uint64 version = 3;
    */
@@ -106,13 +107,13 @@ export const PolicySetSchema: GenMessage<PolicySet> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 1);
 
 /**
- * A policy that shall be there.
+ * A policy that the new set should contain.
  *
  * @generated from message takt.admin.v1.WantedPolicy
  */
 export type WantedPolicy = Message<"takt.admin.v1.WantedPolicy"> & {
   /**
-   * Which one it is to become; without it, the one of that name, or else a new one.
+   * ID of the existing policy to update. If unset, the policy with the same name is updated, or a new one is created.
    *
    * @generated from field: optional uint32 id = 1;
    */
@@ -132,27 +133,27 @@ export const WantedPolicySchema: GenMessage<WantedPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 2);
 
 /**
- * What a replacement came to. Empty when it was so already, or was carried out before under the same command id.
+ * The changes made by replacing a policy set. Empty if nothing changed or the command already ran.
  *
  * @generated from message takt.admin.v1.PolicyDifference
  */
 export type PolicyDifference = Message<"takt.admin.v1.PolicyDifference"> & {
   /**
-   * New ones.
+   * Policies that were added.
    *
    * @generated from field: repeated takt.admin.v1.Policy added = 1;
    */
   added: Policy[];
 
   /**
-   * Those that go.
+   * Policies that were removed.
    *
    * @generated from field: repeated takt.admin.v1.RemovedPolicy removed = 2;
    */
   removed: RemovedPolicy[];
 
   /**
-   * Those that stay and differ.
+   * Policies that were modified.
    *
    * @generated from field: repeated takt.admin.v1.ChangedPolicy changed = 3;
    */
@@ -173,14 +174,14 @@ export const PolicyDifferenceSchema: GenMessage<PolicyDifference> = /*@__PURE__*
  */
 export type RemovedPolicy = Message<"takt.admin.v1.RemovedPolicy"> & {
   /**
-   * Its number.
+   * ID of the removed policy.
    *
    * @generated from field: uint32 id = 1;
    */
   id: number;
 
   /**
-   * Its name.
+   * Name of the removed policy.
    *
    * @generated from field: string name = 2;
    */
@@ -195,20 +196,20 @@ export const RemovedPolicySchema: GenMessage<RemovedPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 4);
 
 /**
- * A policy that is in both sets and differs.
+ * A policy that differs between the old and the new set.
  *
  * @generated from message takt.admin.v1.ChangedPolicy
  */
 export type ChangedPolicy = Message<"takt.admin.v1.ChangedPolicy"> & {
   /**
-   * As it is afterwards.
+   * The policy after the change.
    *
    * @generated from field: takt.admin.v1.Policy policy = 1;
    */
   policy?: Policy | undefined;
 
   /**
-   * The fields of its spec that differ from before.
+   * Fields of the spec that changed.
    *
    * @generated from field: repeated takt.control.log.v1.PolicyField fields = 2;
    */
@@ -223,34 +224,34 @@ export const ChangedPolicySchema: GenMessage<ChangedPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 5);
 
 /**
- * Something odd about a set. Advice; nothing is refused because of it.
+ * A warning about a policy set. Warnings never cause a request to be rejected.
  *
  * @generated from message takt.admin.v1.PolicyFinding
  */
 export type PolicyFinding = Message<"takt.admin.v1.PolicyFinding"> & {
   /**
-   * What is odd.
+   * Kind of warning.
    *
    * @generated from field: takt.admin.v1.PolicyOddity code = 1;
    */
   code: PolicyOddity;
 
   /**
-   * The name of the policy; empty if it is the whole set.
+   * Name of the affected policy. Empty if the warning is about the whole set.
    *
    * @generated from field: string policy = 2;
    */
   policy: string;
 
   /**
-   * The name of the policy it is because of, if it is because of one.
+   * Name of another policy that causes the problem, if any.
    *
    * @generated from field: string because_of = 3;
    */
   becauseOf: string;
 
   /**
-   * For people.
+   * Human-readable explanation.
    *
    * @generated from field: string message = 4;
    */
@@ -313,7 +314,7 @@ export type ReplacePolicySetRequest = Message<"takt.admin.v1.ReplacePolicySetReq
   tenant: string;
 
   /**
-   * All of them; what is not here goes.
+   * The complete new set. Existing policies that are not listed are deleted.
    *
    * @generated from field: repeated takt.admin.v1.WantedPolicy policies = 3;
    */
@@ -347,7 +348,7 @@ export type ReplacePolicySetResponse = Message<"takt.admin.v1.ReplacePolicySetRe
   difference?: PolicyDifference | undefined;
 
   /**
-   * What is odd about the new set.
+   * Warnings about the new set.
    *
    * @generated from field: repeated takt.admin.v1.PolicyFinding findings = 4;
    */
@@ -371,7 +372,7 @@ export type LintPolicySetRequest = Message<"takt.admin.v1.LintPolicySetRequest">
   tenant: string;
 
   /**
-   * Looked at instead of the tenant's own set if any are here. They may be invalid.
+   * Policies to check instead of the tenant's current set. They may be invalid.
    *
    * @generated from field: repeated takt.control.log.v1.PolicySpec policies = 2;
    */
@@ -412,42 +413,42 @@ export type ListPoliciesRequest = Message<"takt.admin.v1.ListPoliciesRequest"> &
   tenant: string;
 
   /**
-   * At most this many; 0 is 1000.
+   * Maximum number of results per page. 0 means the default of 1000.
    *
    * @generated from field: uint32 page_size = 2;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 3;
    */
   pageToken: string;
 
   /**
-   * Only of this type, as in `latency`.
+   * Return only policies of this type, such as `latency`.
    *
    * @generated from field: string type = 4;
    */
   type: string;
 
   /**
-   * Only of this owner.
+   * Return only policies with this owner.
    *
    * @generated from field: string owner = 5;
    */
   owner: string;
 
   /**
-   * Only shadows, or only what has an effect.
+   * If true, return only shadow policies. If false, return only other policies.
    *
    * @generated from field: optional bool shadow = 6;
    */
   shadow?: boolean | undefined;
 
   /**
-   * Only with all of these labels.
+   * Return only policies with all of these labels.
    *
    * @generated from field: map<string, string> labels = 7;
    */
@@ -466,14 +467,14 @@ export const ListPoliciesRequestSchema: GenMessage<ListPoliciesRequest> = /*@__P
  */
 export type ListPoliciesResponse = Message<"takt.admin.v1.ListPoliciesResponse"> & {
   /**
-   * By number.
+   * Policies, sorted by ID.
    *
    * @generated from field: repeated takt.admin.v1.Policy policies = 1;
    */
   policies: Policy[];
 
   /**
-   * Empty on the last page.
+   * Token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -497,7 +498,7 @@ export type GetPolicyRequest = Message<"takt.admin.v1.GetPolicyRequest"> & {
   tenant: string;
 
   /**
-   * By name or by number.
+   * Name or numeric ID of the policy.
    *
    * @generated from field: string policy = 2;
    */
@@ -570,7 +571,7 @@ export type CreatePolicyResponse = Message<"takt.admin.v1.CreatePolicyResponse">
   policy?: Policy | undefined;
 
   /**
-   * What is odd about the set now.
+   * Warnings about the updated set.
    *
    * @generated from field: repeated takt.admin.v1.PolicyFinding findings = 3;
    */
@@ -599,14 +600,14 @@ export type UpdatePolicyRequest = Message<"takt.admin.v1.UpdatePolicyRequest"> &
   tenant: string;
 
   /**
-   * By name or by number.
+   * Name or numeric ID of the policy.
    *
    * @generated from field: string policy = 3;
    */
   policy: string;
 
   /**
-   * The whole of it, as it shall be.
+   * The complete new definition of the policy.
    *
    * @generated from field: takt.control.log.v1.PolicySpec spec = 4;
    */
@@ -635,7 +636,7 @@ export type UpdatePolicyResponse = Message<"takt.admin.v1.UpdatePolicyResponse">
   policy?: Policy | undefined;
 
   /**
-   * What is odd about the set now.
+   * Warnings about the updated set.
    *
    * @generated from field: repeated takt.admin.v1.PolicyFinding findings = 3;
    */
@@ -664,7 +665,7 @@ export type DeletePolicyRequest = Message<"takt.admin.v1.DeletePolicyRequest"> &
   tenant: string;
 
   /**
-   * By name or by number.
+   * Name or numeric ID of the policy.
    *
    * @generated from field: string policy = 3;
    */
@@ -688,7 +689,7 @@ export type DeletePolicyResponse = Message<"takt.admin.v1.DeletePolicyResponse">
   outcome?: Outcome | undefined;
 
   /**
-   * What is left.
+   * The remaining policies.
    *
    * @generated from field: takt.admin.v1.PolicySet set = 2;
    */
@@ -733,20 +734,20 @@ export const ListPolicyTypesResponseSchema: GenMessage<ListPolicyTypesResponse> 
   messageDesc(file_takt_admin_v1_policies, 24);
 
 /**
- * A type of policy.
+ * A type of sampling policy.
  *
  * @generated from message takt.admin.v1.PolicyType
  */
 export type PolicyType = Message<"takt.admin.v1.PolicyType"> & {
   /**
-   * As in `latency`; the field of `PolicyRule`.
+   * Name of the type, such as `latency`. It is also the field name in `PolicyRule`.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What it does, in a sentence.
+   * One-sentence description of the type.
    *
    * @generated from field: string summary = 2;
    */
@@ -772,49 +773,49 @@ export const PolicyTypeSchema: GenMessage<PolicyType> = /*@__PURE__*/
  */
 export type PolicyTypeField = Message<"takt.admin.v1.PolicyTypeField"> & {
   /**
-   * As it is written.
+   * Name of the field.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * As in `uint64`, `string`, or the name of a message or enum of takt.control.log.v1.
+   * Data type, such as `uint64`, `string`, or the name of a message or enum in takt.control.log.v1.
    *
    * @generated from field: string type = 2;
    */
   type: string;
 
   /**
-   * It may be given several times.
+   * True if the field is a list.
    *
    * @generated from field: bool repeated = 3;
    */
   repeated: boolean;
 
   /**
-   * May be left out.
+   * True if the field can be omitted.
    *
    * @generated from field: bool optional = 4;
    */
   optional: boolean;
 
   /**
-   * What it means.
+   * Description of the field.
    *
    * @generated from field: string description = 5;
    */
   description: string;
 
   /**
-   * What an enum may be.
+   * Allowed values, if the field is an enum.
    *
    * @generated from field: repeated takt.admin.v1.PolicyTypeValue values = 6;
    */
   values: PolicyTypeValue[];
 
   /**
-   * What a message is made of; empty where rules stand in rules.
+   * Nested fields, if the field is a message. Empty for nested rules.
    *
    * @generated from field: repeated takt.admin.v1.PolicyTypeField fields = 7;
    */
@@ -829,20 +830,20 @@ export const PolicyTypeFieldSchema: GenMessage<PolicyTypeField> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 26);
 
 /**
- * A value that a field may have.
+ * An allowed value of an enum field.
  *
  * @generated from message takt.admin.v1.PolicyTypeValue
  */
 export type PolicyTypeValue = Message<"takt.admin.v1.PolicyTypeValue"> & {
   /**
-   * As it is written.
+   * Name of the value.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What it means.
+   * Description of the value.
    *
    * @generated from field: string description = 2;
    */
@@ -857,41 +858,41 @@ export const PolicyTypeValueSchema: GenMessage<PolicyTypeValue> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 27);
 
 /**
- * Policies that a tenant would be better off with.
+ * Sampling policies that Takt recommends for a tenant.
  *
  * @generated from message takt.admin.v1.Recommendation
  */
 export type Recommendation = Message<"takt.admin.v1.Recommendation"> & {
   /**
-   * Says all of it, as `errors` or `slow-2000ms`: the same id always adds the same policies.
+   * ID of the recommendation, such as `errors` or `slow-2000ms`. The same ID always adds the same policies.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * What to do and why, for people.
+   * Human-readable advice and its reason.
    *
    * @generated from field: string message = 2;
    */
   message: string;
 
   /**
-   * What is added.
+   * Policies that applying the recommendation adds.
    *
    * @generated from field: repeated takt.control.log.v1.PolicySpec policies = 3;
    */
   policies: PolicySpec[];
 
   /**
-   * What would have been kept with them.
+   * Traces that would have been kept with these policies added.
    *
    * @generated from field: takt.admin.v1.TraceCounts forecast = 4;
    */
   forecast?: TraceCounts | undefined;
 
   /**
-   * Somebody did not want to hear of its kind.
+   * True if recommendations of this kind were dismissed.
    *
    * @generated from field: bool dismissed = 5;
    */
@@ -906,41 +907,41 @@ export const RecommendationSchema: GenMessage<Recommendation> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 28);
 
 /**
- * Some of the traces that were looked at.
+ * Totals for a subset of the analysed traces.
  *
  * @generated from message takt.admin.v1.TraceCounts
  */
 export type TraceCounts = Message<"takt.admin.v1.TraceCounts"> & {
   /**
-   * How many.
+   * Number of traces.
    *
    * @generated from field: uint64 traces = 1;
    */
   traces: bigint;
 
   /**
-   * Their spans.
+   * Number of spans in these traces.
    *
    * @generated from field: uint64 spans = 2;
    */
   spans: bigint;
 
   /**
-   * Their size as OTLP.
+   * Size of these traces as OTLP, in bytes.
    *
    * @generated from field: uint64 bytes = 3;
    */
   bytes: bigint;
 
   /**
-   * Those with a span that failed.
+   * Number of traces with at least one failed span.
    *
    * @generated from field: uint64 errors = 4;
    */
   errors: bigint;
 
   /**
-   * In how many different ways operations call each other in them.
+   * Number of distinct call patterns (which operations call which) in these traces.
    *
    * @generated from field: uint64 patterns = 5;
    */
@@ -964,7 +965,7 @@ export type ListRecommendationsRequest = Message<"takt.admin.v1.ListRecommendati
   tenant: string;
 
   /**
-   * Also those that were dismissed.
+   * Include dismissed recommendations.
    *
    * @generated from field: bool dismissed = 2;
    */
@@ -983,21 +984,22 @@ export const ListRecommendationsRequestSchema: GenMessage<ListRecommendationsReq
  */
 export type ListRecommendationsResponse = Message<"takt.admin.v1.ListRecommendationsResponse"> & {
   /**
-   * The most pressing first.
+   * Recommendations, most important first.
    *
    * @generated from field: repeated takt.admin.v1.Recommendation recommendations = 1;
    */
   recommendations: Recommendation[];
 
   /**
-   * The traces of the last day, kept and dropped. Of very many, all counts are estimated from stretches all over it.
+   * All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
+   * the day.
    *
    * @generated from field: takt.admin.v1.TraceCounts seen = 2;
    */
   seen?: TraceCounts | undefined;
 
   /**
-   * What the policies of now would keep of that, if they began with nothing learned.
+   * The part of `seen` that the current policies would keep if they started without learned state.
    *
    * @generated from field: takt.admin.v1.TraceCounts kept = 3;
    */
@@ -1026,7 +1028,7 @@ export type ApplyRecommendationRequest = Message<"takt.admin.v1.ApplyRecommendat
   tenant: string;
 
   /**
-   * Its id.
+   * ID of the recommendation.
    *
    * @generated from field: string recommendation = 3;
    */
@@ -1055,7 +1057,7 @@ export type ApplyRecommendationResponse = Message<"takt.admin.v1.ApplyRecommenda
   set?: PolicySet | undefined;
 
   /**
-   * What is odd about the set now.
+   * Warnings about the updated set.
    *
    * @generated from field: repeated takt.admin.v1.PolicyFinding findings = 3;
    */
@@ -1084,7 +1086,7 @@ export type DismissRecommendationRequest = Message<"takt.admin.v1.DismissRecomme
   tenant: string;
 
   /**
-   * Its id.
+   * ID of the recommendation.
    *
    * @generated from field: string recommendation = 3;
    */
@@ -1116,7 +1118,7 @@ export const DismissRecommendationResponseSchema: GenMessage<DismissRecommendati
   messageDesc(file_takt_admin_v1_policies, 35);
 
 /**
- * What may be wrong with a policy that is valid.
+ * The kind of a warning about sampling policies.
  *
  * @generated from enum takt.admin.v1.PolicyOddity
  */
@@ -1127,70 +1129,70 @@ export enum PolicyOddity {
   UNSPECIFIED = 0,
 
   /**
-   * It breaks a rule and would be refused.
+   * The policy is invalid and would be rejected.
    *
    * @generated from enum value: POLICY_ODDITY_INVALID = 1;
    */
   INVALID = 1,
 
   /**
-   * No trace can satisfy it.
+   * No trace can match the policy.
    *
    * @generated from enum value: POLICY_ODDITY_CONTRADICTORY = 2;
    */
   CONTRADICTORY = 2,
 
   /**
-   * Its time is over.
+   * The policy has expired.
    *
    * @generated from enum value: POLICY_ODDITY_EXPIRED = 3;
    */
   EXPIRED = 3,
 
   /**
-   * Another one does the same.
+   * Another policy has the same effect.
    *
    * @generated from enum value: POLICY_ODDITY_DUPLICATE = 4;
    */
   DUPLICATE = 4,
 
   /**
-   * A policy that drops takes everything it would keep.
+   * A `drop` policy drops every trace that this policy would keep.
    *
    * @generated from enum value: POLICY_ODDITY_SHADOWED = 5;
    */
   SHADOWED = 5,
 
   /**
-   * Another one keeps everything it keeps, or it keeps nothing.
+   * The policy keeps nothing, or only traces that another policy already keeps.
    *
    * @generated from enum value: POLICY_ODDITY_UNREACHABLE = 6;
    */
   UNREACHABLE = 6,
 
   /**
-   * It keeps, or drops, every trace or nearly every one.
+   * The policy keeps or drops all or nearly all traces.
    *
    * @generated from enum value: POLICY_ODDITY_BROAD = 7;
    */
   BROAD = 7,
 
   /**
-   * A text that looks like a regular expression is compared exactly.
+   * A value looks like a regular expression but is compared literally.
    *
    * @generated from enum value: POLICY_ODDITY_PATTERN_AS_TEXT = 8;
    */
   PATTERN_AS_TEXT = 8,
 
   /**
-   * No policy keeps anything, so that every trace is dropped.
+   * No policy keeps any trace, so every trace is dropped.
    *
    * @generated from enum value: POLICY_ODDITY_KEEPS_NOTHING = 9;
    */
   KEEPS_NOTHING = 9,
 
   /**
-   * Nobody does yet what it asks for. While such a policy has a say, every trace of the tenant is kept.
+   * The policy uses an unsupported feature. While it is in effect, Takt keeps all of the tenant's traces.
    *
    * @generated from enum value: POLICY_ODDITY_NOT_CARRIED_OUT = 10;
    */
@@ -1204,17 +1206,17 @@ export const PolicyOdditySchema: GenEnum<PolicyOddity> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_policies, 0);
 
 /**
- * Which traces of a tenant are kept.
+ * Manages sampling policies, which decide which of a tenant's traces are kept.
  *
- * The policies of a tenant are a set without an order: a trace is kept if any policy keeps it, unless one of
- * type `drop` matches it, which always wins. While no policy has a say (there is none, or all are shadows) every
- * trace is kept; from the first one on, what no policy keeps is dropped.
+ * A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
+ * If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
+ * policy keeps are dropped.
  *
  * @generated from service takt.admin.v1.PolicyService
  */
 export const PolicyService: GenService<{
   /**
-   * The whole set of a tenant.
+   * Returns all sampling policies of a tenant as one set.
    *
    * @generated from rpc takt.admin.v1.PolicyService.GetPolicySet
    */
@@ -1224,8 +1226,10 @@ export const PolicyService: GenService<{
     output: typeof GetPolicySetResponseSchema;
   },
   /**
-   * Makes the set what is wanted, in one step, and answers with the difference. With `change.dry_run` this is
-   * the plan. `change.if_match` is the version of the set; 0 is a set nobody touched.
+   * Atomically replaces a tenant's policy set and returns the differences.
+   *
+   * Use `change.dry_run` to preview them. `change.if_match` is the version of the set, or 0 if the set was never
+   * changed.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ReplacePolicySet
    */
@@ -1235,7 +1239,7 @@ export const PolicyService: GenService<{
     output: typeof ReplacePolicySetResponseSchema;
   },
   /**
-   * What is odd about a set: the tenant's own, or another one as if it were the tenant's.
+   * Checks the tenant's policy set, or a proposed one, for likely mistakes.
    *
    * @generated from rpc takt.admin.v1.PolicyService.LintPolicySet
    */
@@ -1245,7 +1249,7 @@ export const PolicyService: GenService<{
     output: typeof LintPolicySetResponseSchema;
   },
   /**
-   * The policies of a tenant, page by page.
+   * Lists a tenant's sampling policies.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ListPolicies
    */
@@ -1255,7 +1259,7 @@ export const PolicyService: GenService<{
     output: typeof ListPoliciesResponseSchema;
   },
   /**
-   * One policy, by number or by name.
+   * Returns one sampling policy by ID or name.
    *
    * @generated from rpc takt.admin.v1.PolicyService.GetPolicy
    */
@@ -1265,7 +1269,7 @@ export const PolicyService: GenService<{
     output: typeof GetPolicyResponseSchema;
   },
   /**
-   * Adds a policy. `change.if_match` is the version of the set; 0 is a set nobody touched.
+   * Creates a sampling policy. `change.if_match` is the version of the set, or 0 if the set was never changed.
    *
    * @generated from rpc takt.admin.v1.PolicyService.CreatePolicy
    */
@@ -1275,7 +1279,9 @@ export const PolicyService: GenService<{
     output: typeof CreatePolicyResponseSchema;
   },
   /**
-   * Changes a policy. The request's `spec` replaces it as a whole; `takt ctl` fills in what is not named.
+   * Updates a sampling policy.
+   *
+   * The request's `spec` replaces the whole policy; `takt ctl` keeps the current values of fields that you omit.
    * `change.if_match` is the version of the policy.
    *
    * @generated from rpc takt.admin.v1.PolicyService.UpdatePolicy
@@ -1286,7 +1292,7 @@ export const PolicyService: GenService<{
     output: typeof UpdatePolicyResponseSchema;
   },
   /**
-   * Takes a policy away. `change.if_match` is the version of the policy.
+   * Deletes a sampling policy. `change.if_match` is the version of the policy.
    *
    * @generated from rpc takt.admin.v1.PolicyService.DeletePolicy
    */
@@ -1296,7 +1302,7 @@ export const PolicyService: GenService<{
     output: typeof DeletePolicyResponseSchema;
   },
   /**
-   * Every type of policy and what its fields mean.
+   * Lists the policy types and describes their fields.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ListPolicyTypes
    */
@@ -1306,7 +1312,8 @@ export const PolicyService: GenService<{
     output: typeof ListPolicyTypesResponseSchema;
   },
   /**
-   * What would serve a tenant better, each with what it would have made of the last day's traces. Reads those, as a query does.
+   * Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
+   * like a query.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ListRecommendations
    */
@@ -1316,7 +1323,7 @@ export const PolicyService: GenService<{
     output: typeof ListRecommendationsResponseSchema;
   },
   /**
-   * Adds the policies of a recommendation, in one step. `change.if_match` is the version of the set.
+   * Atomically adds the policies of a recommendation. `change.if_match` is the version of the set.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ApplyRecommendation
    */
@@ -1326,7 +1333,7 @@ export const PolicyService: GenService<{
     output: typeof ApplyRecommendationResponseSchema;
   },
   /**
-   * Has recommendations of its kind left out from now on. They can still be applied.
+   * Hides this recommendation and future ones of the same kind. You can still apply them.
    *
    * @generated from rpc takt.admin.v1.PolicyService.DismissRecommendation
    */

@@ -33,7 +33,7 @@ export const file_takt_admin_v1_resources: GenFile = /*@__PURE__*/
   fileDesc("Ch10YWt0L2FkbWluL3YxL3Jlc291cmNlcy5wcm90bxINdGFrdC5hZG1pbi52MSLLBgoDUm93EicKBnRlbmFudBgBIAEoCzIVLnRha3QuYWRtaW4udjEuVGVuYW50SAASMgoJb3ZlcnJpZGVzGAIgASgLMh0udGFrdC5hZG1pbi52MS5PdmVycmlkZXNMYXllckgAEi4KCnBvbGljeV9zZXQYAyABKAsyGC50YWt0LmFkbWluLnYxLlBvbGljeVNldEgAEiMKBHJpbmcYBCABKAsyEy50YWt0LmFkbWluLnYxLlJpbmdIABItCglwYXJ0aXRpb24YBSABKAsyGC50YWt0LmFkbWluLnYxLlBhcnRpdGlvbkgAEikKB3NlZ21lbnQYBiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnRIABI0Cg1hY2Nlc3NfcG9saWN5GAcgASgLMhsudGFrdC5hZG1pbi52MS5BY2Nlc3NQb2xpY3lIABIlCgV0b2tlbhgIIAEoCzIULnRha3QuYWRtaW4udjEuVG9rZW5IABIwCgtvaWRjX2lzc3VlchgJIAEoCzIZLnRha3QuYWRtaW4udjEuT2lkY0lzc3VlckgAEikKB2xpY2VuY2UYCiABKAsyFi50YWt0LmFkbWluLnYxLkxpY2VuY2VIABIpCgdhY2NvdW50GAsgASgLMhYudGFrdC5hZG1pbi52MS5BY2NvdW50SAASLAoJcmF0ZV9jYXJkGAwgASgLMhcudGFrdC5hZG1pbi52MS5SYXRlQ2FyZEgAEicKBmNyZWRpdBgNIAEoCzIVLnRha3QuYWRtaW4udjEuQ3JlZGl0SAASLwoKY29tbWl0bWVudBgOIAEoCzIZLnRha3QuYWRtaW4udjEuQ29tbWl0bWVudEgAEikKB2ludm9pY2UYDyABKAsyFi50YWt0LmFkbWluLnYxLkludm9pY2VIABIhCgNqb2IYECABKAsyEi50YWt0LmFkbWluLnYxLkpvYkgAEiMKBG5vZGUYESABKAsyEy50YWt0LmFkbWluLnYxLk5vZGVIABIlCgVsZWFzZRgSIAEoCzIULnRha3QuYWRtaW4udjEuTGVhc2VIABIqCgdjbHVzdGVyGBMgASgLMhcudGFrdC5hZG1pbi52MS5Gb3VuZGluZ0gAQgUKA3JvdyJPCghGb3VuZGluZxIPCgdjbHVzdGVyGAEgASgJEhIKCmZvdW5kZWRfYXQYAiABKAYSDQoFbGV2ZWwYAyABKA0SDwoHdmVyc2lvbhgEIAEoBCKLAQoOT3ZlcnJpZGVzTGF5ZXISOQoGdmFsdWVzGAEgAygLMikudGFrdC5hZG1pbi52MS5PdmVycmlkZXNMYXllci5WYWx1ZXNFbnRyeRIPCgd2ZXJzaW9uGAIgASgEGi0KC1ZhbHVlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiggEKDFdhdGNoUmVxdWVzdBIWCg5hZnRlcl9yZXZpc2lvbhgBIAEoBBIqCglyZXNvdXJjZXMYAiADKA4yFy50YWt0LmFkbWluLnYxLlJlc291cmNlEg4KBnRlbmFudBgDIAEoCRIMCgRuYW1lGAQgASgJEhAKCGZyb21fbm93GAUgASgIIoIBCg1XYXRjaFJlc3BvbnNlEhAKCHJldmlzaW9uGAEgASgEEhIKCmRlY2lkZWRfYXQYAiABKAYSDQoFcmVzZXQYAyABKAgSDAoEbW9yZRgEIAEoCBIuCgdjaGFuZ2VzGAUgAygLMh0udGFrdC5hZG1pbi52MS5SZXNvdXJjZUNoYW5nZSJnCg5SZXNvdXJjZUNoYW5nZRInCgdzdWJqZWN0GAEgASgLMhYudGFrdC5hZG1pbi52MS5TdWJqZWN0Eh8KA3JvdxgCIAEoCzISLnRha3QuYWRtaW4udjEuUm93EgsKA2FsbBgDIAEoCCLMAQoSTGlzdEhpc3RvcnlSZXF1ZXN0EicKB3N1YmplY3QYASABKAsyFi50YWt0LmFkbWluLnYxLlN1YmplY3QSKgoJcmVzb3VyY2VzGAIgAygOMhcudGFrdC5hZG1pbi52MS5SZXNvdXJjZRIOCgZ0ZW5hbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgNEhIKCnBhZ2VfdG9rZW4YBSABKAkSFAoMbWluX3JldmlzaW9uGAYgASgEEhQKDG1heF9yZXZpc2lvbhgHIAEoBCJaChNMaXN0SGlzdG9yeVJlc3BvbnNlEioKB2VudHJpZXMYASADKAsyGS50YWt0LmFkbWluLnYxLkF1ZGl0RW50cnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJInUKCkF1ZGl0RW50cnkSEAoIcmV2aXNpb24YASABKAQSCgoCYXQYAiABKAYSEQoJcHJpbmNpcGFsGAMgASgJEg8KB2FkZHJlc3MYBCABKAkSEgoKY29tbWFuZF9pZBgFIAEoCRIRCglzZW50ZW5jZXMYByADKAkyrQEKD1Jlc291cmNlU2VydmljZRJECgVXYXRjaBIbLnRha3QuYWRtaW4udjEuV2F0Y2hSZXF1ZXN0GhwudGFrdC5hZG1pbi52MS5XYXRjaFJlc3BvbnNlMAESVAoLTGlzdEhpc3RvcnkSIS50YWt0LmFkbWluLnYxLkxpc3RIaXN0b3J5UmVxdWVzdBoiLnRha3QuYWRtaW4udjEuTGlzdEhpc3RvcnlSZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_access, file_takt_admin_v1_decisions, file_takt_admin_v1_jobs, file_takt_admin_v1_ledger, file_takt_admin_v1_licences, file_takt_admin_v1_nodes, file_takt_admin_v1_policies, file_takt_admin_v1_ring, file_takt_admin_v1_subjects, file_takt_admin_v1_tenants]);
 
 /**
- * A thing as it stands.
+ * The state of one resource.
  *
  * @generated from message takt.admin.v1.Row
  */
@@ -121,7 +121,7 @@ export type Row = Message<"takt.admin.v1.Row"> & {
     case: "credit";
   } | {
     /**
-     * Goes by `RESOURCE_CREDIT`, too.
+     * A spending commitment. Its resource kind is `RESOURCE_CREDIT`, as for credits.
      *
      * @generated from field: takt.admin.v1.Commitment commitment = 14;
      */
@@ -168,34 +168,34 @@ export const RowSchema: GenMessage<Row> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 0);
 
 /**
- * What the cluster is for as long as it lives. Who is in it now is asked with `GetCluster`.
+ * The identity of the cluster. For its current members, call `GetCluster`.
  *
  * @generated from message takt.admin.v1.Founding
  */
 export type Founding = Message<"takt.admin.v1.Founding"> & {
   /**
-   * A UUID.
+   * UUID of the cluster.
    *
    * @generated from field: string cluster = 1;
    */
   cluster: string;
 
   /**
-   * Unix nanoseconds.
+   * Time at which the cluster was created, in Unix nanoseconds.
    *
    * @generated from field: fixed64 founded_at = 2;
    */
   foundedAt: bigint;
 
   /**
-   * Which features all its nodes have.
+   * Feature level that all nodes of the cluster support.
    *
    * @generated from field: uint32 level = 3;
    */
   level: number;
 
   /**
-   * The revision at which it was founded.
+   * Revision at which the cluster was created.
    *
    * @generated from field: uint64 version = 4;
    */
@@ -210,20 +210,21 @@ export const FoundingSchema: GenMessage<Founding> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 1);
 
 /**
- * What is set in one layer of the overrides itself. Of the layers of a tenant the later ones, by name, win field by field.
+ * The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
+ * wins.
  *
  * @generated from message takt.admin.v1.OverridesLayer
  */
 export type OverridesLayer = Message<"takt.admin.v1.OverridesLayer"> & {
   /**
-   * Value by dotted name, as in `ingestion.rate_limit_bytes`.
+   * Values by field name, such as `ingestion.rate_limit_bytes`.
    *
    * @generated from field: map<string, string> values = 1;
    */
   values: { [key: string]: string };
 
   /**
-   * Changes with every change of the layer.
+   * Version of the layer. It changes with every update.
    *
    * @generated from field: uint64 version = 2;
    */
@@ -242,35 +243,35 @@ export const OverridesLayerSchema: GenMessage<OverridesLayer> = /*@__PURE__*/
  */
 export type WatchRequest = Message<"takt.admin.v1.WatchRequest"> & {
   /**
-   * What the caller has is of this revision; 0 has nothing and hears first what there is.
+   * Revision that the client already has. With 0, the stream starts with the full current state.
    *
    * @generated from field: uint64 after_revision = 1;
    */
   afterRevision: bigint;
 
   /**
-   * Only these kinds; none is all.
+   * Return only resources of these kinds.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 2;
    */
   resources: Resource[];
 
   /**
-   * Only what is this tenant's.
+   * Return only this tenant's resources.
    *
    * @generated from field: string tenant = 3;
    */
   tenant: string;
 
   /**
-   * Only what has this name.
+   * Return only resources with this name.
    *
    * @generated from field: string name = 4;
    */
   name: string;
 
   /**
-   * Nothing of what there is, and only what changes from now on. Not together with `after_revision`.
+   * Skip the current state and send only future changes. Cannot be combined with `after_revision`.
    *
    * @generated from field: bool from_now = 5;
    */
@@ -285,41 +286,41 @@ export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 3);
 
 /**
- * Heard with every change, and without one every two seconds, so that silence means trouble.
+ * Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
  *
  * @generated from message takt.admin.v1.WatchResponse
  */
 export type WatchResponse = Message<"takt.admin.v1.WatchResponse"> & {
   /**
-   * What the caller has is of this revision once it took this in; on a part of several, once it has the last.
+   * Revision that the client has after applying this message or, if `more` is set, after applying the last part.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * When the newest decision was made, in Unix nanoseconds.
+   * Time of the latest change, in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_at = 2;
    */
   decidedAt: bigint;
 
   /**
-   * What follows is everything there is: the caller forgets what it had.
+   * True if a full snapshot follows. The client must discard its previous state.
    *
    * @generated from field: bool reset = 3;
    */
   reset: boolean;
 
   /**
-   * There is another part of the same revision to come.
+   * True if another message for the same revision follows.
    *
    * @generated from field: bool more = 4;
    */
   more: boolean;
 
   /**
-   * What is not as it was; of a thing that changed several times, how it stands now.
+   * The changed resources. A resource that changed several times appears in its current state.
    *
    * @generated from field: repeated takt.admin.v1.ResourceChange changes = 5;
    */
@@ -334,7 +335,7 @@ export const WatchResponseSchema: GenMessage<WatchResponse> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 4);
 
 /**
- * A thing that is not as it was.
+ * A change to one resource.
  *
  * @generated from message takt.admin.v1.ResourceChange
  */
@@ -345,14 +346,14 @@ export type ResourceChange = Message<"takt.admin.v1.ResourceChange"> & {
   subject?: Subject | undefined;
 
   /**
-   * As it stands now; absent when it is there no more.
+   * Current state of the resource. Absent if it was deleted.
    *
    * @generated from field: takt.admin.v1.Row row = 2;
    */
   row?: Row | undefined;
 
   /**
-   * All of its kind and tenant is to be forgotten; what there is follows.
+   * If true, the client must discard all resources of this kind and tenant. The current ones follow.
    *
    * @generated from field: bool all = 3;
    */
@@ -371,49 +372,50 @@ export const ResourceChangeSchema: GenMessage<ResourceChange> = /*@__PURE__*/
  */
 export type ListHistoryRequest = Message<"takt.admin.v1.ListHistoryRequest"> & {
   /**
-   * Only decisions about this one thing. Quick, however long the log.
+   * Return only changes to this resource. This is fast regardless of the log's length.
    *
    * @generated from field: takt.admin.v1.Subject subject = 1;
    */
   subject?: Subject | undefined;
 
   /**
-   * Only decisions about things of these kinds; none is all. Not together with `subject`.
+   * Return only changes to these resource kinds. Cannot be combined with `subject`.
    *
    * @generated from field: repeated takt.admin.v1.Resource resources = 2;
    */
   resources: Resource[];
 
   /**
-   * Only decisions about things of this tenant. Not together with `subject`.
+   * Return only changes to this tenant's resources. Cannot be combined with `subject`.
    *
    * @generated from field: string tenant = 3;
    */
   tenant: string;
 
   /**
-   * At most this many; 0 is 100, and 1000 is the most.
+   * Maximum number of results per page, up to 1000. 0 means the default of 100.
    *
    * @generated from field: uint32 page_size = 4;
    */
   pageSize: number;
 
   /**
-   * `next_page_token` of the page before.
+   * The `next_page_token` from the previous page.
    *
    * @generated from field: string page_token = 5;
    */
   pageToken: string;
 
   /**
-   * Waits until the node that is asked has this revision; say the one a change was answered with to find it here.
+   * Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
+   * change.
    *
    * @generated from field: uint64 min_revision = 6;
    */
   minRevision: bigint;
 
   /**
-   * Only decisions that were made by this revision; 0 is all.
+   * Return only changes up to this revision. 0 means no limit.
    *
    * @generated from field: uint64 max_revision = 7;
    */
@@ -432,14 +434,14 @@ export const ListHistoryRequestSchema: GenMessage<ListHistoryRequest> = /*@__PUR
  */
 export type ListHistoryResponse = Message<"takt.admin.v1.ListHistoryResponse"> & {
   /**
-   * Newest first. A page may be short, or empty, and still not be the last.
+   * Changes, newest first. A short or empty page is not necessarily the last.
    *
    * @generated from field: repeated takt.admin.v1.AuditEntry entries = 1;
    */
   entries: AuditEntry[];
 
   /**
-   * Empty on the last page; older decisions than those on it are not kept.
+   * Token for the next page. Empty on the last page; older changes are not retained.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -454,48 +456,48 @@ export const ListHistoryResponseSchema: GenMessage<ListHistoryResponse> = /*@__P
   messageDesc(file_takt_admin_v1_resources, 7);
 
 /**
- * One decision.
+ * One change recorded in the control log.
  *
  * @generated from message takt.admin.v1.AuditEntry
  */
 export type AuditEntry = Message<"takt.admin.v1.AuditEntry"> & {
   /**
-   * The revision after it.
+   * Revision after the change.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * When it was decided; unix nanoseconds.
+   * Time of the change, in Unix nanoseconds.
    *
    * @generated from field: fixed64 at = 2;
    */
   at: bigint;
 
   /**
-   * Who, such as token:ci.
+   * The actor that made the change, such as token:ci.
    *
    * @generated from field: string principal = 3;
    */
   principal: string;
 
   /**
-   * From where; empty for what the control plane did by itself.
+   * Network address of the actor. Empty for automatic changes by the control plane.
    *
    * @generated from field: string address = 4;
    */
   address: string;
 
   /**
-   * The id of the command, a UUID.
+   * UUID of the command.
    *
    * @generated from field: string command_id = 5;
    */
   commandId: string;
 
   /**
-   * The same as sentences, one for each event.
+   * A human-readable sentence for each event.
    *
    * @generated from field: repeated string sentences = 7;
    */
@@ -510,14 +512,16 @@ export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 8);
 
 /**
- * Everything the control plane keeps, whatever its kind: followed as it changes, and looked back on.
+ * Watches control-plane resources of any kind and reads their change history.
  *
  * @generated from service takt.admin.v1.ResourceService
  */
 export const ResourceService: GenService<{
   /**
-   * Tells what changed after a revision, and goes on with every change. Rows are told as they stand now: who is
-   * slow hears a row once, not every step in between. Works at every node.
+   * Streams the resources that changed after a revision, then all further changes.
+   *
+   * Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
+   * this call.
    *
    * @generated from rpc takt.admin.v1.ResourceService.Watch
    */
@@ -527,7 +531,7 @@ export const ResourceService: GenService<{
     output: typeof WatchResponseSchema;
   },
   /**
-   * Who decided what about a thing and when, newest first. Works at every node.
+   * Lists past changes with their actor and time, newest first. Any node can serve this call.
    *
    * @generated from rpc takt.admin.v1.ResourceService.ListHistory
    */

@@ -30,28 +30,28 @@ export const WhoAmIRequestSchema: GenMessage<WhoAmIRequest> = /*@__PURE__*/
  */
 export type WhoAmIResponse = Message<"takt.admin.v1.WhoAmIResponse"> & {
   /**
-   * Such as `token:ci`.
+   * Identity of the caller, such as `token:ci`.
    *
    * @generated from field: string principal = 1;
    */
   principal: string;
 
   /**
-   * What it may do to the whole installation, such as `tenant:read` or `ledger:write`.
+   * The caller's permissions on the whole installation, such as `tenant:read` or `ledger:write`.
    *
    * @generated from field: repeated string may = 2;
    */
   may: string[];
 
   /**
-   * What it may do where it is about tenants that it plays a part for.
+   * The caller's permissions on individual tenants.
    *
    * @generated from field: repeated takt.admin.v1.TenantRights tenants = 3;
    */
   tenants: TenantRights[];
 
   /**
-   * Whose all spans are while tenants are not told apart; empty where they are.
+   * In single-tenant mode, the tenant that owns all spans. Empty in multi-tenant mode.
    *
    * @generated from field: string only_tenant = 4;
    */
@@ -66,20 +66,20 @@ export const WhoAmIResponseSchema: GenMessage<WhoAmIResponse> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_session, 1);
 
 /**
- * What somebody may do where it is about a tenant.
+ * A caller's permissions on a tenant.
  *
  * @generated from message takt.admin.v1.TenantRights
  */
 export type TenantRights = Message<"takt.admin.v1.TenantRights"> & {
   /**
-   * Empty: whichever it is.
+   * Empty: the permissions apply to every tenant. Otherwise, the tenant ID.
    *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
 
   /**
-   * Such as `sampling:write`.
+   * Permissions, such as `sampling:write`.
    *
    * @generated from field: repeated string may = 2;
    */
@@ -111,7 +111,7 @@ export const ListSignInsRequestSchema: GenMessage<ListSignInsRequest> = /*@__PUR
  */
 export type ListSignInsResponse = Message<"takt.admin.v1.ListSignInsResponse"> & {
   /**
-   * By name.
+   * Providers, sorted by name.
    *
    * @generated from field: repeated takt.admin.v1.SignIn sign_ins = 1;
    */
@@ -126,7 +126,7 @@ export const ListSignInsResponseSchema: GenMessage<ListSignInsResponse> = /*@__P
   messageDesc(file_takt_admin_v1_session, 4);
 
 /**
- * An OIDC provider that people can sign in with.
+ * An OIDC provider that users can sign in with.
  *
  * @generated from message takt.admin.v1.SignIn
  */
@@ -139,21 +139,21 @@ export type SignIn = Message<"takt.admin.v1.SignIn"> & {
   issuer: string;
 
   /**
-   * For people.
+   * Human-readable name.
    *
    * @generated from field: string display_name = 2;
    */
   displayName: string;
 
   /**
-   * Where to send them.
+   * URL to redirect users to for sign-in.
    *
    * @generated from field: string authorization_endpoint = 3;
    */
   authorizationEndpoint: string;
 
   /**
-   * What the provider calls this installation.
+   * OAuth client ID of this installation at the provider.
    *
    * @generated from field: string client_id = 4;
    */
@@ -179,21 +179,21 @@ export type ExchangeCodeRequest = Message<"takt.admin.v1.ExchangeCodeRequest"> &
   issuer: string;
 
   /**
-   * What the provider sent back.
+   * Authorization code that the provider returned.
    *
    * @generated from field: string code = 2;
    */
   code: string;
 
   /**
-   * What the challenge was made from.
+   * PKCE code verifier from which the code challenge was derived.
    *
    * @generated from field: string code_verifier = 3;
    */
   codeVerifier: string;
 
   /**
-   * The address they were sent back to.
+   * Redirect URI that was used in the authorization request.
    *
    * @generated from field: string redirect_uri = 4;
    */
@@ -212,7 +212,7 @@ export const ExchangeCodeRequestSchema: GenMessage<ExchangeCodeRequest> = /*@__P
  */
 export type ExchangeCodeResponse = Message<"takt.admin.v1.ExchangeCodeResponse"> & {
   /**
-   * A signed token, sent as `authorization: Bearer …` from then on.
+   * A signed token. Send it as `authorization: Bearer …` in later requests.
    *
    * @generated from field: string token = 1;
    */
@@ -227,13 +227,13 @@ export const ExchangeCodeResponseSchema: GenMessage<ExchangeCodeResponse> = /*@_
   messageDesc(file_takt_admin_v1_session, 7);
 
 /**
- * Who calls, and how one becomes somebody: what a console has to know before it can offer anything.
+ * Signs users in and reports the caller's identity and permissions.
  *
  * @generated from service takt.admin.v1.SessionService
  */
 export const SessionService: GenService<{
   /**
-   * Who the caller is, and what it may do.
+   * Returns the caller's identity and permissions.
    *
    * @generated from rpc takt.admin.v1.SessionService.WhoAmI
    */
@@ -243,7 +243,7 @@ export const SessionService: GenService<{
     output: typeof WhoAmIResponseSchema;
   },
   /**
-   * With whom people can sign in. Answered without a credential.
+   * Lists the OIDC providers that users can sign in with. Requires no authentication.
    *
    * @generated from rpc takt.admin.v1.SessionService.ListSignIns
    */
@@ -253,8 +253,7 @@ export const SessionService: GenService<{
     output: typeof ListSignInsResponseSchema;
   },
   /**
-   * Trades the code that a provider sent back with somebody for the token to call with. The code is of use only together with
-   * its verifier (RFC 7636). Answered without a credential.
+   * Exchanges an OIDC authorization code and its PKCE verifier (RFC 7636) for a token. Requires no authentication.
    *
    * @generated from rpc takt.admin.v1.SessionService.ExchangeCode
    */

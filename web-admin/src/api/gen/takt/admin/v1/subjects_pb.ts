@@ -13,7 +13,7 @@ export const file_takt_admin_v1_subjects: GenFile = /*@__PURE__*/
   fileDesc("Chx0YWt0L2FkbWluL3YxL3N1YmplY3RzLnByb3RvEg10YWt0LmFkbWluLnYxIlIKB1N1YmplY3QSKQoIcmVzb3VyY2UYASABKA4yFy50YWt0LmFkbWluLnYxLlJlc291cmNlEg4KBnRlbmFudBgCIAEoCRIMCgRuYW1lGAMgASgJKscDCghSZXNvdXJjZRIYChRSRVNPVVJDRV9VTlNQRUNJRklFRBAAEhMKD1JFU09VUkNFX1RFTkFOVBABEhYKElJFU09VUkNFX09WRVJSSURFUxACEhYKElJFU09VUkNFX1BBUlRJVElPThADEhcKE1JFU09VUkNFX1BPTElDWV9TRVQQBBIUChBSRVNPVVJDRV9TRUdNRU5UEAUSGgoWUkVTT1VSQ0VfQUNDRVNTX1BPTElDWRAGEhIKDlJFU09VUkNFX1RPS0VOEAcSGAoUUkVTT1VSQ0VfT0lEQ19JU1NVRVIQCBIUChBSRVNPVVJDRV9MSUNFTkNFEAkSFAoQUkVTT1VSQ0VfQUNDT1VOVBAKEhYKElJFU09VUkNFX1JBVEVfQ0FSRBALEhMKD1JFU09VUkNFX0NSRURJVBAMEhQKEFJFU09VUkNFX0lOVk9JQ0UQDRISCg5SRVNPVVJDRV9VU0FHRRAOEhAKDFJFU09VUkNFX0pPQhAPEhEKDVJFU09VUkNFX05PREUQEBIUChBSRVNPVVJDRV9DTFVTVEVSEBESEQoNUkVTT1VSQ0VfUklORxASEhIKDlJFU09VUkNFX0xFQVNFEBNiBnByb3RvMw");
 
 /**
- * One thing.
+ * Identifies one resource.
  *
  * @generated from message takt.admin.v1.Subject
  */
@@ -24,14 +24,14 @@ export type Subject = Message<"takt.admin.v1.Subject"> & {
   resource: Resource;
 
   /**
-   * Whose it is; empty when it is nobody's.
+   * Tenant that owns the resource. Empty if it belongs to no tenant.
    *
    * @generated from field: string tenant = 2;
    */
   tenant: string;
 
   /**
-   * Its name among its kind (and tenant); empty where there is but one.
+   * Name of the resource, unique within its kind and tenant. Empty if there is only one such resource.
    *
    * @generated from field: string name = 3;
    */
@@ -46,7 +46,7 @@ export const SubjectSchema: GenMessage<Subject> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_subjects, 0);
 
 /**
- * The kinds of things the control plane keeps.
+ * The kind of a control-plane resource.
  *
  * @generated from enum takt.admin.v1.Resource
  */

@@ -113,28 +113,28 @@ export type JobPlanned = Message<"takt.control.log.v1.JobPlanned"> & {
   payload?: JobPayload | undefined;
 
   /**
-   * Jobs that belong together; may be empty.
+   * Optional name that groups related jobs.
    *
    * @generated from field: string batch = 4;
    */
   batch: string;
 
   /**
-   * Higher goes first; 0 to 9.
+   * Priority from 0 to 9. Jobs with a higher priority run first.
    *
    * @generated from field: uint32 priority = 5;
    */
   priority: number;
 
   /**
-   * Its place among jobs of one priority.
+   * Position in the queue among jobs with the same priority.
    *
    * @generated from field: uint64 turn = 6;
    */
   turn: bigint;
 
   /**
-   * Not leased before, Unix nanoseconds.
+   * Earliest start time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 not_before = 7;
    */
@@ -178,7 +178,7 @@ export type JobLeased = Message<"takt.control.log.v1.JobLeased"> & {
   expiresAt: bigint;
 
   /**
-   * 1 is the first.
+   * Number of the attempt, starting at 1.
    *
    * @generated from field: uint32 attempt = 5;
    */
@@ -262,7 +262,7 @@ export const JobCompletedSchema: GenMessage<JobCompleted> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 4);
 
 /**
- * Somebody tried and it did not work; it is tried again.
+ * An attempt failed. The job will be retried.
  *
  * @generated from message takt.control.log.v1.JobFailed
  */
@@ -301,7 +301,7 @@ export const JobFailedSchema: GenMessage<JobFailed> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 5);
 
 /**
- * The worker was not heard of again; it is tried again.
+ * The worker's lease expired. The job will be retried.
  *
  * @generated from message takt.control.log.v1.JobExpired
  */
@@ -335,7 +335,7 @@ export const JobExpiredSchema: GenMessage<JobExpired> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 6);
 
 /**
- * Given up.
+ * The job failed and will not be retried automatically.
  *
  * @generated from message takt.control.log.v1.JobPoisoned
  */
@@ -386,7 +386,7 @@ export const JobCancelledSchema: GenMessage<JobCancelled> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 8);
 
 /**
- * From the start, after it was given up or while it waits.
+ * A poisoned or waiting job was restarted.
  *
  * @generated from message takt.control.log.v1.JobRetried
  */
@@ -410,7 +410,7 @@ export const JobRetriedSchema: GenMessage<JobRetried> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 9);
 
 /**
- * A finished job is forgotten.
+ * The record of a finished job was removed.
  *
  * @generated from message takt.control.log.v1.JobTrimmed
  */
@@ -429,7 +429,7 @@ export const JobTrimmedSchema: GenMessage<JobTrimmed> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 10);
 
 /**
- * What is to be done. A new kind of job is a new member.
+ * The work that a job does. Each kind of job has its own field.
  *
  * @generated from message takt.control.log.v1.JobPayload
  */
@@ -490,27 +490,28 @@ export const JobPayloadSchema: GenMessage<JobPayload> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 11);
 
 /**
- * Merge blocks into one.
+ * Merges blocks into one.
  *
  * @generated from message takt.control.log.v1.CompactionJob
  */
 export type CompactionJob = Message<"takt.control.log.v1.CompactionJob"> & {
   /**
-   * 16 bytes each.
+   * IDs of the blocks to merge, 16 bytes each.
    *
    * @generated from field: repeated bytes blocks = 1;
    */
   blocks: Uint8Array[];
 
   /**
-   * What they take in the object store; 0 if who planned it did not say.
+   * Size of the blocks in the object store, in bytes. 0 if unknown.
    *
    * @generated from field: uint64 bytes = 2;
    */
   bytes: bigint;
 
   /**
-   * When the last of their spans came in, in Unix nanoseconds: the merge is due since then at the latest.
+   * Arrival time of the last span in these blocks, in Unix nanoseconds. The compaction has been due at least since
+   * then.
    *
    * @generated from field: fixed64 oldest = 3;
    */
@@ -525,7 +526,7 @@ export const CompactionJobSchema: GenMessage<CompactionJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 12);
 
 /**
- * Delete what is older than the tenant keeps.
+ * Deletes data older than the tenant's retention period.
  *
  * @generated from message takt.control.log.v1.RetentionJob
  */
@@ -540,48 +541,49 @@ export const RetentionJobSchema: GenMessage<RetentionJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 13);
 
 /**
- * Take traces out of a block.
+ * Removes traces from a block.
  *
  * @generated from message takt.control.log.v1.RedactionJob
  */
 export type RedactionJob = Message<"takt.control.log.v1.RedactionJob"> & {
   /**
-   * 16 bytes.
+   * 16-byte ID of the block.
    *
    * @generated from field: bytes block = 1;
    */
   block: Uint8Array;
 
   /**
-   * 16 bytes each; empty when `query` says which.
+   * IDs of the traces to remove, 16 bytes each. Empty if `query` selects the traces.
    *
    * @generated from field: repeated bytes trace_ids = 2;
    */
   traceIds: Uint8Array[];
 
   /**
-   * A TraceQL query that says which traces.
+   * A TraceQL query that selects the traces to remove.
    *
    * @generated from field: string query = 3;
    */
   query: string;
 
   /**
-   * Count and change nothing.
+   * Count the matching traces without removing them.
    *
    * @generated from field: bool dry_run = 4;
    */
   dryRun: boolean;
 
   /**
-   * Only traces that overlap this time; Unix nanoseconds, 0 and 0: all.
+   * Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+   * time limit.
    *
    * @generated from field: fixed64 start = 5;
    */
   start: bigint;
 
   /**
-   * See `start`.
+   * End of the time range that traces must overlap, in Unix nanoseconds.
    *
    * @generated from field: fixed64 end = 6;
    */
@@ -596,7 +598,7 @@ export const RedactionJobSchema: GenMessage<RedactionJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 14);
 
 /**
- * Delete everything of a deleted tenant.
+ * Deletes all data of a deleted tenant.
  *
  * @generated from message takt.control.log.v1.TenantPurgeJob
  */
@@ -611,20 +613,20 @@ export const TenantPurgeJobSchema: GenMessage<TenantPurgeJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 15);
 
 /**
- * Write blocks anew in another format.
+ * Rewrites blocks in another format.
  *
  * @generated from message takt.control.log.v1.ConversionJob
  */
 export type ConversionJob = Message<"takt.control.log.v1.ConversionJob"> & {
   /**
-   * 16 bytes each.
+   * IDs of the blocks to convert, 16 bytes each.
    *
    * @generated from field: repeated bytes blocks = 1;
    */
   blocks: Uint8Array[];
 
   /**
-   * As `vparquet5`.
+   * Target format, such as `vparquet5`.
    *
    * @generated from field: string format = 2;
    */
@@ -639,7 +641,7 @@ export const ConversionJobSchema: GenMessage<ConversionJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 16);
 
 /**
- * Write the index of a tenant's blocks.
+ * Writes the index of a tenant's blocks.
  *
  * @generated from message takt.control.log.v1.IndexJob
  */
@@ -654,7 +656,7 @@ export const IndexJobSchema: GenMessage<IndexJob> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_jobs, 17);
 
 /**
- * Delete decision segments older than the tenant keeps.
+ * Deletes decision segments older than the tenant's retention period.
  *
  * @generated from message takt.control.log.v1.DecisionRetentionJob
  */
@@ -669,41 +671,41 @@ export const DecisionRetentionJobSchema: GenMessage<DecisionRetentionJob> = /*@_
   messageDesc(file_takt_control_log_v1_jobs, 18);
 
 /**
- * What came of it.
+ * The result of a job.
  *
  * @generated from message takt.control.log.v1.JobResult
  */
 export type JobResult = Message<"takt.control.log.v1.JobResult"> & {
   /**
-   * Blocks that were written; 16 bytes each.
+   * IDs of the blocks that the job wrote, 16 bytes each.
    *
    * @generated from field: repeated bytes blocks = 1;
    */
   blocks: Uint8Array[];
 
   /**
-   * How many traces were worked on.
+   * Number of traces processed.
    *
    * @generated from field: uint64 traces = 2;
    */
   traces: bigint;
 
   /**
-   * From the object store.
+   * Bytes read from the object store.
    *
    * @generated from field: uint64 bytes_read = 3;
    */
   bytesRead: bigint;
 
   /**
-   * To the object store.
+   * Bytes written to the object store.
    *
    * @generated from field: uint64 bytes_written = 4;
    */
   bytesWritten: bigint;
 
   /**
-   * From the object store.
+   * Number of objects deleted from the object store.
    *
    * @generated from field: uint64 objects_deleted = 5;
    */

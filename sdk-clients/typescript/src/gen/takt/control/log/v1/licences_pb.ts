@@ -56,7 +56,7 @@ export const LicenceEventSchema: GenMessage<LicenceEvent> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_licences, 0);
 
 /**
- * Takes the place of one of the same id.
+ * A licence was added. It replaces any licence with the same ID.
  *
  * @generated from message takt.control.log.v1.LicenceAdded
  */
@@ -74,7 +74,7 @@ export type LicenceAdded = Message<"takt.control.log.v1.LicenceAdded"> & {
   claims?: LicenceClaims | undefined;
 
   /**
-   * The keys that vouch for it, the root first.
+   * The chain of signing keys, root first.
    *
    * @generated from field: repeated string signers = 3;
    */
@@ -94,97 +94,97 @@ export const LicenceAddedSchema: GenMessage<LicenceAdded> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_licences, 1);
 
 /**
- * What a licence says.
+ * The terms stated in a licence.
  *
  * @generated from message takt.control.log.v1.LicenceClaims
  */
 export type LicenceClaims = Message<"takt.control.log.v1.LicenceClaims"> & {
   /**
-   * Given by whoever issued it.
+   * ID of the licence, assigned by its issuer.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * Whom it is for.
+   * Customer that the licence was issued to.
    *
    * @generated from field: string customer = 2;
    */
   customer: string;
 
   /**
-   * What it allows.
+   * Products that the licence covers.
    *
    * @generated from field: repeated string products = 3;
    */
   products: string[];
 
   /**
-   * Of the product.
+   * Licensed edition of the product.
    *
    * @generated from field: string edition = 4;
    */
   edition: string;
 
   /**
-   * What it adds to the edition.
+   * Features granted in addition to the edition.
    *
    * @generated from field: repeated string features = 5;
    */
   features: string[];
 
   /**
-   * How many of what, as in `tenants`.
+   * Limits by name, such as `tenants`.
    *
    * @generated from field: map<string, uint64> limits = 6;
    */
   limits: { [key: string]: bigint };
 
   /**
-   * The only cluster it is for, a UUID of 16 bytes; empty: any.
+   * 16-byte UUID of the only cluster that the licence is valid for. If empty, it is valid for any cluster.
    *
    * @generated from field: bytes cluster = 7;
    */
   cluster: Uint8Array;
 
   /**
-   * Unix nanoseconds.
+   * Time of issue, in Unix nanoseconds.
    *
    * @generated from field: fixed64 issued = 8;
    */
   issued: bigint;
 
   /**
-   * When it begins; Unix nanoseconds.
+   * Start of validity, in Unix nanoseconds.
    *
    * @generated from field: fixed64 not_before = 9;
    */
   notBefore: bigint;
 
   /**
-   * When it ends; Unix nanoseconds.
+   * Expiry time, in Unix nanoseconds.
    *
    * @generated from field: fixed64 expires = 10;
    */
   expires: bigint;
 
   /**
-   * How long after it everything still works.
+   * Number of days after expiry during which everything still works.
    *
    * @generated from field: uint32 grace_days = 11;
    */
   graceDays: number;
 
   /**
-   * Unix nanoseconds; absent: as long as the licence.
+   * End of support, in Unix nanoseconds. If absent, support ends when the licence expires.
    *
    * @generated from field: optional fixed64 support_until = 12;
    */
   supportUntil?: bigint | undefined;
 
   /**
-   * Revoked once the issuer's minimum is above it.
+   * The licence is revoked once the minimum epoch in the issuer's revocation list exceeds this value.
    *
    * @generated from field: uint64 revocation_epoch = 13;
    */
@@ -254,7 +254,7 @@ export type RevocationsTaken = Message<"takt.control.log.v1.RevocationsTaken"> &
   envelope: string;
 
   /**
-   * The root that signed it.
+   * The root key that signed the list.
    *
    * @generated from field: string signer = 2;
    */
@@ -274,13 +274,13 @@ export const RevocationsTakenSchema: GenMessage<RevocationsTaken> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_licences, 5);
 
 /**
- * What no longer counts.
+ * A list of revoked licences and keys.
  *
  * @generated from message takt.control.log.v1.Revocations
  */
 export type Revocations = Message<"takt.control.log.v1.Revocations"> & {
   /**
-   * Rises from list to list.
+   * Increases with each new list.
    *
    * @generated from field: uint64 epoch = 1;
    */
@@ -299,7 +299,7 @@ export type Revocations = Message<"takt.control.log.v1.Revocations"> & {
   licences: string[];
 
   /**
-   * Licences these keys vouch for are revoked.
+   * Licences signed through these keys are revoked.
    *
    * @generated from field: repeated string keys = 4;
    */
@@ -392,7 +392,7 @@ export const HeldLicenceSchema: GenMessage<HeldLicence> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_licences, 8);
 
 /**
- * How a licence stands.
+ * The status of a licence.
  *
  * @generated from enum takt.control.log.v1.LicenceStanding
  */
@@ -403,7 +403,7 @@ export enum LicenceStanding {
   UNSPECIFIED = 0,
 
   /**
-   * Its time has not come.
+   * The licence is not valid yet.
    *
    * @generated from enum value: LICENCE_STANDING_PENDING = 1;
    */
@@ -415,7 +415,7 @@ export enum LicenceStanding {
   VALID = 2,
 
   /**
-   * It ends within 30, 14 or 7 days, or one.
+   * The licence expires within 30 days. The next three values mean within 14 days, 7 days and 1 day.
    *
    * @generated from enum value: LICENCE_STANDING_EXPIRING_30 = 3;
    */
@@ -437,21 +437,21 @@ export enum LicenceStanding {
   EXPIRING_1 = 6,
 
   /**
-   * It is over, and everything still works.
+   * The licence has expired and is in its grace period. Everything still works.
    *
    * @generated from enum value: LICENCE_STANDING_GRACE = 7;
    */
   GRACE = 7,
 
   /**
-   * It is over: nothing new is made, ingest and reads go on.
+   * The grace period has ended. You cannot create tenants or policies; ingestion and queries continue.
    *
    * @generated from enum value: LICENCE_STANDING_DEGRADED = 8;
    */
   DEGRADED = 8,
 
   /**
-   * Whoever issued it took it back.
+   * The issuer revoked the licence.
    *
    * @generated from enum value: LICENCE_STANDING_REVOKED = 9;
    */

@@ -112,14 +112,14 @@ export type PolicyChanged = Message<"takt.control.log.v1.PolicyChanged"> & {
   policy: number;
 
   /**
-   * The whole of it, as it is from now on.
+   * The complete new definition of the policy.
    *
    * @generated from field: takt.control.log.v1.PolicySpec spec = 3;
    */
   spec?: PolicySpec | undefined;
 
   /**
-   * What differs from before.
+   * Fields that changed.
    *
    * @generated from field: repeated takt.control.log.v1.PolicyField fields = 4;
    */
@@ -188,7 +188,7 @@ export const PolicyExpiredSchema: GenMessage<PolicyExpired> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 4);
 
 /**
- * The tenant is deleted, and its set with all numbers.
+ * The tenant was deleted, together with its policy set and policy IDs.
  *
  * @generated from message takt.control.log.v1.PoliciesCleared
  */
@@ -216,7 +216,7 @@ export type RecommendationDismissed = Message<"takt.control.log.v1.Recommendatio
   tenant: string;
 
   /**
-   * As `slow`, of `slow-2000ms`.
+   * Kind of recommendation, such as `slow` for `slow-2000ms`.
    *
    * @generated from field: string kind = 2;
    */
@@ -332,105 +332,105 @@ export const StoredPolicySchema: GenMessage<StoredPolicy> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 9);
 
 /**
- * A sampling policy as it is written.
+ * The definition of a sampling policy.
  *
  * @generated from message takt.control.log.v1.PolicySpec
  */
 export type PolicySpec = Message<"takt.control.log.v1.PolicySpec"> & {
   /**
-   * Unique within the tenant's set; up to 128 bytes.
+   * Name of the policy, unique within the tenant; up to 128 bytes.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * For people.
+   * Human-readable description.
    *
    * @generated from field: string description = 2;
    */
   description: string;
 
   /**
-   * The person or team to ask.
+   * Person or team responsible for the policy.
    *
    * @generated from field: string owner = 3;
    */
   owner: string;
 
   /**
-   * For people and their tools.
+   * Labels for organising and filtering.
    *
    * @generated from field: map<string, string> labels = 4;
    */
   labels: { [key: string]: string };
 
   /**
-   * Evaluated and counted, without effect.
+   * Shadow mode: the policy is evaluated and counted, but does not affect which traces are kept.
    *
    * @generated from field: bool shadow = 5;
    */
   shadow: boolean;
 
   /**
-   * Where it is evaluated; the tail if nothing is said.
+   * Whether the policy applies to tail sampling (the default) or head sampling.
    *
    * @generated from field: takt.control.log.v1.PolicyStage stage = 6;
    */
   stage: PolicyStage;
 
   /**
-   * In effect from then on (Unix nanoseconds); at once if nothing is said.
+   * Time at which the policy takes effect, in Unix nanoseconds. If unset, it takes effect immediately.
    *
    * @generated from field: optional fixed64 starts_at = 7;
    */
   startsAt?: bigint | undefined;
 
   /**
-   * Removed then (Unix nanoseconds); never if nothing is said.
+   * Time at which the policy is removed, in Unix nanoseconds. If unset, it never expires.
    *
    * @generated from field: optional fixed64 expires_at = 8;
    */
   expiresAt?: bigint | undefined;
 
   /**
-   * In effect within these parts of the week; always if there are none.
+   * Weekly time windows in which the policy applies. If empty, it always applies.
    *
    * @generated from field: repeated takt.control.log.v1.WeekWindow windows = 9;
    */
   windows: WeekWindow[];
 
   /**
-   * At most this many spans per second are kept because of this policy, by all samplers together.
+   * Maximum spans per second that this policy keeps, across all samplers.
    *
    * @generated from field: optional uint64 max_spans_per_second = 10;
    */
   maxSpansPerSecond?: bigint | undefined;
 
   /**
-   * At most this many bytes per second are kept because of this policy, by all samplers together.
+   * Maximum bytes per second that this policy keeps, across all samplers.
    *
    * @generated from field: optional uint64 max_bytes_per_second = 11;
    */
   maxBytesPerSecond?: bigint | undefined;
 
   /**
-   * The id of the recommendation it comes from, if it does.
+   * ID of the recommendation that the policy came from, if any.
    *
    * @generated from field: string recommendation = 12;
    */
   recommendation: string;
 
   /**
-   * What it keeps, or drops.
+   * The rule that selects traces to keep or drop.
    *
    * @generated from field: takt.control.log.v1.PolicyRule rule = 13;
    */
   rule?: PolicyRule | undefined;
 
   /**
-   * What it keeps may cost so much a month, in micro-units of the tenant's currency. `max_bytes_per_second` is then not written but
-   * follows from this and the tenant's prices of `kept_bytes`.
+   * Maximum monthly cost of the traces that this policy keeps, in micro-units of the tenant's currency. If you set
+   * this, omit `max_bytes_per_second`: Takt derives it from this amount and the tenant's price for `kept_bytes`.
    *
    * @generated from field: optional uint64 max_amount_per_month = 14;
    */
@@ -445,20 +445,20 @@ export const PolicySpecSchema: GenMessage<PolicySpec> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 10);
 
 /**
- * A part of the week, in minutes since Monday 00:00 UTC.
+ * A weekly time window, in minutes since Monday 00:00 UTC.
  *
  * @generated from message takt.control.log.v1.WeekWindow
  */
 export type WeekWindow = Message<"takt.control.log.v1.WeekWindow"> & {
   /**
-   * Part of it.
+   * Start of the window (inclusive), in minutes since Monday 00:00 UTC.
    *
    * @generated from field: uint32 from_minute = 1;
    */
   fromMinute: number;
 
   /**
-   * Not part of it.
+   * End of the window (exclusive), in minutes since Monday 00:00 UTC.
    *
    * @generated from field: uint32 to_minute = 2;
    */
@@ -473,7 +473,7 @@ export const WeekWindowSchema: GenMessage<WeekWindow> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 11);
 
 /**
- * What a policy keeps, or drops: exactly one of these.
+ * The rule that selects traces to keep or drop. Set exactly one field.
  *
  * @generated from message takt.control.log.v1.PolicyRule
  */
@@ -483,7 +483,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
    */
   rule: {
     /**
-     * Every trace.
+     * Keeps every trace.
      *
      * @generated from field: takt.control.log.v1.AlwaysSampleRule always_sample = 1;
      */
@@ -491,7 +491,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "alwaysSample";
   } | {
     /**
-     * A share of all traces.
+     * Keeps a fixed fraction of all traces.
      *
      * @generated from field: takt.control.log.v1.ProbabilisticRule probabilistic = 2;
      */
@@ -499,7 +499,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "probabilistic";
   } | {
     /**
-     * Traces that take long.
+     * Keeps slow traces.
      *
      * @generated from field: takt.control.log.v1.LatencyRule latency = 3;
      */
@@ -507,7 +507,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "latency";
   } | {
     /**
-     * Traces with a span of one of these statuses.
+     * Keeps traces that have a span with a given status.
      *
      * @generated from field: takt.control.log.v1.StatusCodeRule status_code = 4;
      */
@@ -515,7 +515,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "statusCode";
   } | {
     /**
-     * Traces with an attribute of one of these values.
+     * Keeps traces with a string attribute that matches a given value.
      *
      * @generated from field: takt.control.log.v1.StringAttributeRule string_attribute = 5;
      */
@@ -523,7 +523,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "stringAttribute";
   } | {
     /**
-     * Traces with an attribute within a range.
+     * Keeps traces with a numeric attribute in a given range.
      *
      * @generated from field: takt.control.log.v1.NumericAttributeRule numeric_attribute = 6;
      */
@@ -531,7 +531,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "numericAttribute";
   } | {
     /**
-     * Traces with an attribute that is true, or false.
+     * Keeps traces with a boolean attribute of a given value.
      *
      * @generated from field: takt.control.log.v1.BooleanAttributeRule boolean_attribute = 7;
      */
@@ -539,7 +539,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "booleanAttribute";
   } | {
     /**
-     * Traces with a member of the W3C trace state.
+     * Keeps traces with a given entry in the W3C trace state.
      *
      * @generated from field: takt.control.log.v1.TraceStateRule trace_state = 8;
      */
@@ -547,7 +547,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "traceState";
   } | {
     /**
-     * Traces with a span that has the W3C sampled flag.
+     * Keeps traces that have a span with the W3C sampled flag.
      *
      * @generated from field: takt.control.log.v1.TraceFlagsRule trace_flags = 9;
      */
@@ -555,7 +555,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "traceFlags";
   } | {
     /**
-     * Traces with so many spans.
+     * Keeps traces whose number of spans is in a given range.
      *
      * @generated from field: takt.control.log.v1.SpanCountRule span_count = 10;
      */
@@ -563,7 +563,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "spanCount";
   } | {
     /**
-     * So many spans per second.
+     * Keeps traces up to a limit of spans per second.
      *
      * @generated from field: takt.control.log.v1.RateLimitingRule rate_limiting = 11;
      */
@@ -571,7 +571,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "rateLimiting";
   } | {
     /**
-     * So many bytes per second.
+     * Keeps traces up to a limit of bytes per second.
      *
      * @generated from field: takt.control.log.v1.BytesLimitingRule bytes_limiting = 12;
      */
@@ -579,7 +579,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "bytesLimiting";
   } | {
     /**
-     * Traces with a span or event for which a condition in OTTL holds.
+     * Keeps traces with a span or event that matches an OTTL condition.
      *
      * @generated from field: takt.control.log.v1.OttlConditionRule ottl_condition = 13;
      */
@@ -587,7 +587,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "ottlCondition";
   } | {
     /**
-     * Traces that a TraceQL query finds.
+     * Keeps traces that match a TraceQL query.
      *
      * @generated from field: takt.control.log.v1.TraceqlRule traceql = 14;
      */
@@ -595,7 +595,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "traceql";
   } | {
     /**
-     * What all of its rules keep.
+     * Keeps traces that all of its nested rules keep.
      *
      * @generated from field: takt.control.log.v1.AndRule and = 15;
      */
@@ -603,7 +603,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "and";
   } | {
     /**
-     * What its rule does not keep.
+     * Keeps traces that its nested rule does not match.
      *
      * @generated from field: takt.control.log.v1.NotRule not = 16;
      */
@@ -611,7 +611,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "not";
   } | {
     /**
-     * A veto on what all of its rules match; beats every policy that keeps.
+     * Drops traces that match all of its nested rules, overriding other policies.
      *
      * @generated from field: takt.control.log.v1.DropRule drop = 17;
      */
@@ -619,7 +619,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "drop";
   } | {
     /**
-     * A budget divided among rules.
+     * Divides a budget of spans per second among nested rules.
      *
      * @generated from field: takt.control.log.v1.CompositeRule composite = 18;
      */
@@ -627,7 +627,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "composite";
   } | {
     /**
-     * Ordered cases, of which the first that matches decides.
+     * Checks cases in order and applies the first that matches.
      *
      * @generated from field: takt.control.log.v1.FirstMatchRule first_match = 19;
      */
@@ -635,7 +635,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "firstMatch";
   } | {
     /**
-     * At least some traces of every kind.
+     * Keeps a minimum number of traces of each kind.
      *
      * @generated from field: takt.control.log.v1.DiversityRule diversity = 20;
      */
@@ -643,7 +643,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "diversity";
   } | {
     /**
-     * A share of the volume, small groups over-represented.
+     * Keeps a fraction of the volume, favouring small groups.
      *
      * @generated from field: takt.control.log.v1.VolumetricRule volumetric = 21;
      */
@@ -651,7 +651,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "volumetric";
   } | {
     /**
-     * Rare keys more often than frequent ones.
+     * Samples rare keys at a higher rate than frequent keys.
      *
      * @generated from field: takt.control.log.v1.AdaptiveRule adaptive = 22;
      */
@@ -659,7 +659,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "adaptive";
   } | {
     /**
-     * More, while something is unusual.
+     * Keeps more traces during an anomaly.
      *
      * @generated from field: takt.control.log.v1.AnomalyRule anomaly = 23;
      */
@@ -667,7 +667,7 @@ export type PolicyRule = Message<"takt.control.log.v1.PolicyRule"> & {
     case: "anomaly";
   } | {
     /**
-     * What an evaluator from outside says.
+     * Delegates to an external evaluator (not implemented).
      *
      * @generated from field: takt.control.log.v1.ExtensionRule extension = 24;
      */
@@ -699,21 +699,21 @@ export const AlwaysSampleRuleSchema: GenMessage<AlwaysSampleRule> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_policies, 13);
 
 /**
- * Keeps a share of all traces.
+ * Keeps a fixed fraction of all traces.
  *
  * @generated from message takt.control.log.v1.ProbabilisticRule
  */
 export type ProbabilisticRule = Message<"takt.control.log.v1.ProbabilisticRule"> & {
   /**
-   * Billionths of all traces; 1000000000 keeps all, 0 none.
+   * Sample rate, in billionths: 1000000000 keeps all traces and 0 keeps none.
    *
    * @generated from field: uint32 share = 1;
    */
   share: number;
 
   /**
-   * With a salt, a hash of salt and trace id decides, as in older collectors: independent of other tiers, and
-   * without an exact weight. Without one, the randomness of the trace itself decides, consistently everywhere.
+   * If set, a hash of this salt and the trace ID decides, as in older collectors. That decision is independent of other
+   * sampling tiers and has no exact weight. If unset, the trace's own randomness decides, consistently across tiers.
    *
    * @generated from field: optional string hash_salt = 2;
    */
@@ -728,20 +728,20 @@ export const ProbabilisticRuleSchema: GenMessage<ProbabilisticRule> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_policies, 14);
 
 /**
- * Keeps traces that took long.
+ * Keeps slow traces.
  *
  * @generated from message takt.control.log.v1.LatencyRule
  */
 export type LatencyRule = Message<"takt.control.log.v1.LatencyRule"> & {
   /**
-   * Longer than this, from the first start to the last end, gaps included. Nanoseconds.
+   * Keep traces longer than this, measured from the first span start to the last span end, including gaps. Nanoseconds.
    *
    * @generated from field: uint64 above_ns = 1;
    */
   aboveNs: bigint;
 
   /**
-   * And not longer than this. Nanoseconds.
+   * Keep only traces that are no longer than this. Nanoseconds.
    *
    * @generated from field: optional uint64 up_to_ns = 2;
    */
@@ -756,13 +756,13 @@ export const LatencyRuleSchema: GenMessage<LatencyRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 15);
 
 /**
- * Keeps traces with spans of a status.
+ * Keeps traces that have a span with a given status.
  *
  * @generated from message takt.control.log.v1.StatusCodeRule
  */
 export type StatusCodeRule = Message<"takt.control.log.v1.StatusCodeRule"> & {
   /**
-   * Any span with any of them matches. `UNSET` matches nearly every trace.
+   * A trace matches if any span has one of these statuses. `UNSET` matches nearly every trace.
    *
    * @generated from field: repeated takt.control.log.v1.SpanStatus status_codes = 1;
    */
@@ -777,41 +777,41 @@ export const StatusCodeRuleSchema: GenMessage<StatusCodeRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 16);
 
 /**
- * Keeps traces by the text of an attribute.
+ * Keeps traces by the value of a string attribute.
  *
  * @generated from message takt.control.log.v1.StringAttributeRule
  */
 export type StringAttributeRule = Message<"takt.control.log.v1.StringAttributeRule"> & {
   /**
-   * Of the resource or of any span.
+   * Name of a resource or span attribute.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * Any of them.
+   * Values to match. One match is enough.
    *
    * @generated from field: repeated string values = 2;
    */
   values: string[];
 
   /**
-   * The values are regular expressions, found anywhere in the text; else they are compared exactly.
+   * Treat the values as regular expressions that can match anywhere in the string. Otherwise they must match exactly.
    *
    * @generated from field: bool enabled_regex_matching = 3;
    */
   enabledRegexMatching: boolean;
 
   /**
-   * Results for this many texts are remembered; 0 leaves it to the sampler. Only with regular expressions.
+   * Number of regular expression results to cache. With 0, the sampler chooses.
    *
    * @generated from field: uint32 cache_max_size = 4;
    */
   cacheMaxSize: number;
 
   /**
-   * Keep what does not match: the same as `not` around it.
+   * Keep traces that do not match. Equivalent to wrapping the rule in `not`.
    *
    * @generated from field: bool invert_match = 5;
    */
@@ -826,34 +826,34 @@ export const StringAttributeRuleSchema: GenMessage<StringAttributeRule> = /*@__P
   messageDesc(file_takt_control_log_v1_policies, 17);
 
 /**
- * Keeps traces by a number in an attribute.
+ * Keeps traces by the value of a numeric attribute.
  *
  * @generated from message takt.control.log.v1.NumericAttributeRule
  */
 export type NumericAttributeRule = Message<"takt.control.log.v1.NumericAttributeRule"> & {
   /**
-   * Of the resource or of any span. Integers and floats are compared by value; a text is not a number.
+   * Name of a resource or span attribute. Integers and floats are compared by value; strings never match.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * Inclusive; no lower bound if nothing is said.
+   * Minimum value (inclusive). If unset, there is no minimum.
    *
    * @generated from field: optional sint64 min_value = 2;
    */
   minValue?: bigint | undefined;
 
   /**
-   * Inclusive; no upper bound if nothing is said.
+   * Maximum value (inclusive). If unset, there is no maximum.
    *
    * @generated from field: optional sint64 max_value = 3;
    */
   maxValue?: bigint | undefined;
 
   /**
-   * Keep what does not match: the same as `not` around it.
+   * Keep traces that do not match. Equivalent to wrapping the rule in `not`.
    *
    * @generated from field: bool invert_match = 4;
    */
@@ -868,27 +868,27 @@ export const NumericAttributeRuleSchema: GenMessage<NumericAttributeRule> = /*@_
   messageDesc(file_takt_control_log_v1_policies, 18);
 
 /**
- * Keeps traces by an attribute that is true or false.
+ * Keeps traces by the value of a boolean attribute.
  *
  * @generated from message takt.control.log.v1.BooleanAttributeRule
  */
 export type BooleanAttributeRule = Message<"takt.control.log.v1.BooleanAttributeRule"> & {
   /**
-   * Of the resource or of any span.
+   * Name of a resource or span attribute.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * What it must be.
+   * Value that the attribute must have.
    *
    * @generated from field: bool value = 2;
    */
   value: boolean;
 
   /**
-   * Keep what does not match: the same as `not` around it.
+   * Keep traces that do not match. Equivalent to wrapping the rule in `not`.
    *
    * @generated from field: bool invert_match = 3;
    */
@@ -903,20 +903,20 @@ export const BooleanAttributeRuleSchema: GenMessage<BooleanAttributeRule> = /*@_
   messageDesc(file_takt_control_log_v1_policies, 19);
 
 /**
- * Keeps traces by what stands in `tracestate`.
+ * Keeps traces by an entry in the W3C `tracestate`.
  *
  * @generated from message takt.control.log.v1.TraceStateRule
  */
 export type TraceStateRule = Message<"takt.control.log.v1.TraceStateRule"> & {
   /**
-   * The key of the member.
+   * Key of the `tracestate` entry.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * Any of them, on any span.
+   * Values to match. One match on any span is enough.
    *
    * @generated from field: repeated string values = 2;
    */
@@ -946,20 +946,20 @@ export const TraceFlagsRuleSchema: GenMessage<TraceFlagsRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 21);
 
 /**
- * Keeps traces by how many spans they have.
+ * Keeps traces by their number of spans.
  *
  * @generated from message takt.control.log.v1.SpanCountRule
  */
 export type SpanCountRule = Message<"takt.control.log.v1.SpanCountRule"> & {
   /**
-   * Inclusive, over the spans that came before the decision; at least 1.
+   * Minimum number of spans (inclusive) received before the sampling decision. At least 1.
    *
    * @generated from field: uint64 min_spans = 1;
    */
   minSpans: bigint;
 
   /**
-   * Inclusive; no upper bound if nothing is said.
+   * Maximum number of spans (inclusive). If unset, there is no maximum.
    *
    * @generated from field: optional uint64 max_spans = 2;
    */
@@ -974,21 +974,21 @@ export const SpanCountRuleSchema: GenMessage<SpanCountRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 22);
 
 /**
- * Keeps traces up to so many spans a second.
+ * Keeps traces up to a limit of spans per second.
  *
  * @generated from message takt.control.log.v1.RateLimitingRule
  */
 export type RateLimitingRule = Message<"takt.control.log.v1.RateLimitingRule"> & {
   /**
-   * Of all samplers. Of the traces that are due together those with the highest randomness are kept, so
-   * that what is kept has an honest weight. At the head: traces a second of each SDK.
+   * Spans per second, across all samplers. Among traces that are decided together, those with the highest randomness
+   * are kept, so their weights stay unbiased. In head sampling, this is traces per second for each SDK.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
   spansPerSecond: bigint;
 
   /**
-   * What may be saved up; twice the rate if nothing is said.
+   * Maximum burst, in spans. Defaults to twice the rate.
    *
    * @generated from field: optional uint64 burst_capacity = 2;
    */
@@ -1003,20 +1003,20 @@ export const RateLimitingRuleSchema: GenMessage<RateLimitingRule> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_policies, 23);
 
 /**
- * Keeps traces up to so many bytes a second.
+ * Keeps traces up to a limit of bytes per second.
  *
  * @generated from message takt.control.log.v1.BytesLimitingRule
  */
 export type BytesLimitingRule = Message<"takt.control.log.v1.BytesLimitingRule"> & {
   /**
-   * Of all samplers together, as encoded in protobuf.
+   * Bytes per second across all samplers, measured as encoded protobuf.
    *
    * @generated from field: uint64 bytes_per_second = 1;
    */
   bytesPerSecond: bigint;
 
   /**
-   * What may be saved up; twice the rate if nothing is said.
+   * Maximum burst, in bytes. Defaults to twice the rate.
    *
    * @generated from field: optional uint64 burst_capacity = 2;
    */
@@ -1031,27 +1031,27 @@ export const BytesLimitingRuleSchema: GenMessage<BytesLimitingRule> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_policies, 24);
 
 /**
- * Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
+ * Keeps traces that match a condition in the OpenTelemetry Transformation Language (OTTL).
  *
  * @generated from message takt.control.log.v1.OttlConditionRule
  */
 export type OttlConditionRule = Message<"takt.control.log.v1.OttlConditionRule"> & {
   /**
-   * What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
+   * How to handle evaluation errors. Takt ignores this setting and always skips the condition for that span.
    *
    * @generated from field: takt.control.log.v1.OttlErrorMode error_mode = 1;
    */
   errorMode: OttlErrorMode;
 
   /**
-   * Conditions on spans, any of which is enough.
+   * Conditions on spans. One match is enough.
    *
    * @generated from field: repeated string span = 2;
    */
   span: string[];
 
   /**
-   * Conditions on span events, any of which is enough.
+   * Conditions on span events. One match is enough.
    *
    * @generated from field: repeated string span_event = 3;
    */
@@ -1066,13 +1066,13 @@ export const OttlConditionRuleSchema: GenMessage<OttlConditionRule> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_policies, 25);
 
 /**
- * Keeps traces that a TraceQL query finds.
+ * Keeps traces that match a TraceQL query.
  *
  * @generated from message takt.control.log.v1.TraceqlRule
  */
 export type TraceqlRule = Message<"takt.control.log.v1.TraceqlRule"> & {
   /**
-   * Filters on single spans, with `&&`, `||` and `!` between them.
+   * TraceQL filters on individual spans, combined with `&&`, `||` and `!`.
    *
    * @generated from field: string query = 1;
    */
@@ -1087,13 +1087,13 @@ export const TraceqlRuleSchema: GenMessage<TraceqlRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 26);
 
 /**
- * Keeps traces that several rules keep.
+ * Keeps traces that all nested rules keep.
  *
  * @generated from message takt.control.log.v1.AndRule
  */
 export type AndRule = Message<"takt.control.log.v1.AndRule"> & {
   /**
-   * All of them must keep the trace; the smallest share counts.
+   * Rules that must all keep the trace. The lowest sample rate applies.
    *
    * @generated from field: repeated takt.control.log.v1.PolicyRule policies = 1;
    */
@@ -1114,7 +1114,7 @@ export const AndRuleSchema: GenMessage<AndRule> = /*@__PURE__*/
  */
 export type NotRule = Message<"takt.control.log.v1.NotRule"> & {
   /**
-   * A rule that is true or false of a trace by itself.
+   * The rule to negate. Its result must depend only on the trace itself.
    *
    * @generated from field: takt.control.log.v1.PolicyRule policy = 1;
    */
@@ -1129,13 +1129,13 @@ export const NotRuleSchema: GenMessage<NotRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 28);
 
 /**
- * Drops traces, whatever other policies say.
+ * Drops matching traces, overriding all other policies.
  *
  * @generated from message takt.control.log.v1.DropRule
  */
 export type DropRule = Message<"takt.control.log.v1.DropRule"> & {
   /**
-   * All of them must match. Each is true or false of a trace by itself.
+   * Rules that must all match. The result of each must depend only on the trace itself.
    *
    * @generated from field: repeated takt.control.log.v1.PolicyRule policies = 1;
    */
@@ -1156,15 +1156,15 @@ export const DropRuleSchema: GenMessage<DropRule> = /*@__PURE__*/
  */
 export type CompositeRule = Message<"takt.control.log.v1.CompositeRule"> & {
   /**
-   * The budget, of all samplers together. It is kept: the parts never come to more.
+   * Total budget in spans per second, across all samplers. The parts together never exceed it.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
   spansPerSecond: bigint;
 
   /**
-   * In the order in which they are asked; the first that matches decides, and if its share is spent, the trace
-   * is not kept by this policy.
+   * Parts in evaluation order. The first matching part decides; if its budget is used up, this policy does not keep the
+   * trace.
    *
    * @generated from field: repeated takt.control.log.v1.CompositePart parts = 2;
    */
@@ -1179,27 +1179,27 @@ export const CompositeRuleSchema: GenMessage<CompositeRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 30);
 
 /**
- * A rule and its share of the budget.
+ * A rule and its fraction of the budget.
  *
  * @generated from message takt.control.log.v1.CompositePart
  */
 export type CompositePart = Message<"takt.control.log.v1.CompositePart"> & {
   /**
-   * Unique within the policy.
+   * Name of the part, unique within the policy.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Billionths of the budget. Parts without one divide evenly what the others leave.
+   * Fraction of the budget, in billionths. Parts without one split the remainder evenly.
    *
    * @generated from field: optional uint32 share = 2;
    */
   share?: number | undefined;
 
   /**
-   * What goes to this part.
+   * The rule that selects traces for this part.
    *
    * @generated from field: takt.control.log.v1.PolicyRule rule = 3;
    */
@@ -1214,20 +1214,20 @@ export const CompositePartSchema: GenMessage<CompositePart> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 31);
 
 /**
- * Asks cases in order; the first that matches decides.
+ * Checks cases in order and applies the first that matches.
  *
  * @generated from message takt.control.log.v1.FirstMatchRule
  */
 export type FirstMatchRule = Message<"takt.control.log.v1.FirstMatchRule"> & {
   /**
-   * In the order in which they are asked.
+   * Cases in evaluation order.
    *
    * @generated from field: repeated takt.control.log.v1.MatchCase cases = 1;
    */
   cases: MatchCase[];
 
   /**
-   * What becomes of a trace that no case matches; nothing is said about it if nothing is said here.
+   * Action for traces that match no case. If unset, this policy makes no decision about them.
    *
    * @generated from field: takt.control.log.v1.MatchAction otherwise = 2;
    */
@@ -1242,34 +1242,34 @@ export const FirstMatchRuleSchema: GenMessage<FirstMatchRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 32);
 
 /**
- * Conditions, and what becomes of a trace for which they hold.
+ * A set of conditions and the action for traces that match them.
  *
  * @generated from message takt.control.log.v1.MatchCase
  */
 export type MatchCase = Message<"takt.control.log.v1.MatchCase"> & {
   /**
-   * Unique within the policy.
+   * Name of the case, unique within the policy.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Whether one span must satisfy all conditions; different spans may if nothing is said.
+   * Whether one span must satisfy all conditions. By default, different spans may satisfy them.
    *
    * @generated from field: takt.control.log.v1.MatchScope scope = 2;
    */
   scope: MatchScope;
 
   /**
-   * All of them; with none, every trace matches.
+   * Conditions that must all be true. If empty, every trace matches.
    *
    * @generated from field: repeated takt.control.log.v1.MatchCondition conditions = 3;
    */
   conditions: MatchCondition[];
 
   /**
-   * What becomes of a trace that matches.
+   * Action for matching traces.
    *
    * @generated from field: takt.control.log.v1.MatchAction action = 4;
    */
@@ -1284,7 +1284,7 @@ export const MatchCaseSchema: GenMessage<MatchCase> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 33);
 
 /**
- * Something that is true or false of a trace.
+ * A condition on a trace.
  *
  * @generated from message takt.control.log.v1.MatchCondition
  */
@@ -1333,28 +1333,28 @@ export const MatchConditionSchema: GenMessage<MatchCondition> = /*@__PURE__*/
  */
 export type MatchCompare = Message<"takt.control.log.v1.MatchCompare"> & {
   /**
-   * The first that is there is compared. `root.` before a name asks the root span.
+   * Attributes to look up; the first one present is compared. The prefix `root.` reads from the root span.
    *
    * @generated from field: repeated string fields = 1;
    */
   fields: string[];
 
   /**
-   * How they are compared.
+   * The comparison operator.
    *
    * @generated from field: takt.control.log.v1.MatchOperator operator = 2;
    */
   operator: MatchOperator;
 
   /**
-   * One; several for `IN` and `NOT_IN`; none for `EXISTS` and `NOT_EXISTS`.
+   * Values to compare with: usually one, several for `IN` and `NOT_IN`, and none for `EXISTS` and `NOT_EXISTS`.
    *
    * @generated from field: repeated string values = 3;
    */
   values: string[];
 
   /**
-   * What the values are read as; text if nothing is said.
+   * Data type of the values. Defaults to string.
    *
    * @generated from field: takt.control.log.v1.MatchDatatype datatype = 4;
    */
@@ -1369,7 +1369,7 @@ export const MatchCompareSchema: GenMessage<MatchCompare> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 35);
 
 /**
- * What becomes of a trace.
+ * The action to apply to a trace.
  *
  * @generated from message takt.control.log.v1.MatchAction
  */
@@ -1379,7 +1379,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
    */
   action: {
     /**
-     * This policy has nothing to say.
+     * Leave the decision to other policies.
      *
      * @generated from field: takt.control.log.v1.MatchPass pass = 1;
      */
@@ -1387,7 +1387,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
     case: "pass";
   } | {
     /**
-     * A veto, as of a policy of type `drop`.
+     * Drop the trace, overriding other policies like a `drop` policy.
      *
      * @generated from field: takt.control.log.v1.MatchDrop drop = 2;
      */
@@ -1395,7 +1395,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
     case: "drop";
   } | {
     /**
-     * Keep it.
+     * Keep the trace.
      *
      * @generated from field: takt.control.log.v1.MatchKeep keep = 3;
      */
@@ -1403,7 +1403,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
     case: "keep";
   } | {
     /**
-     * Keep one in so many.
+     * Keep one in this many traces.
      *
      * @generated from field: uint64 keep_one_in = 4;
      */
@@ -1411,7 +1411,7 @@ export type MatchAction = Message<"takt.control.log.v1.MatchAction"> & {
     case: "keepOneIn";
   } | {
     /**
-     * Keep it at an adaptive rate.
+     * Sample the trace at an adaptive rate.
      *
      * @generated from field: takt.control.log.v1.AdaptiveRule keep_adaptively = 5;
      */
@@ -1428,7 +1428,7 @@ export const MatchActionSchema: GenMessage<MatchAction> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 36);
 
 /**
- * Nothing is said about the trace.
+ * Leaves the decision to other policies.
  *
  * @generated from message takt.control.log.v1.MatchPass
  */
@@ -1443,7 +1443,7 @@ export const MatchPassSchema: GenMessage<MatchPass> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 37);
 
 /**
- * The trace is dropped, whatever other policies say.
+ * Drops the trace, overriding other policies.
  *
  * @generated from message takt.control.log.v1.MatchDrop
  */
@@ -1458,7 +1458,7 @@ export const MatchDropSchema: GenMessage<MatchDrop> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 38);
 
 /**
- * The trace is kept.
+ * Keeps the trace.
  *
  * @generated from message takt.control.log.v1.MatchKeep
  */
@@ -1473,34 +1473,34 @@ export const MatchKeepSchema: GenMessage<MatchKeep> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 39);
 
 /**
- * Keeps some traces of every kind there is.
+ * Keeps a minimum number of traces of each kind.
  *
  * @generated from message takt.control.log.v1.DiversityRule
  */
 export type DiversityRule = Message<"takt.control.log.v1.DiversityRule"> & {
   /**
-   * Nanoseconds, at least a second; 15 minutes are usual.
+   * Length of the time window: at least one second, typically 15 minutes. Nanoseconds.
    *
    * @generated from field: uint64 window_ns = 1;
    */
   windowNs: bigint;
 
   /**
-   * How many traces of each kind are kept in a window; at least 1.
+   * Number of traces of each kind to keep per window. At least 1.
    *
    * @generated from field: uint32 per_window = 2;
    */
   perWindow: number;
 
   /**
-   * What makes two traces the same kind.
+   * Defines which traces count as the same kind.
    *
    * @generated from field: takt.control.log.v1.Fingerprint fingerprint = 3;
    */
   fingerprint: Fingerprint;
 
   /**
-   * Attributes that tell kinds apart, beside the fingerprint's own.
+   * Attributes that distinguish kinds of traces, in addition to the fingerprint.
    *
    * @generated from field: repeated string attributes = 4;
    */
@@ -1515,27 +1515,27 @@ export const DiversityRuleSchema: GenMessage<DiversityRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 40);
 
 /**
- * Keeps a share of the volume, group by group.
+ * Keeps a fraction of the volume, divided among groups of traces.
  *
  * @generated from message takt.control.log.v1.VolumetricRule
  */
 export type VolumetricRule = Message<"takt.control.log.v1.VolumetricRule"> & {
   /**
-   * Billionths of the volume.
+   * Fraction of the volume to keep, in billionths.
    *
    * @generated from field: uint32 share = 1;
    */
   share: number;
 
   /**
-   * What is counted; spans if nothing is said.
+   * Unit in which volume is measured. Defaults to spans.
    *
    * @generated from field: takt.control.log.v1.Volume volume = 2;
    */
   volume: Volume;
 
   /**
-   * Attributes that make the groups; service and root operation if there are none.
+   * Attributes to group traces by. Defaults to service and root operation.
    *
    * @generated from field: repeated string group_by = 3;
    */
@@ -1550,40 +1550,41 @@ export const VolumetricRuleSchema: GenMessage<VolumetricRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 41);
 
 /**
- * Keeps traces at a rate of their key, which follows the traffic.
+ * Groups traces by a key and adapts each key's sample rate to the traffic.
  *
  * @generated from message takt.control.log.v1.AdaptiveRule
  */
 export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
   /**
-   * Attributes that make the key.
+   * Attributes that form the key.
    *
    * @generated from field: repeated string keys = 1;
    */
   keys: string[];
 
   /**
-   * Keys beyond this many share one rate, so that no flood of keys raises what is kept; at least 1, 500 are usual.
+   * Maximum number of keys with their own rate: at least 1, typically 500. Further keys share one rate, so a flood of
+   * keys does not increase the kept volume.
    *
    * @generated from field: uint32 max_keys = 2;
    */
   maxKeys: number;
 
   /**
-   * How many spans a trace has is part of the key.
+   * Include the trace's number of spans in the key.
    *
    * @generated from field: bool use_trace_length = 3;
    */
   useTraceLength: boolean;
 
   /**
-   * How rates are found: exactly one.
+   * The algorithm that calculates sample rates. Set exactly one.
    *
    * @generated from oneof takt.control.log.v1.AdaptiveRule.algorithm
    */
   algorithm: {
     /**
-     * One in so many, whatever the key.
+     * Uses one fixed sample rate for all keys.
      *
      * @generated from field: takt.control.log.v1.DeterministicRate deterministic = 4;
      */
@@ -1591,7 +1592,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "deterministic";
   } | {
     /**
-     * A goal rate over intervals, each for itself.
+     * Targets an average sample rate, recalculated for each interval.
      *
      * @generated from field: takt.control.log.v1.DynamicRate dynamic = 5;
      */
@@ -1599,7 +1600,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "dynamic";
   } | {
     /**
-     * A goal rate over a moving average.
+     * Targets an average sample rate, using a moving average of the traffic.
      *
      * @generated from field: takt.control.log.v1.EmaDynamicRate ema_dynamic = 6;
      */
@@ -1607,7 +1608,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "emaDynamic";
   } | {
     /**
-     * Spans per second over a moving average.
+     * Targets a throughput in spans per second, using a moving average of the traffic.
      *
      * @generated from field: takt.control.log.v1.EmaThroughputRate ema_throughput = 7;
      */
@@ -1615,7 +1616,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "emaThroughput";
   } | {
     /**
-     * Spans per second, looking back over a window.
+     * Targets a throughput in spans per second, using a sliding window.
      *
      * @generated from field: takt.control.log.v1.WindowedThroughputRate windowed_throughput = 8;
      */
@@ -1623,7 +1624,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "windowedThroughput";
   } | {
     /**
-     * Spans per second over intervals, each for itself.
+     * Targets a throughput in spans per second, recalculated for each interval.
      *
      * @generated from field: takt.control.log.v1.TotalThroughputRate total_throughput = 9;
      */
@@ -1631,7 +1632,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "totalThroughput";
   } | {
     /**
-     * A share of the span volume.
+     * Targets a fraction of the span volume.
      *
      * @generated from field: takt.control.log.v1.AdaptivePercentageRate percentage = 10;
      */
@@ -1639,7 +1640,7 @@ export type AdaptiveRule = Message<"takt.control.log.v1.AdaptiveRule"> & {
     case: "percentage";
   } | {
     /**
-     * Spans per second, over the last minute.
+     * Targets a throughput in spans per second, based on the last minute.
      *
      * @generated from field: takt.control.log.v1.AdaptiveThroughputRate throughput = 11;
      */
@@ -1656,13 +1657,13 @@ export const AdaptiveRuleSchema: GenMessage<AdaptiveRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 42);
 
 /**
- * One in so many, whatever the key.
+ * Uses one fixed sample rate for all keys.
  *
  * @generated from message takt.control.log.v1.DeterministicRate
  */
 export type DeterministicRate = Message<"takt.control.log.v1.DeterministicRate"> & {
   /**
-   * One trace in so many is kept.
+   * Keep one in this many traces.
    *
    * @generated from field: uint64 one_in = 1;
    */
@@ -1677,20 +1678,20 @@ export const DeterministicRateSchema: GenMessage<DeterministicRate> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_policies, 43);
 
 /**
- * A goal rate over intervals, each for itself.
+ * Targets an average sample rate, recalculated for each interval.
  *
  * @generated from message takt.control.log.v1.DynamicRate
  */
 export type DynamicRate = Message<"takt.control.log.v1.DynamicRate"> & {
   /**
-   * On average.
+   * Keep one in this many traces on average.
    *
    * @generated from field: uint64 one_in = 1;
    */
   oneIn: bigint;
 
   /**
-   * Nanoseconds.
+   * Interval between rate calculations. Nanoseconds.
    *
    * @generated from field: uint64 interval_ns = 2;
    */
@@ -1705,20 +1706,20 @@ export const DynamicRateSchema: GenMessage<DynamicRate> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 44);
 
 /**
- * A goal rate over a moving average.
+ * Targets an average sample rate, using a moving average of the traffic.
  *
  * @generated from message takt.control.log.v1.EmaDynamicRate
  */
 export type EmaDynamicRate = Message<"takt.control.log.v1.EmaDynamicRate"> & {
   /**
-   * On average.
+   * Keep one in this many traces on average.
    *
    * @generated from field: uint64 one_in = 1;
    */
   oneIn: bigint;
 
   /**
-   * How the counts are averaged.
+   * Settings of the moving average.
    *
    * @generated from field: takt.control.log.v1.MovingAverage average = 2;
    */
@@ -1733,27 +1734,27 @@ export const EmaDynamicRateSchema: GenMessage<EmaDynamicRate> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 45);
 
 /**
- * Spans per second over a moving average.
+ * Targets a throughput in spans per second, using a moving average of the traffic.
  *
  * @generated from message takt.control.log.v1.EmaThroughputRate
  */
 export type EmaThroughputRate = Message<"takt.control.log.v1.EmaThroughputRate"> & {
   /**
-   * Of all samplers together.
+   * Target spans per second, across all samplers.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
   spansPerSecond: bigint;
 
   /**
-   * Until the first average is there.
+   * Keep one in this many traces until the first average is available.
    *
    * @generated from field: uint64 initial_one_in = 2;
    */
   initialOneIn: bigint;
 
   /**
-   * How the counts are averaged.
+   * Settings of the moving average.
    *
    * @generated from field: takt.control.log.v1.MovingAverage average = 3;
    */
@@ -1768,27 +1769,27 @@ export const EmaThroughputRateSchema: GenMessage<EmaThroughputRate> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_policies, 46);
 
 /**
- * Spans per second, looking back over a window.
+ * Targets a throughput in spans per second, using a sliding window.
  *
  * @generated from message takt.control.log.v1.WindowedThroughputRate
  */
 export type WindowedThroughputRate = Message<"takt.control.log.v1.WindowedThroughputRate"> & {
   /**
-   * Of all samplers together.
+   * Target spans per second, across all samplers.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
   spansPerSecond: bigint;
 
   /**
-   * Nanoseconds.
+   * Interval between rate calculations. Nanoseconds.
    *
    * @generated from field: uint64 update_ns = 2;
    */
   updateNs: bigint;
 
   /**
-   * Nanoseconds, not less than the update.
+   * Length of the sliding window; at least the update interval. Nanoseconds.
    *
    * @generated from field: uint64 lookback_ns = 3;
    */
@@ -1803,20 +1804,20 @@ export const WindowedThroughputRateSchema: GenMessage<WindowedThroughputRate> = 
   messageDesc(file_takt_control_log_v1_policies, 47);
 
 /**
- * Spans per second over intervals, each for itself.
+ * Targets a throughput in spans per second, recalculated for each interval.
  *
  * @generated from message takt.control.log.v1.TotalThroughputRate
  */
 export type TotalThroughputRate = Message<"takt.control.log.v1.TotalThroughputRate"> & {
   /**
-   * Of all samplers together.
+   * Target spans per second, across all samplers.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
   spansPerSecond: bigint;
 
   /**
-   * Nanoseconds.
+   * Interval between rate calculations. Nanoseconds.
    *
    * @generated from field: uint64 interval_ns = 2;
    */
@@ -1831,13 +1832,13 @@ export const TotalThroughputRateSchema: GenMessage<TotalThroughputRate> = /*@__P
   messageDesc(file_takt_control_log_v1_policies, 48);
 
 /**
- * A share of the span volume.
+ * Targets a fraction of the span volume.
  *
  * @generated from message takt.control.log.v1.AdaptivePercentageRate
  */
 export type AdaptivePercentageRate = Message<"takt.control.log.v1.AdaptivePercentageRate"> & {
   /**
-   * Billionths of the span volume.
+   * Fraction of the span volume to keep, in billionths.
    *
    * @generated from field: uint32 share = 1;
    */
@@ -1852,13 +1853,13 @@ export const AdaptivePercentageRateSchema: GenMessage<AdaptivePercentageRate> = 
   messageDesc(file_takt_control_log_v1_policies, 49);
 
 /**
- * Spans per second, over the last minute.
+ * Targets a throughput in spans per second, based on the last minute.
  *
  * @generated from message takt.control.log.v1.AdaptiveThroughputRate
  */
 export type AdaptiveThroughputRate = Message<"takt.control.log.v1.AdaptiveThroughputRate"> & {
   /**
-   * Of all samplers together.
+   * Target spans per second, across all samplers.
    *
    * @generated from field: uint64 spans_per_second = 1;
    */
@@ -1873,42 +1874,42 @@ export const AdaptiveThroughputRateSchema: GenMessage<AdaptiveThroughputRate> = 
   messageDesc(file_takt_control_log_v1_policies, 50);
 
 /**
- * How counts are averaged over intervals.
+ * Settings of an exponential moving average of counts per interval.
  *
  * @generated from message takt.control.log.v1.MovingAverage
  */
 export type MovingAverage = Message<"takt.control.log.v1.MovingAverage"> & {
   /**
-   * Nanoseconds; 15 seconds are usual.
+   * Length of an interval, typically 15 seconds. Nanoseconds.
    *
    * @generated from field: uint64 interval_ns = 1;
    */
   intervalNs: bigint;
 
   /**
-   * Billionths that the newest interval counts; half is usual.
+   * Weight of the newest interval, in billionths. A typical weight is one half.
    *
    * @generated from field: uint32 weight = 2;
    */
   weight: number;
 
   /**
-   * A key whose average falls below so many billionths of one is forgotten.
+   * A key is forgotten when its average count falls below this fraction of one, in billionths.
    *
    * @generated from field: uint32 age_out = 3;
    */
   ageOut: number;
 
   /**
-   * An interval with more than so many thousandths of the average is a burst, and rates are computed at once;
-   * 2000 are usual.
+   * Burst threshold, in thousandths of the average; typically 2000. If an interval exceeds it, rates are recalculated
+   * immediately.
    *
    * @generated from field: uint32 burst_thousandths = 4;
    */
   burstThousandths: number;
 
   /**
-   * Bursts are looked for after this many intervals; 3 are usual.
+   * Number of intervals before burst detection starts, typically 3.
    *
    * @generated from field: uint32 burst_delay = 5;
    */
@@ -1923,77 +1924,77 @@ export const MovingAverageSchema: GenMessage<MovingAverage> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 51);
 
 /**
- * Keeps more while something is not as usual.
+ * Keeps more traces during an anomaly.
  *
  * @generated from message takt.control.log.v1.AnomalyRule
  */
 export type AnomalyRule = Message<"takt.control.log.v1.AnomalyRule"> & {
   /**
-   * What is looked for.
+   * Kinds of anomalies to detect.
    *
    * @generated from field: repeated takt.control.log.v1.AnomalyDetector detectors = 1;
    */
   detectors: AnomalyDetector[];
 
   /**
-   * Nanoseconds by which a latency must differ from what is usual, at least.
+   * Minimum deviation from the usual latency that counts as an anomaly. Nanoseconds.
    *
    * @generated from field: uint64 min_latency_ns = 2;
    */
   minLatencyNs: bigint;
 
   /**
-   * Billionths by which anything must differ from what is usual, at least.
+   * Minimum deviation from the usual value that counts as an anomaly, in billionths.
    *
    * @generated from field: uint32 min_change = 3;
    */
   minChange: number;
 
   /**
-   * How likely a false alarm may be, over all series together, in billionths.
+   * Accepted false discovery rate across all series, in billionths.
    *
    * @generated from field: uint32 false_discovery = 4;
    */
   falseDiscovery: number;
 
   /**
-   * It must last this long. Nanoseconds.
+   * How long an anomaly must last before it is confirmed. Nanoseconds.
    *
    * @generated from field: uint64 confirm_ns = 5;
    */
   confirmNs: bigint;
 
   /**
-   * How long more is kept. Nanoseconds.
+   * How long to keep extra traces after an anomaly is confirmed. Nanoseconds.
    *
    * @generated from field: uint64 hold_ns = 6;
    */
   holdNs: bigint;
 
   /**
-   * How long it is quiet afterwards. Nanoseconds.
+   * How long to wait after an anomaly before triggering again. Nanoseconds.
    *
    * @generated from field: uint64 cooldown_ns = 7;
    */
   cooldownNs: bigint;
 
   /**
-   * What a false alarm may cost, of all samplers together.
+   * Maximum extra spans per second to keep, across all samplers. This limits the cost of a false alarm.
    *
    * @generated from field: uint64 extra_spans_per_second = 8;
    */
   extraSpansPerSecond: bigint;
 
   /**
-   * Attributes that tell series apart; service and operation if there are none.
+   * Attributes that distinguish series (not implemented). If empty, series are grouped by service and operation.
    *
    * @generated from field: repeated string group_by = 9;
    */
   groupBy: string[];
 
   /**
-   * Billionths of all traces that it keeps in the long run, the most unusual first; 0 for no such bound.
-   * An incident may overdraw it by what five hours earn, and 2,000 traces.
+   * Long-run limit on the fraction of all traces that this rule keeps, in billionths; 0 means no limit. The most
+   * unusual traces are kept first. An incident may exceed the limit by five hours' allowance plus 2,000 traces.
    *
    * @generated from field: uint32 max_share = 10;
    */
@@ -2008,7 +2009,7 @@ export const AnomalyRuleSchema: GenMessage<AnomalyRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 52);
 
 /**
- * Asks an evaluator outside of Takt.
+ * Delegates to an external evaluator (not implemented).
  *
  * @generated from message takt.control.log.v1.ExtensionRule
  */
@@ -2021,7 +2022,7 @@ export type ExtensionRule = Message<"takt.control.log.v1.ExtensionRule"> & {
   name: string;
 
   /**
-   * Passed to the evaluator as they are.
+   * Settings passed to the evaluator unchanged.
    *
    * @generated from field: map<string, string> settings = 2;
    */
@@ -2036,7 +2037,7 @@ export const ExtensionRuleSchema: GenMessage<ExtensionRule> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_policies, 53);
 
 /**
- * A field of a policy, as it is named in a change.
+ * Names a field of a sampling policy that changed.
  *
  * @generated from enum takt.control.log.v1.PolicyField
  */
@@ -2124,7 +2125,7 @@ export const PolicyFieldSchema: GenEnum<PolicyField> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 0);
 
 /**
- * When a policy decides.
+ * The sampling stage at which a policy applies.
  *
  * @generated from enum takt.control.log.v1.PolicyStage
  */
@@ -2135,14 +2136,14 @@ export enum PolicyStage {
   UNSPECIFIED = 0,
 
   /**
-   * Once the trace is there.
+   * Tail sampling: Takt decides after it has received the trace.
    *
    * @generated from enum value: POLICY_STAGE_TAIL = 1;
    */
   TAIL = 1,
 
   /**
-   * Where the trace begins: in SDKs that ask for their sampling rules.
+   * Head sampling: SDKs that fetch their sampling rules from Takt decide when the trace starts.
    *
    * @generated from enum value: POLICY_STAGE_HEAD = 2;
    */
@@ -2189,7 +2190,7 @@ export const SpanStatusSchema: GenEnum<SpanStatus> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 2);
 
 /**
- * What an error while evaluating comes to.
+ * How to handle an error while evaluating an OTTL condition.
  *
  * @generated from enum takt.control.log.v1.OttlErrorMode
  */
@@ -2200,21 +2201,21 @@ export enum OttlErrorMode {
   UNSPECIFIED = 0,
 
   /**
-   * The condition does not hold, and a log line says so.
+   * Treat the condition as false and log the error.
    *
    * @generated from enum value: OTTL_ERROR_MODE_IGNORE = 1;
    */
   IGNORE = 1,
 
   /**
-   * The condition does not hold.
+   * Treat the condition as false without logging.
    *
    * @generated from enum value: OTTL_ERROR_MODE_SILENT = 2;
    */
   SILENT = 2,
 
   /**
-   * The whole policy has nothing to say about the trace and the error is counted; other policies decide.
+   * Skip the whole policy for this trace and count the error. The other policies decide.
    *
    * @generated from enum value: OTTL_ERROR_MODE_PROPAGATE = 3;
    */
@@ -2241,7 +2242,8 @@ export enum MatchScope {
   UNSPECIFIED = 0,
 
   /**
-   * Different spans may satisfy different conditions: a negative one holds as soon as any span has another value or, but for `NOT_EQUAL`, none.
+   * Different spans may satisfy different conditions. A negated condition is true if any span has a different value or,
+   * except for `NOT_EQUAL`, no value.
    *
    * @generated from enum value: MATCH_SCOPE_ANY_SPAN = 1;
    */
@@ -2328,14 +2330,14 @@ export enum MatchOperator {
   NOT_EXISTS = 11,
 
   /**
-   * Asks the trace: no field, one value `true` or `false`.
+   * Tests whether the trace has a root span. Give no field and one value, `true` or `false`.
    *
    * @generated from enum value: MATCH_OPERATOR_HAS_ROOT_SPAN = 12;
    */
   HAS_ROOT_SPAN = 12,
 
   /**
-   * A regular expression.
+   * Matches a regular expression.
    *
    * @generated from enum value: MATCH_OPERATOR_MATCHES = 13;
    */
@@ -2359,7 +2361,7 @@ export const MatchOperatorSchema: GenEnum<MatchOperator> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 5);
 
 /**
- * What values are read as.
+ * The data type that values are parsed as.
  *
  * @generated from enum takt.control.log.v1.MatchDatatype
  */
@@ -2397,7 +2399,7 @@ export const MatchDatatypeSchema: GenEnum<MatchDatatype> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 6);
 
 /**
- * What makes two traces the same kind.
+ * Defines which traces count as the same kind.
  *
  * @generated from enum takt.control.log.v1.Fingerprint
  */
@@ -2429,7 +2431,7 @@ export enum Fingerprint {
   EDGES = 3,
 
   /**
-   * The edges and how often each occurs: once, up to 4, up to 10, more.
+   * The edges and how often each occurs, in buckets: once, up to 4, up to 10, or more.
    *
    * @generated from enum value: FINGERPRINT_COUNTED_EDGES = 4;
    */
@@ -2443,7 +2445,7 @@ export const FingerprintSchema: GenEnum<Fingerprint> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 7);
 
 /**
- * What is counted.
+ * The unit in which volume is measured.
  *
  * @generated from enum takt.control.log.v1.Volume
  */
@@ -2476,7 +2478,7 @@ export const VolumeSchema: GenEnum<Volume> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_policies, 8);
 
 /**
- * What is looked for.
+ * A kind of anomaly to detect.
  *
  * @generated from enum takt.control.log.v1.AnomalyDetector
  */
@@ -2487,56 +2489,56 @@ export enum AnomalyDetector {
   UNSPECIFIED = 0,
 
   /**
-   * A latency above what is usual for the operation at this hour of the week.
+   * Latency above the operation's usual value for this hour of the week.
    *
    * @generated from enum value: ANOMALY_DETECTOR_LATENCY_OUTLIER = 1;
    */
   LATENCY_OUTLIER = 1,
 
   /**
-   * A change of the share of errors.
+   * A change in the error rate.
    *
    * @generated from enum value: ANOMALY_DETECTOR_ERROR_RATE = 2;
    */
   ERROR_RATE = 2,
 
   /**
-   * A kind of trace not seen for days.
+   * A kind of trace that has not been seen for days.
    *
    * @generated from enum value: ANOMALY_DETECTOR_NEW_PATTERN = 3;
    */
   NEW_PATTERN = 3,
 
   /**
-   * An expected call that is not there.
+   * An expected call is missing.
    *
    * @generated from enum value: ANOMALY_DETECTOR_MISSING_PATTERN = 4;
    */
   MISSING_PATTERN = 4,
 
   /**
-   * More, or fewer, spans in a trace or calls of a parent.
+   * An unusual number of spans in a trace, or of calls from one parent span.
    *
    * @generated from enum value: ANOMALY_DETECTOR_FAN_OUT = 5;
    */
   FAN_OUT = 5,
 
   /**
-   * Attributes that bad traces have and good ones have not.
+   * Attributes that occur in bad traces but not in good ones.
    *
    * @generated from enum value: ANOMALY_DETECTOR_ATTRIBUTE_CONTRAST = 6;
    */
   ATTRIBUTE_CONTRAST = 6,
 
   /**
-   * Metrics of the machine that are not as forecast.
+   * Host metrics that deviate from their forecast.
    *
    * @generated from enum value: ANOMALY_DETECTOR_RUNTIME_STATE = 7;
    */
   RUNTIME_STATE = 7,
 
   /**
-   * An alert, or the burn rate of an objective.
+   * An alert, or the burn rate of a service level objective.
    *
    * @generated from enum value: ANOMALY_DETECTOR_ALERT = 8;
    */

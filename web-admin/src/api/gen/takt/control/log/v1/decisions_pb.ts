@@ -86,7 +86,7 @@ export const SegmentRegisteredSchema: GenMessage<SegmentRegistered> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_decisions, 1);
 
 /**
- * One segment stands for several from now on; those are retired.
+ * One segment replaces several others, which are retired.
  *
  * @generated from message takt.control.log.v1.SegmentsSuperseded
  */
@@ -146,7 +146,7 @@ export const SegmentRetiredSchema: GenMessage<SegmentRetired> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 3);
 
 /**
- * Its object is deleted.
+ * The segment's object was deleted.
  *
  * @generated from message takt.control.log.v1.SegmentForgotten
  */
@@ -172,7 +172,7 @@ export const SegmentForgottenSchema: GenMessage<SegmentForgotten> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_decisions, 4);
 
 /**
- * The tenant is deleted; its objects go with everything else of it.
+ * The tenant was deleted. Its segment objects are purged with the rest of its data.
  *
  * @generated from message takt.control.log.v1.SegmentsCleared
  */
@@ -305,140 +305,140 @@ export const RetirementSchema: GenMessage<Retirement> = /*@__PURE__*/
  */
 export type SegmentSpec = Message<"takt.control.log.v1.SegmentSpec"> & {
   /**
-   * 16 bytes, chosen by who writes it; the same segment has the same id however often it is registered.
+   * 16-byte ID chosen by the writer. Registering the same segment again uses the same ID.
    *
    * @generated from field: bytes id = 1;
    */
   id: Uint8Array;
 
   /**
-   * The node that wrote it.
+   * Node that wrote the segment.
    *
    * @generated from field: uint64 node = 2;
    */
   node: bigint;
 
   /**
-   * How often that node had been given the partition.
+   * Ownership epoch: the number of times that the node had been assigned the partition.
    *
    * @generated from field: uint64 epoch = 3;
    */
   epoch: bigint;
 
   /**
-   * What of the journal it is about.
+   * Journal offset ranges that the segment covers.
    *
    * @generated from field: repeated takt.control.log.v1.OffsetRange ranges = 4;
    */
   ranges: OffsetRange[];
 
   /**
-   * From the first start to the last end of the traces in it. Unix nanoseconds, inclusive.
+   * Earliest start time of the segment's traces (inclusive), in Unix nanoseconds.
    *
    * @generated from field: fixed64 traces_from = 5;
    */
   tracesFrom: bigint;
 
   /**
-   * The last end; see `traces_from`.
+   * Latest end time of the segment's traces (inclusive), in Unix nanoseconds.
    *
    * @generated from field: fixed64 traces_to = 6;
    */
   tracesTo: bigint;
 
   /**
-   * When the decisions in it were made. Unix nanoseconds, inclusive.
+   * Time of the first decision (inclusive), in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_from = 7;
    */
   decidedFrom: bigint;
 
   /**
-   * The last decision; see `decided_from`.
+   * Time of the last decision (inclusive), in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_to = 8;
    */
   decidedTo: bigint;
 
   /**
-   * Versions of the policy set that were in effect.
+   * Oldest version of the policy set that was in effect.
    *
    * @generated from field: uint64 policies_from = 9;
    */
   policiesFrom: bigint;
 
   /**
-   * The newest version; see `policies_from`.
+   * Newest version of the policy set that was in effect.
    *
    * @generated from field: uint64 policies_to = 10;
    */
   policiesTo: bigint;
 
   /**
-   * Traces by what became of them.
+   * Number of kept traces.
    *
    * @generated from field: uint64 kept = 11;
    */
   kept: bigint;
 
   /**
-   * Traces that no policy kept, or one dropped.
+   * Number of traces that no policy kept, or that a policy dropped.
    *
    * @generated from field: uint64 dropped = 12;
    */
   dropped: bigint;
 
   /**
-   * Refused because of a limit, or invalid.
+   * Number of traces rejected as invalid or because of a limit.
    *
    * @generated from field: uint64 discarded = 13;
    */
   discarded: bigint;
 
   /**
-   * By number of policy.
+   * Counts per policy, sorted by policy ID.
    *
    * @generated from field: repeated takt.control.log.v1.PolicyCount policies = 14;
    */
   policies: PolicyCount[];
 
   /**
-   * Where the object is.
+   * Path of the segment's object.
    *
    * @generated from field: string path = 15;
    */
   path: string;
 
   /**
-   * How large the object is.
+   * Size of the object, in bytes.
    *
    * @generated from field: uint64 bytes = 16;
    */
   bytes: bigint;
 
   /**
-   * The layout of the object.
+   * Format version of the object.
    *
    * @generated from field: uint32 format = 17;
    */
   format: number;
 
   /**
-   * How the ids of kept traces are told.
+   * Encoding of the IDs of kept traces.
    *
    * @generated from field: takt.control.log.v1.IdFilter kept_filter = 18;
    */
   keptFilter?: IdFilter | undefined;
 
   /**
-   * How the ids of dropped traces are told.
+   * Encoding of the IDs of dropped traces.
    *
    * @generated from field: takt.control.log.v1.IdFilter dropped_filter = 19;
    */
   droppedFilter?: IdFilter | undefined;
 
   /**
-   * When it may go. Unix nanoseconds.
+   * Time after which the segment may be deleted, in Unix nanoseconds.
    *
    * @generated from field: fixed64 expires_at = 20;
    */
@@ -453,27 +453,27 @@ export const SegmentSpecSchema: GenMessage<SegmentSpec> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 10);
 
 /**
- * Offsets of a partition of the journal, the end not included.
+ * A range of offsets in a journal partition.
  *
  * @generated from message takt.control.log.v1.OffsetRange
  */
 export type OffsetRange = Message<"takt.control.log.v1.OffsetRange"> & {
   /**
-   * Which partition.
+   * Number of the partition.
    *
    * @generated from field: uint32 partition = 1;
    */
   partition: number;
 
   /**
-   * The first offset.
+   * First offset (inclusive).
    *
    * @generated from field: uint64 from = 2;
    */
   from: bigint;
 
   /**
-   * The first offset after it.
+   * End offset (exclusive).
    *
    * @generated from field: uint64 to = 3;
    */
@@ -488,27 +488,27 @@ export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 11);
 
 /**
- * What a policy did to the traces of a segment.
+ * The counts of one policy in a segment.
  *
  * @generated from message takt.control.log.v1.PolicyCount
  */
 export type PolicyCount = Message<"takt.control.log.v1.PolicyCount"> & {
   /**
-   * Its number.
+   * ID of the policy.
    *
    * @generated from field: uint32 policy = 1;
    */
   policy: number;
 
   /**
-   * Traces it matched.
+   * Number of traces that the policy matched.
    *
    * @generated from field: uint64 matched = 2;
    */
   matched: bigint;
 
   /**
-   * Traces it decided.
+   * Number of traces that the policy decided.
    *
    * @generated from field: uint64 decided = 3;
    */
@@ -523,7 +523,7 @@ export const PolicyCountSchema: GenMessage<PolicyCount> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 12);
 
 /**
- * How a set of trace ids is told.
+ * The encoding of a set of trace IDs.
  *
  * @generated from message takt.control.log.v1.IdFilter
  */
@@ -533,7 +533,7 @@ export type IdFilter = Message<"takt.control.log.v1.IdFilter"> & {
    */
   filter: {
     /**
-     * No id at all.
+     * No IDs are stored.
      *
      * @generated from field: takt.control.log.v1.NoIds none = 1;
      */
@@ -589,7 +589,7 @@ export type IdFilter = Message<"takt.control.log.v1.IdFilter"> & {
     case: "cuckoo";
   } | {
     /**
-     * Nothing is written: the policies and the randomness in the id tell.
+     * No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
      *
      * @generated from field: takt.control.log.v1.DerivedIds derived = 8;
      */
@@ -606,7 +606,7 @@ export const IdFilterSchema: GenMessage<IdFilter> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 13);
 
 /**
- * No id at all.
+ * No IDs are stored.
  *
  * @generated from message takt.control.log.v1.NoIds
  */
@@ -642,14 +642,14 @@ export const ExactIdsSchema: GenMessage<ExactIds> = /*@__PURE__*/
  */
 export type HashedIds = Message<"takt.control.log.v1.HashedIds"> & {
   /**
-   * How many bits of each hash are kept.
+   * Number of bits stored for each hash.
    *
    * @generated from field: uint32 hash_bits = 1;
    */
   hashBits: number;
 
   /**
-   * Of the hash.
+   * Seed of the hash function.
    *
    * @generated from field: uint64 seed = 2;
    */
@@ -664,20 +664,20 @@ export const HashedIdsSchema: GenMessage<HashedIds> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 16);
 
 /**
- * An xor filter: about 1.23 fingerprints an id.
+ * An xor filter, with about 1.23 fingerprints per ID.
  *
  * @generated from message takt.control.log.v1.XorFilter
  */
 export type XorFilter = Message<"takt.control.log.v1.XorFilter"> & {
   /**
-   * 8 or 16.
+   * Bits per fingerprint: 8 or 16.
    *
    * @generated from field: uint32 fingerprint_bits = 1;
    */
   fingerprintBits: number;
 
   /**
-   * Of the hash.
+   * Seed of the hash function.
    *
    * @generated from field: uint64 seed = 2;
    */
@@ -692,20 +692,20 @@ export const XorFilterSchema: GenMessage<XorFilter> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 17);
 
 /**
- * A binary fuse filter: about 1.13 fingerprints an id.
+ * A binary fuse filter, with about 1.13 fingerprints per ID.
  *
  * @generated from message takt.control.log.v1.BinaryFuseFilter
  */
 export type BinaryFuseFilter = Message<"takt.control.log.v1.BinaryFuseFilter"> & {
   /**
-   * 8 or 16.
+   * Bits per fingerprint: 8 or 16.
    *
    * @generated from field: uint32 fingerprint_bits = 1;
    */
   fingerprintBits: number;
 
   /**
-   * Of the hash.
+   * Seed of the hash function.
    *
    * @generated from field: uint64 seed = 2;
    */
@@ -726,21 +726,21 @@ export const BinaryFuseFilterSchema: GenMessage<BinaryFuseFilter> = /*@__PURE__*
  */
 export type BloomFilter = Message<"takt.control.log.v1.BloomFilter"> & {
   /**
-   * How many bits it has.
+   * Size of the filter, in bits.
    *
    * @generated from field: uint64 bits = 1;
    */
   bits: bigint;
 
   /**
-   * How many of them an id sets.
+   * Number of bits that each ID sets.
    *
    * @generated from field: uint32 hashes = 2;
    */
   hashes: number;
 
   /**
-   * Of the hashes.
+   * Seed of the hash functions.
    *
    * @generated from field: uint64 seed = 3;
    */
@@ -761,21 +761,21 @@ export const BloomFilterSchema: GenMessage<BloomFilter> = /*@__PURE__*/
  */
 export type CuckooFilter = Message<"takt.control.log.v1.CuckooFilter"> & {
   /**
-   * How large a fingerprint is.
+   * Bits per fingerprint.
    *
    * @generated from field: uint32 fingerprint_bits = 1;
    */
   fingerprintBits: number;
 
   /**
-   * How many fingerprints share a bucket.
+   * Number of fingerprints per bucket.
    *
    * @generated from field: uint32 bucket = 2;
    */
   bucket: number;
 
   /**
-   * Of the hash.
+   * Seed of the hash function.
    *
    * @generated from field: uint64 seed = 3;
    */
@@ -790,7 +790,7 @@ export const CuckooFilterSchema: GenMessage<CuckooFilter> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 20);
 
 /**
- * Nothing is written: the policies and the randomness in the id tell.
+ * No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
  *
  * @generated from message takt.control.log.v1.DerivedIds
  */
@@ -805,7 +805,7 @@ export const DerivedIdsSchema: GenMessage<DerivedIds> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_decisions, 21);
 
 /**
- * Why a segment is out of use.
+ * The reason why a segment was retired.
  *
  * @generated from enum takt.control.log.v1.RetireReason
  */
@@ -816,21 +816,21 @@ export enum RetireReason {
   UNSPECIFIED = 0,
 
   /**
-   * Its time is over.
+   * The segment expired.
    *
    * @generated from enum value: RETIRE_REASON_EXPIRED = 1;
    */
   EXPIRED = 1,
 
   /**
-   * Another segment stands for it.
+   * Another segment replaced it.
    *
    * @generated from enum value: RETIRE_REASON_SUPERSEDED = 2;
    */
   SUPERSEDED = 2,
 
   /**
-   * Somebody asked for it.
+   * The segment was retired on request.
    *
    * @generated from enum value: RETIRE_REASON_ASKED = 3;
    */

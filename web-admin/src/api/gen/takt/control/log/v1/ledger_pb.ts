@@ -173,32 +173,34 @@ export const PostedSchema: GenMessage<Posted> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 1);
 
 /**
- * One link of a tenant's chain. What its hash is made of stands in `control-plane/domain/src/ledger/chain.rs`.
+ * One link in a tenant's hash chain of postings. `control-plane/domain/src/ledger/chain.rs` defines the hash.
  *
  * @generated from message takt.control.log.v1.Posting
  */
 export type Posting = Message<"takt.control.log.v1.Posting"> & {
   /**
-   * Counts from 1, without holes.
+   * Sequence number, starting at 1, without gaps.
    *
    * @generated from field: uint64 number = 1;
    */
   number: bigint;
 
   /**
+   * Time of the posting, in Unix nanoseconds.
+   *
    * @generated from field: fixed64 at = 2;
    */
   at: bigint;
 
   /**
-   * Hash of the posting before; zeros before the first.
+   * Hash of the previous posting. All zeros for the first posting.
    *
    * @generated from field: bytes previous = 3;
    */
   previous: Uint8Array;
 
   /**
-   * Over what it says and the hash of the one before.
+   * Hash of this posting's content and the previous hash.
    *
    * @generated from field: bytes hash = 4;
    */
@@ -209,7 +211,7 @@ export type Posting = Message<"takt.control.log.v1.Posting"> & {
    */
   what: {
     /**
-     * What was used.
+     * Reported usage.
      *
      * @generated from field: takt.control.log.v1.PostedUsage usage = 5;
      */
@@ -232,41 +234,41 @@ export const PostingSchema: GenMessage<Posting> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 2);
 
 /**
- * What a source measured.
+ * Usage that one source measured.
  *
  * @generated from message takt.control.log.v1.PostedUsage
  */
 export type PostedUsage = Message<"takt.control.log.v1.PostedUsage"> & {
   /**
-   * Who measured: a node, or a shard of its log.
+   * Source of the measurement: a node, or a shard of its journal.
    *
    * @generated from field: string source = 1;
    */
   source: string;
 
   /**
-   * Rises when the source starts its offsets over.
+   * Increases when the source restarts its offsets.
    *
    * @generated from field: uint64 epoch = 2;
    */
   epoch: bigint;
 
   /**
-   * The month in UTC in which it counts, and the day in it from which its prices hold.
+   * The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
    *
    * @generated from field: uint32 period = 3;
    */
   period: number;
 
   /**
-   * The period it would have counted in, were that not closed.
+   * For late usage, the closed period that it would otherwise have counted towards.
    *
    * @generated from field: optional uint32 late_for = 4;
    */
   lateFor?: number | undefined;
 
   /**
-   * By dimension.
+   * Usage, by dimension.
    *
    * @generated from field: repeated takt.control.log.v1.UsageLine lines = 5;
    */
@@ -281,41 +283,41 @@ export const PostedUsageSchema: GenMessage<PostedUsage> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 3);
 
 /**
- * What was measured over a range of offsets.
+ * Usage measured over a range of offsets.
  *
  * @generated from message takt.control.log.v1.UsageLine
  */
 export type UsageLine = Message<"takt.control.log.v1.UsageLine"> & {
   /**
-   * What was counted.
+   * Usage dimension, such as `received_bytes`.
    *
    * @generated from field: string dimension = 1;
    */
   dimension: string;
 
   /**
-   * The first offset of the range.
+   * First offset of the range (inclusive).
    *
    * @generated from field: uint64 from = 2;
    */
   from: bigint;
 
   /**
-   * The first offset after it.
+   * End offset of the range (exclusive).
    *
    * @generated from field: uint64 to = 3;
    */
   to: bigint;
 
   /**
-   * How much.
+   * Quantity used.
    *
    * @generated from field: uint64 quantity = 4;
    */
   quantity: bigint;
 
   /**
-   * Whose it was within the tenant: values by the labels of its cost attribution. Without any it is nobody's in particular.
+   * Cost attribution labels and their values. Empty for unattributed usage.
    *
    * @generated from field: map<string, string> labels = 5;
    */
@@ -330,41 +332,41 @@ export const UsageLineSchema: GenMessage<UsageLine> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 4);
 
 /**
- * Debits equal credits, currency by currency.
+ * A ledger entry. Its debits equal its credits in each currency.
  *
  * @generated from message takt.control.log.v1.PostedEntry
  */
 export type PostedEntry = Message<"takt.control.log.v1.PostedEntry"> & {
   /**
-   * Why it was booked.
+   * Cause of the entry.
    *
    * @generated from field: takt.control.log.v1.EntryCause cause = 1;
    */
   cause: EntryCause;
 
   /**
-   * The credit, commitment or invoice it is about.
+   * ID of the related credit, commitment or invoice.
    *
    * @generated from field: bytes about = 2;
    */
   about: Uint8Array;
 
   /**
-   * The posting that it takes back.
+   * Number of the posting that this entry reverses.
    *
    * @generated from field: uint64 reversed = 3;
    */
   reversed: bigint;
 
   /**
-   * In words.
+   * Human-readable explanation.
    *
    * @generated from field: string memo = 4;
    */
   memo: string;
 
   /**
-   * What was moved from where to where.
+   * Debit and credit lines.
    *
    * @generated from field: repeated takt.control.log.v1.EntryLine lines = 5;
    */
@@ -379,34 +381,34 @@ export const PostedEntrySchema: GenMessage<PostedEntry> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 5);
 
 /**
- * An amount on an account.
+ * An amount on one ledger account.
  *
  * @generated from message takt.control.log.v1.EntryLine
  */
 export type EntryLine = Message<"takt.control.log.v1.EntryLine"> & {
   /**
-   * Which account.
+   * The ledger account.
    *
    * @generated from field: takt.control.log.v1.LedgerAccount account = 1;
    */
   account: LedgerAccount;
 
   /**
-   * What was earned with; revenue only.
+   * SKU that earned the revenue. Set only for the revenue account.
    *
    * @generated from field: string sku = 2;
    */
   sku: string;
 
   /**
-   * Three capital letters, as in ISO 4217.
+   * ISO 4217 currency code, such as `EUR`.
    *
    * @generated from field: string currency = 3;
    */
   currency: string;
 
   /**
-   * In micro-units; a debit is positive.
+   * Amount in micro-units. Debits are positive and credits are negative.
    *
    * @generated from field: int64 amount = 4;
    */
@@ -430,7 +432,7 @@ export type SourceRetired = Message<"takt.control.log.v1.SourceRetired"> & {
   source: string;
 
   /**
-   * The last epoch it may have had.
+   * Last epoch that the source may have used.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -481,7 +483,7 @@ export type PricesPut = Message<"takt.control.log.v1.PricesPut"> & {
   currency: string;
 
   /**
-   * The first day they hold on.
+   * First day on which the prices apply.
    *
    * @generated from field: uint32 from = 3;
    */
@@ -501,20 +503,20 @@ export const PricesPutSchema: GenMessage<PricesPut> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 9);
 
 /**
- * What things cost.
+ * A list of prices and a minimum fee.
  *
  * @generated from message takt.control.log.v1.PriceList
  */
 export type PriceList = Message<"takt.control.log.v1.PriceList"> & {
   /**
-   * By SKU.
+   * Prices by SKU.
    *
    * @generated from field: map<string, takt.control.log.v1.Price> prices = 1;
    */
   prices: { [key: string]: Price };
 
   /**
-   * What a full period costs at least that begins with these prices.
+   * Minimum fee for a full period that starts with these prices, in micro-units.
    *
    * @generated from field: int64 minimum = 2;
    */
@@ -529,27 +531,27 @@ export const PriceListSchema: GenMessage<PriceList> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 10);
 
 /**
- * What a quantity of something costs.
+ * The price of one usage dimension.
  *
  * @generated from message takt.control.log.v1.Price
  */
 export type Price = Message<"takt.control.log.v1.Price"> & {
   /**
-   * What it counts.
+   * Usage dimension to charge for, such as `received_bytes`.
    *
    * @generated from field: string dimension = 1;
    */
   dimension: string;
 
   /**
-   * The quantity a unit price is for: 1000000000 bytes, 3600 seconds.
+   * Quantity that a unit price applies to, such as 1000000000 bytes or 3600 seconds.
    *
    * @generated from field: uint64 unit = 2;
    */
   unit: bigint;
 
   /**
-   * The quantity of a full period that costs nothing; tiers begin after it.
+   * Free quantity per full period. Tiers start after it.
    *
    * @generated from field: uint64 included = 3;
    */
@@ -563,7 +565,7 @@ export type Price = Message<"takt.control.log.v1.Price"> & {
   scheme: PriceScheme;
 
   /**
-   * Rising; the last has no bound.
+   * Price tiers in ascending order. The last tier has no upper limit.
    *
    * @generated from field: repeated takt.control.log.v1.PriceTier tiers = 5;
    */
@@ -578,20 +580,20 @@ export const PriceSchema: GenMessage<Price> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 11);
 
 /**
- * A price for a part of the quantity.
+ * The price for one range of quantities.
  *
  * @generated from message takt.control.log.v1.PriceTier
  */
 export type PriceTier = Message<"takt.control.log.v1.PriceTier"> & {
   /**
-   * The last quantity in the tier; absent on the last tier.
+   * Upper limit of the tier (inclusive). Absent on the last tier.
    *
    * @generated from field: optional uint64 up_to = 1;
    */
   upTo?: bigint | undefined;
 
   /**
-   * In micro-units.
+   * Price per unit, in micro-units.
    *
    * @generated from field: int64 unit_price = 2;
    */
@@ -632,7 +634,7 @@ export type TermsSet = Message<"takt.control.log.v1.TermsSet"> & {
   tenant: string;
 
   /**
-   * The first period they hold in.
+   * First period in which the terms apply.
    *
    * @generated from field: uint32 from = 2;
    */
@@ -652,49 +654,50 @@ export const TermsSetSchema: GenMessage<TermsSet> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 14);
 
 /**
- * What was agreed with a tenant.
+ * The billing terms agreed with a tenant.
  *
  * @generated from message takt.control.log.v1.Terms
  */
 export type Terms = Message<"takt.control.log.v1.Terms"> & {
   /**
-   * The rate card.
+   * Name of the rate card.
    *
    * @generated from field: string card = 1;
    */
   card: string;
 
   /**
-   * Negotiated prices by SKU: they stand before those of the card.
+   * Negotiated prices by SKU. They override the rate card's prices.
    *
    * @generated from field: map<string, takt.control.log.v1.Price> overrides = 2;
    */
   overrides: { [key: string]: Price };
 
   /**
-   * Negotiated: stands before that of the card.
+   * Negotiated minimum fee, in micro-units. It overrides the rate card's minimum.
    *
    * @generated from field: optional int64 minimum = 3;
    */
   minimum?: bigint | undefined;
 
   /**
-   * Tax on what is used, in parts per million; also where a prepaid credit or a commitment pays for it.
+   * Tax rate on usage, in parts per million. It also applies to usage paid from a prepaid credit or a commitment.
    *
    * @generated from field: uint32 tax_ppm = 4;
    */
   taxPpm: number;
 
   /**
-   * When service began, if within the first period: minimum and included quantities of that period are
-   * owed for the rest of it only.
+   * Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
+   * quantities are prorated.
    *
    * @generated from field: optional fixed64 since = 5;
    */
   since?: bigint | undefined;
 
   /**
-   * When service ended: from then on, neither is owed. Set when the tenant is deleted.
+   * End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
+   * deleted.
    *
    * @generated from field: optional fixed64 until = 6;
    */
@@ -736,27 +739,27 @@ export const CreditGrantedSchema: GenMessage<CreditGranted> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 16);
 
 /**
- * What is granted to a tenant.
+ * The amount and conditions of a credit.
  *
  * @generated from message takt.control.log.v1.CreditGrant
  */
 export type CreditGrant = Message<"takt.control.log.v1.CreditGrant"> & {
   /**
-   * Three capital letters, as in ISO 4217.
+   * ISO 4217 currency code, such as `EUR`.
    *
    * @generated from field: string currency = 1;
    */
   currency: string;
 
   /**
-   * In micro-units.
+   * Amount of the credit, in micro-units.
    *
    * @generated from field: int64 amount = 2;
    */
   amount: bigint;
 
   /**
-   * Among credits of the same expiry the lowest goes first.
+   * Among credits with the same expiry, the one with the lowest value is used first.
    *
    * @generated from field: uint32 priority = 3;
    */
@@ -768,21 +771,21 @@ export type CreditGrant = Message<"takt.control.log.v1.CreditGrant"> & {
   expires?: bigint | undefined;
 
   /**
-   * The SKUs it may pay for; empty is everything.
+   * SKUs that the credit can pay for. If empty, it can pay for all.
    *
    * @generated from field: repeated string scope = 5;
    */
   scope: string[];
 
   /**
-   * It was paid for, and not a gift.
+   * True if the tenant paid for the credit; false if it is promotional.
    *
    * @generated from field: bool prepaid = 6;
    */
   prepaid: boolean;
 
   /**
-   * What it is for.
+   * Reason for the credit.
    *
    * @generated from field: string reason = 7;
    */
@@ -846,7 +849,7 @@ export const CreditExpiredSchema: GenMessage<CreditExpired> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 19);
 
 /**
- * It was used up or over and made room for another.
+ * A used-up or ended credit was removed to make space for another.
  *
  * @generated from message takt.control.log.v1.CreditForgotten
  */
@@ -889,7 +892,7 @@ export type CommitmentMade = Message<"takt.control.log.v1.CommitmentMade"> & {
   promise?: CommitmentPromise | undefined;
 
   /**
-   * An invoice will ask for it. Without, it was owed at once.
+   * True if an invoice will bill the commitment. If false, the amount was due immediately.
    *
    * @generated from field: bool unbilled = 4;
    */
@@ -923,7 +926,7 @@ export type CommitmentPromise = Message<"takt.control.log.v1.CommitmentPromise">
   from: number;
 
   /**
-   * The last period it covers.
+   * Last period that the commitment covers.
    *
    * @generated from field: uint32 through = 4;
    */
@@ -965,7 +968,7 @@ export const CommitmentLapsedSchema: GenMessage<CommitmentLapsed> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_ledger, 23);
 
 /**
- * No invoice had asked for it yet.
+ * A commitment was voided before any invoice billed it.
  *
  * @generated from message takt.control.log.v1.CommitmentVoided
  */
@@ -1021,7 +1024,7 @@ export const InvoiceDraftedSchema: GenMessage<InvoiceDrafted> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 25);
 
 /**
- * What is owed for a period, and how it comes about.
+ * The amount owed for a period, with its line items.
  *
  * @generated from message takt.control.log.v1.Bill
  */
@@ -1042,7 +1045,7 @@ export type Bill = Message<"takt.control.log.v1.Bill"> & {
   card: string;
 
   /**
-   * Which of the card's lists was in force when the period began: its first day.
+   * First day of the price list that was in effect at the start of the period.
    *
    * @generated from field: uint32 list = 4;
    */
@@ -1136,14 +1139,14 @@ export type BilledUsage = Message<"takt.control.log.v1.BilledUsage"> & {
   dimension: string;
 
   /**
-   * The quantity the unit price is for.
+   * Quantity that the unit price applies to.
    *
    * @generated from field: uint64 unit = 3;
    */
   unit: bigint;
 
   /**
-   * Counts from 0.
+   * Index of the price tier, starting at 0.
    *
    * @generated from field: uint32 tier = 4;
    */
@@ -1160,7 +1163,7 @@ export type BilledUsage = Message<"takt.control.log.v1.BilledUsage"> & {
   unitPrice: bigint;
 
   /**
-   * Of all lines of a price together rounded once, half up.
+   * Amount of the line. All lines of one price are rounded together, once, half up.
    *
    * @generated from field: int64 amount = 7;
    */
@@ -1182,7 +1185,7 @@ export const BilledUsageSchema: GenMessage<BilledUsage> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 28);
 
 /**
- * What usage falls short of the minimum.
+ * The top-up from the usage charges to the minimum fee.
  *
  * @generated from message takt.control.log.v1.BilledMinimum
  */
@@ -1201,7 +1204,7 @@ export const BilledMinimumSchema: GenMessage<BilledMinimum> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 29);
 
 /**
- * What was promised to be used, asked for by the first invoice that it covers.
+ * The charge for a commitment, billed on the first invoice that it covers.
  *
  * @generated from message takt.control.log.v1.BilledPurchase
  */
@@ -1225,7 +1228,7 @@ export const BilledPurchaseSchema: GenMessage<BilledPurchase> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 30);
 
 /**
- * Paid from a credit; the amount is taken off.
+ * A deduction paid from a credit.
  *
  * @generated from message takt.control.log.v1.BilledCredit
  */
@@ -1249,7 +1252,7 @@ export const BilledCreditSchema: GenMessage<BilledCredit> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 31);
 
 /**
- * Paid from a commitment; the amount is taken off.
+ * A deduction paid from a commitment.
  *
  * @generated from message takt.control.log.v1.BilledCommitment
  */
@@ -1273,7 +1276,7 @@ export const BilledCommitmentSchema: GenMessage<BilledCommitment> = /*@__PURE__*
   messageDesc(file_takt_control_log_v1_ledger, 32);
 
 /**
- * On what was used, less the credits that were gifts.
+ * Tax on the usage charges, less promotional credits.
  *
  * @generated from message takt.control.log.v1.BilledTax
  */
@@ -1302,7 +1305,7 @@ export const BilledTaxSchema: GenMessage<BilledTax> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 33);
 
 /**
- * A draft was thrown away, or one that was settled made room for another.
+ * A draft was discarded, or a settled invoice was removed to make space for another.
  *
  * @generated from message takt.control.log.v1.InvoiceDiscarded
  */
@@ -1340,7 +1343,7 @@ export type InvoiceFinalised = Message<"takt.control.log.v1.InvoiceFinalised"> &
   invoice: Uint8Array;
 
   /**
-   * Without holes over all tenants, from 1.
+   * Invoice number, starting at 1 and without gaps across all tenants.
    *
    * @generated from field: uint64 number = 3;
    */
@@ -1369,7 +1372,7 @@ export type InvoicePaid = Message<"takt.control.log.v1.InvoicePaid"> & {
   invoice: Uint8Array;
 
   /**
-   * Of the payment.
+   * Payment reference.
    *
    * @generated from field: string reference = 3;
    */
@@ -1411,7 +1414,7 @@ export const InvoiceWrittenOffSchema: GenMessage<InvoiceWrittenOff> = /*@__PURE_
   messageDesc(file_takt_control_log_v1_ledger, 37);
 
 /**
- * One that was a draft never had a number, and nothing was booked for it.
+ * An invoice was voided. A voided draft has no invoice number and no ledger entries.
  *
  * @generated from message takt.control.log.v1.InvoiceVoided
  */
@@ -1963,7 +1966,7 @@ export const ReversedEntrySchema: GenMessage<ReversedEntry> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 51);
 
 /**
- * Why something was booked.
+ * The cause of a ledger entry.
  *
  * @generated from enum takt.control.log.v1.EntryCause
  */
@@ -2019,7 +2022,7 @@ export enum EntryCause {
   INVOICE_WRITTEN_OFF = 9,
 
   /**
-   * By hand.
+   * A manual adjustment.
    *
    * @generated from enum value: ENTRY_CAUSE_ADJUSTED = 10;
    */
@@ -2038,7 +2041,7 @@ export const EntryCauseSchema: GenEnum<EntryCause> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_ledger, 0);
 
 /**
- * An account of the books.
+ * An account in the double-entry ledger.
  *
  * @generated from enum takt.control.log.v1.LedgerAccount
  */
@@ -2049,77 +2052,77 @@ export enum LedgerAccount {
   UNSPECIFIED = 0,
 
   /**
-   * What the customer owes.
+   * Amounts that the customer owes.
    *
    * @generated from enum value: LEDGER_ACCOUNT_RECEIVABLE = 1;
    */
   RECEIVABLE = 1,
 
   /**
-   * What was earned with a SKU.
+   * Revenue from a SKU.
    *
    * @generated from enum value: LEDGER_ACCOUNT_REVENUE = 2;
    */
   REVENUE = 2,
 
   /**
-   * What was granted or paid ahead and is not used up.
+   * Unused granted or prepaid credit.
    *
    * @generated from enum value: LEDGER_ACCOUNT_CREDITS = 3;
    */
   CREDITS = 3,
 
   /**
-   * What the customer committed to and has not used up.
+   * Unused committed amounts.
    *
    * @generated from enum value: LEDGER_ACCOUNT_COMMITMENTS = 4;
    */
   COMMITMENTS = 4,
 
   /**
-   * What is owed to a state.
+   * Tax owed to the tax authority.
    *
    * @generated from enum value: LEDGER_ACCOUNT_TAX = 5;
    */
   TAX = 5,
 
   /**
-   * What will never be paid.
+   * Amounts written off as uncollectable.
    *
    * @generated from enum value: LEDGER_ACCOUNT_WRITE_OFF = 6;
    */
   WRITE_OFF = 6,
 
   /**
-   * What was paid.
+   * Payments received.
    *
    * @generated from enum value: LEDGER_ACCOUNT_CASH = 7;
    */
   CASH = 7,
 
   /**
-   * What granted credits cost.
+   * The cost of granted credits.
    *
    * @generated from enum value: LEDGER_ACCOUNT_PROMOTIONS = 8;
    */
   PROMOTIONS = 8,
 
   /**
-   * What was committed to or paid ahead and lapsed.
+   * Committed or prepaid amounts that expired unused.
    *
    * @generated from enum value: LEDGER_ACCOUNT_BREAKAGE = 9;
    */
   BREAKAGE = 9,
 
   /**
-   * The other side of corrections by hand.
+   * The offsetting account for manual adjustments.
    *
    * @generated from enum value: LEDGER_ACCOUNT_ADJUSTMENTS = 10;
    */
   ADJUSTMENTS = 10,
 
   /**
-   * What minimum fees brought.
+   * Revenue from minimum fees.
    *
    * @generated from enum value: LEDGER_ACCOUNT_MINIMUM = 11;
    */
@@ -2144,14 +2147,14 @@ export enum PriceScheme {
   UNSPECIFIED = 0,
 
   /**
-   * Each part of the quantity costs what its tier says.
+   * Each part of the quantity is charged at the price of its own tier.
    *
    * @generated from enum value: PRICE_SCHEME_GRADUATED = 1;
    */
   GRADUATED = 1,
 
   /**
-   * All of it costs what the tier of the whole quantity says.
+   * The whole quantity is charged at the price of the highest tier reached.
    *
    * @generated from enum value: PRICE_SCHEME_VOLUME = 2;
    */
@@ -2176,21 +2179,21 @@ export enum CreditStanding {
   UNSPECIFIED = 0,
 
   /**
-   * It can be used.
+   * The credit can be used.
    *
    * @generated from enum value: CREDIT_STANDING_ACTIVE = 1;
    */
   ACTIVE = 1,
 
   /**
-   * It was taken back.
+   * The credit was voided.
    *
    * @generated from enum value: CREDIT_STANDING_VOIDED = 2;
    */
   VOIDED = 2,
 
   /**
-   * Its time is over.
+   * The credit has expired.
    *
    * @generated from enum value: CREDIT_STANDING_EXPIRED = 3;
    */
@@ -2204,7 +2207,7 @@ export const CreditStandingSchema: GenEnum<CreditStanding> = /*@__PURE__*/
   enumDesc(file_takt_control_log_v1_ledger, 3);
 
 /**
- * How far an invoice is.
+ * The status of an invoice.
  *
  * @generated from enum takt.control.log.v1.InvoiceStanding
  */
@@ -2215,35 +2218,35 @@ export enum InvoiceStanding {
   UNSPECIFIED = 0,
 
   /**
-   * It may still change.
+   * The invoice can still change.
    *
    * @generated from enum value: INVOICE_STANDING_DRAFT = 1;
    */
   DRAFT = 1,
 
   /**
-   * It is owed, and does not change.
+   * The invoice is payable and can no longer change.
    *
    * @generated from enum value: INVOICE_STANDING_FINAL = 2;
    */
   FINAL = 2,
 
   /**
-   * It was paid.
+   * The invoice was paid.
    *
    * @generated from enum value: INVOICE_STANDING_PAID = 3;
    */
   PAID = 3,
 
   /**
-   * It was taken back.
+   * The invoice was voided.
    *
    * @generated from enum value: INVOICE_STANDING_VOID = 4;
    */
   VOID = 4,
 
   /**
-   * It will never be paid.
+   * The invoice was written off as uncollectable.
    *
    * @generated from enum value: INVOICE_STANDING_WRITTEN_OFF = 5;
    */
