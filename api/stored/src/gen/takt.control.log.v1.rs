@@ -504,7 +504,7 @@ pub struct SegmentRegistered {
     #[prost(message, optional, tag = "2")]
     pub segment: ::core::option::Option<SegmentSpec>,
 }
-/// One segment stands for several from now on; those are retired.
+/// One segment replaces several others, which are retired.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct SegmentsSuperseded {
     #[prost(string, tag = "1")]
@@ -525,7 +525,7 @@ pub struct SegmentRetired {
     #[prost(enumeration = "RetireReason", tag = "3")]
     pub reason: i32,
 }
-/// Its object is deleted.
+/// The segment's object was deleted.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SegmentForgotten {
     #[prost(string, tag = "1")]
@@ -534,7 +534,7 @@ pub struct SegmentForgotten {
     #[prost(bytes = "vec", tag = "2")]
     pub segment: ::prost::alloc::vec::Vec<u8>,
 }
-/// The tenant is deleted; its objects go with everything else of it.
+/// The tenant was deleted. Its segment objects are purged with the rest of its data.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SegmentsCleared {
     #[prost(string, tag = "1")]
@@ -580,94 +580,94 @@ pub struct Retirement {
 /// A segment of the decision index, as a sampler describes it.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct SegmentSpec {
-    /// 16 bytes, chosen by who writes it; the same segment has the same id however often it is registered.
+    /// 16-byte ID chosen by the writer. Registering the same segment again uses the same ID.
     #[prost(bytes = "vec", tag = "1")]
     pub id: ::prost::alloc::vec::Vec<u8>,
-    /// The node that wrote it.
+    /// Node that wrote the segment.
     #[prost(uint64, tag = "2")]
     pub node: u64,
-    /// How often that node had been given the partition.
+    /// Ownership epoch: the number of times that the node had been assigned the partition.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
-    /// What of the journal it is about.
+    /// Journal offset ranges that the segment covers.
     #[prost(message, repeated, tag = "4")]
     pub ranges: ::prost::alloc::vec::Vec<OffsetRange>,
-    /// From the first start to the last end of the traces in it. Unix nanoseconds, inclusive.
+    /// Earliest start time of the segment's traces (inclusive), in Unix nanoseconds.
     #[prost(fixed64, tag = "5")]
     pub traces_from: u64,
-    /// The last end; see `traces_from`.
+    /// Latest end time of the segment's traces (inclusive), in Unix nanoseconds.
     #[prost(fixed64, tag = "6")]
     pub traces_to: u64,
-    /// When the decisions in it were made. Unix nanoseconds, inclusive.
+    /// Time of the first decision (inclusive), in Unix nanoseconds.
     #[prost(fixed64, tag = "7")]
     pub decided_from: u64,
-    /// The last decision; see `decided_from`.
+    /// Time of the last decision (inclusive), in Unix nanoseconds.
     #[prost(fixed64, tag = "8")]
     pub decided_to: u64,
-    /// Versions of the policy set that were in effect.
+    /// Oldest version of the policy set that was in effect.
     #[prost(uint64, tag = "9")]
     pub policies_from: u64,
-    /// The newest version; see `policies_from`.
+    /// Newest version of the policy set that was in effect.
     #[prost(uint64, tag = "10")]
     pub policies_to: u64,
-    /// Traces by what became of them.
+    /// Number of kept traces.
     #[prost(uint64, tag = "11")]
     pub kept: u64,
-    /// Traces that no policy kept, or one dropped.
+    /// Number of traces that no policy kept, or that a policy dropped.
     #[prost(uint64, tag = "12")]
     pub dropped: u64,
-    /// Refused because of a limit, or invalid.
+    /// Number of traces rejected as invalid or because of a limit.
     #[prost(uint64, tag = "13")]
     pub discarded: u64,
-    /// By number of policy.
+    /// Counts per policy, sorted by policy ID.
     #[prost(message, repeated, tag = "14")]
     pub policies: ::prost::alloc::vec::Vec<PolicyCount>,
-    /// Where the object is.
+    /// Path of the segment's object.
     #[prost(string, tag = "15")]
     pub path: ::prost::alloc::string::String,
-    /// How large the object is.
+    /// Size of the object, in bytes.
     #[prost(uint64, tag = "16")]
     pub bytes: u64,
-    /// The layout of the object.
+    /// Format version of the object.
     #[prost(uint32, tag = "17")]
     pub format: u32,
-    /// How the ids of kept traces are told.
+    /// Encoding of the IDs of kept traces.
     #[prost(message, optional, tag = "18")]
     pub kept_filter: ::core::option::Option<IdFilter>,
-    /// How the ids of dropped traces are told.
+    /// Encoding of the IDs of dropped traces.
     #[prost(message, optional, tag = "19")]
     pub dropped_filter: ::core::option::Option<IdFilter>,
-    /// When it may go. Unix nanoseconds.
+    /// Time after which the segment may be deleted, in Unix nanoseconds.
     #[prost(fixed64, tag = "20")]
     pub expires_at: u64,
 }
-/// Offsets of a partition of the journal, the end not included.
+/// A range of offsets in a journal partition.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OffsetRange {
-    /// Which partition.
+    /// Number of the partition.
     #[prost(uint32, tag = "1")]
     pub partition: u32,
-    /// The first offset.
+    /// First offset (inclusive).
     #[prost(uint64, tag = "2")]
     pub from: u64,
-    /// The first offset after it.
+    /// End offset (exclusive).
     #[prost(uint64, tag = "3")]
     pub to: u64,
 }
-/// What a policy did to the traces of a segment.
+/// The counts of one policy in a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PolicyCount {
-    /// Its number.
+    /// ID of the policy.
     #[prost(uint32, tag = "1")]
     pub policy: u32,
-    /// Traces it matched.
+    /// Number of traces that the policy matched.
     #[prost(uint64, tag = "2")]
     pub matched: u64,
-    /// Traces it decided.
+    /// Number of traces that the policy decided.
     #[prost(uint64, tag = "3")]
     pub decided: u64,
 }
-/// How a set of trace ids is told.
+/// The encoding of a set of trace IDs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdFilter {
     #[prost(oneof = "id_filter::Filter", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
@@ -677,7 +677,7 @@ pub struct IdFilter {
 pub mod id_filter {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Filter {
-        /// No id at all.
+        /// No IDs are stored.
         #[prost(message, tag = "1")]
         None(super::NoIds),
         /// All ids, sorted: no false positives.
@@ -698,12 +698,12 @@ pub mod id_filter {
         /// A cuckoo filter (Fan et al. 2014).
         #[prost(message, tag = "7")]
         Cuckoo(super::CuckooFilter),
-        /// Nothing is written: the policies and the randomness in the id tell.
+        /// No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
         #[prost(message, tag = "8")]
         Derived(super::DerivedIds),
     }
 }
-/// No id at all.
+/// No IDs are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NoIds {}
 /// All ids, sorted: no false positives.
@@ -712,72 +712,72 @@ pub struct ExactIds {}
 /// Hashes of ids, sorted and compressed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HashedIds {
-    /// How many bits of each hash are kept.
+    /// Number of bits stored for each hash.
     #[prost(uint32, tag = "1")]
     pub hash_bits: u32,
-    /// Of the hash.
+    /// Seed of the hash function.
     #[prost(uint64, tag = "2")]
     pub seed: u64,
 }
-/// An xor filter: about 1.23 fingerprints an id.
+/// An xor filter, with about 1.23 fingerprints per ID.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct XorFilter {
-    /// 8 or 16.
+    /// Bits per fingerprint: 8 or 16.
     #[prost(uint32, tag = "1")]
     pub fingerprint_bits: u32,
-    /// Of the hash.
+    /// Seed of the hash function.
     #[prost(uint64, tag = "2")]
     pub seed: u64,
 }
-/// A binary fuse filter: about 1.13 fingerprints an id.
+/// A binary fuse filter, with about 1.13 fingerprints per ID.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BinaryFuseFilter {
-    /// 8 or 16.
+    /// Bits per fingerprint: 8 or 16.
     #[prost(uint32, tag = "1")]
     pub fingerprint_bits: u32,
-    /// Of the hash.
+    /// Seed of the hash function.
     #[prost(uint64, tag = "2")]
     pub seed: u64,
 }
 /// A Bloom filter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BloomFilter {
-    /// How many bits it has.
+    /// Size of the filter, in bits.
     #[prost(uint64, tag = "1")]
     pub bits: u64,
-    /// How many of them an id sets.
+    /// Number of bits that each ID sets.
     #[prost(uint32, tag = "2")]
     pub hashes: u32,
-    /// Of the hashes.
+    /// Seed of the hash functions.
     #[prost(uint64, tag = "3")]
     pub seed: u64,
 }
 /// A cuckoo filter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CuckooFilter {
-    /// How large a fingerprint is.
+    /// Bits per fingerprint.
     #[prost(uint32, tag = "1")]
     pub fingerprint_bits: u32,
-    /// How many fingerprints share a bucket.
+    /// Number of fingerprints per bucket.
     #[prost(uint32, tag = "2")]
     pub bucket: u32,
-    /// Of the hash.
+    /// Seed of the hash function.
     #[prost(uint64, tag = "3")]
     pub seed: u64,
 }
-/// Nothing is written: the policies and the randomness in the id tell.
+/// No IDs are stored; decisions are derived from the policies and the randomness in the trace ID.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DerivedIds {}
-/// Why a segment is out of use.
+/// The reason why a segment was retired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RetireReason {
     Unspecified = 0,
-    /// Its time is over.
+    /// The segment expired.
     Expired = 1,
-    /// Another segment stands for it.
+    /// Another segment replaced it.
     Superseded = 2,
-    /// Somebody asked for it.
+    /// The segment was retired on request.
     Asked = 3,
 }
 impl RetireReason {
@@ -844,16 +844,16 @@ pub struct JobPlanned {
     pub tenant: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub payload: ::core::option::Option<JobPayload>,
-    /// Jobs that belong together; may be empty.
+    /// Optional name that groups related jobs.
     #[prost(string, tag = "4")]
     pub batch: ::prost::alloc::string::String,
-    /// Higher goes first; 0 to 9.
+    /// Priority from 0 to 9. Jobs with a higher priority run first.
     #[prost(uint32, tag = "5")]
     pub priority: u32,
-    /// Its place among jobs of one priority.
+    /// Position in the queue among jobs with the same priority.
     #[prost(uint64, tag = "6")]
     pub turn: u64,
-    /// Not leased before, Unix nanoseconds.
+    /// Earliest start time, in Unix nanoseconds.
     #[prost(fixed64, tag = "7")]
     pub not_before: u64,
     #[prost(uint32, tag = "8")]
@@ -869,7 +869,7 @@ pub struct JobLeased {
     pub fence: u64,
     #[prost(fixed64, tag = "4")]
     pub expires_at: u64,
-    /// 1 is the first.
+    /// Number of the attempt, starting at 1.
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
 }
@@ -897,7 +897,7 @@ pub struct JobCompleted {
     #[prost(message, optional, tag = "4")]
     pub result: ::core::option::Option<JobResult>,
 }
-/// Somebody tried and it did not work; it is tried again.
+/// An attempt failed. The job will be retried.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobFailed {
     #[prost(bytes = "vec", tag = "1")]
@@ -911,7 +911,7 @@ pub struct JobFailed {
     #[prost(fixed64, tag = "5")]
     pub retry_at: u64,
 }
-/// The worker was not heard of again; it is tried again.
+/// The worker's lease expired. The job will be retried.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobExpired {
     #[prost(bytes = "vec", tag = "1")]
@@ -923,7 +923,7 @@ pub struct JobExpired {
     #[prost(fixed64, tag = "4")]
     pub retry_at: u64,
 }
-/// Given up.
+/// The job failed and will not be retried automatically.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobPoisoned {
     #[prost(bytes = "vec", tag = "1")]
@@ -940,7 +940,7 @@ pub struct JobCancelled {
     #[prost(bytes = "vec", tag = "1")]
     pub job: ::prost::alloc::vec::Vec<u8>,
 }
-/// From the start, after it was given up or while it waits.
+/// A poisoned or waiting job was restarted.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobRetried {
     #[prost(bytes = "vec", tag = "1")]
@@ -948,13 +948,13 @@ pub struct JobRetried {
     #[prost(uint64, tag = "2")]
     pub turn: u64,
 }
-/// A finished job is forgotten.
+/// The record of a finished job was removed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobTrimmed {
     #[prost(bytes = "vec", tag = "1")]
     pub job: ::prost::alloc::vec::Vec<u8>,
 }
-/// What is to be done. A new kind of job is a new member.
+/// The work that a job does. Each kind of job has its own field.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobPayload {
     #[prost(oneof = "job_payload::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
@@ -980,79 +980,81 @@ pub mod job_payload {
         DecisionRetention(super::DecisionRetentionJob),
     }
 }
-/// Merge blocks into one.
+/// Merges blocks into one.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompactionJob {
-    /// 16 bytes each.
+    /// IDs of the blocks to merge, 16 bytes each.
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub blocks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// What they take in the object store; 0 if who planned it did not say.
+    /// Size of the blocks in the object store, in bytes. 0 if unknown.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
-    /// When the last of their spans came in, in Unix nanoseconds: the merge is due since then at the latest.
+    /// Arrival time of the last span in these blocks, in Unix nanoseconds. The compaction has been due at least since
+    /// then.
     #[prost(fixed64, tag = "3")]
     pub oldest: u64,
 }
-/// Delete what is older than the tenant keeps.
+/// Deletes data older than the tenant's retention period.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetentionJob {}
-/// Take traces out of a block.
+/// Removes traces from a block.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RedactionJob {
-    /// 16 bytes.
+    /// 16-byte ID of the block.
     #[prost(bytes = "vec", tag = "1")]
     pub block: ::prost::alloc::vec::Vec<u8>,
-    /// 16 bytes each; empty when `query` says which.
+    /// IDs of the traces to remove, 16 bytes each. Empty if `query` selects the traces.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub trace_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// A TraceQL query that says which traces.
+    /// A TraceQL query that selects the traces to remove.
     #[prost(string, tag = "3")]
     pub query: ::prost::alloc::string::String,
-    /// Count and change nothing.
+    /// Count the matching traces without removing them.
     #[prost(bool, tag = "4")]
     pub dry_run: bool,
-    /// Only traces that overlap this time; Unix nanoseconds, 0 and 0: all.
+    /// Start of the time range that traces must overlap, in Unix nanoseconds. If `start` and `end` are both 0, there is no
+    /// time limit.
     #[prost(fixed64, tag = "5")]
     pub start: u64,
-    /// See `start`.
+    /// End of the time range that traces must overlap, in Unix nanoseconds.
     #[prost(fixed64, tag = "6")]
     pub end: u64,
 }
-/// Delete everything of a deleted tenant.
+/// Deletes all data of a deleted tenant.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantPurgeJob {}
-/// Write blocks anew in another format.
+/// Rewrites blocks in another format.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConversionJob {
-    /// 16 bytes each.
+    /// IDs of the blocks to convert, 16 bytes each.
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub blocks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// As `vparquet5`.
+    /// Target format, such as `vparquet5`.
     #[prost(string, tag = "2")]
     pub format: ::prost::alloc::string::String,
 }
-/// Write the index of a tenant's blocks.
+/// Writes the index of a tenant's blocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexJob {}
-/// Delete decision segments older than the tenant keeps.
+/// Deletes decision segments older than the tenant's retention period.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionRetentionJob {}
-/// What came of it.
+/// The result of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobResult {
-    /// Blocks that were written; 16 bytes each.
+    /// IDs of the blocks that the job wrote, 16 bytes each.
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub blocks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// How many traces were worked on.
+    /// Number of traces processed.
     #[prost(uint64, tag = "2")]
     pub traces: u64,
-    /// From the object store.
+    /// Bytes read from the object store.
     #[prost(uint64, tag = "3")]
     pub bytes_read: u64,
-    /// To the object store.
+    /// Bytes written to the object store.
     #[prost(uint64, tag = "4")]
     pub bytes_written: u64,
-    /// From the object store.
+    /// Number of objects deleted from the object store.
     #[prost(uint64, tag = "5")]
     pub objects_deleted: u64,
 }
@@ -1195,18 +1197,19 @@ pub struct Posted {
     #[prost(message, optional, tag = "2")]
     pub posting: ::core::option::Option<Posting>,
 }
-/// One link of a tenant's chain. What its hash is made of stands in `control-plane/domain/src/ledger/chain.rs`.
+/// One link in a tenant's hash chain of postings. `control-plane/domain/src/ledger/chain.rs` defines the hash.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct Posting {
-    /// Counts from 1, without holes.
+    /// Sequence number, starting at 1, without gaps.
     #[prost(uint64, tag = "1")]
     pub number: u64,
+    /// Time of the posting, in Unix nanoseconds.
     #[prost(fixed64, tag = "2")]
     pub at: u64,
-    /// Hash of the posting before; zeros before the first.
+    /// Hash of the previous posting. All zeros for the first posting.
     #[prost(bytes = "vec", tag = "3")]
     pub previous: ::prost::alloc::vec::Vec<u8>,
-    /// Over what it says and the hash of the one before.
+    /// Hash of this posting's content and the previous hash.
     #[prost(bytes = "vec", tag = "4")]
     pub hash: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "posting::What", tags = "5, 6")]
@@ -1216,86 +1219,86 @@ pub struct Posting {
 pub mod posting {
     #[derive(Clone, PartialEq, Eq, ::prost::Oneof)]
     pub enum What {
-        /// What was used.
+        /// Reported usage.
         #[prost(message, tag = "5")]
         Usage(super::PostedUsage),
         #[prost(message, tag = "6")]
         Entry(super::PostedEntry),
     }
 }
-/// What a source measured.
+/// Usage that one source measured.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PostedUsage {
-    /// Who measured: a node, or a shard of its log.
+    /// Source of the measurement: a node, or a shard of its journal.
     #[prost(string, tag = "1")]
     pub source: ::prost::alloc::string::String,
-    /// Rises when the source starts its offsets over.
+    /// Increases when the source restarts its offsets.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// The month in UTC in which it counts, and the day in it from which its prices hold.
+    /// The month (UTC) that the usage counts towards, and the day in that month on which its prices took effect.
     #[prost(uint32, tag = "3")]
     pub period: u32,
-    /// The period it would have counted in, were that not closed.
+    /// For late usage, the closed period that it would otherwise have counted towards.
     #[prost(uint32, optional, tag = "4")]
     pub late_for: ::core::option::Option<u32>,
-    /// By dimension.
+    /// Usage, by dimension.
     #[prost(message, repeated, tag = "5")]
     pub lines: ::prost::alloc::vec::Vec<UsageLine>,
 }
-/// What was measured over a range of offsets.
+/// Usage measured over a range of offsets.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct UsageLine {
-    /// What was counted.
+    /// Usage dimension, such as `received_bytes`.
     #[prost(string, tag = "1")]
     pub dimension: ::prost::alloc::string::String,
-    /// The first offset of the range.
+    /// First offset of the range (inclusive).
     #[prost(uint64, tag = "2")]
     pub from: u64,
-    /// The first offset after it.
+    /// End offset of the range (exclusive).
     #[prost(uint64, tag = "3")]
     pub to: u64,
-    /// How much.
+    /// Quantity used.
     #[prost(uint64, tag = "4")]
     pub quantity: u64,
-    /// Whose it was within the tenant: values by the labels of its cost attribution. Without any it is nobody's in particular.
+    /// Cost attribution labels and their values. Empty for unattributed usage.
     #[prost(btree_map = "string, string", tag = "5")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
 }
-/// Debits equal credits, currency by currency.
+/// A ledger entry. Its debits equal its credits in each currency.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PostedEntry {
-    /// Why it was booked.
+    /// Cause of the entry.
     #[prost(enumeration = "EntryCause", tag = "1")]
     pub cause: i32,
-    /// The credit, commitment or invoice it is about.
+    /// ID of the related credit, commitment or invoice.
     #[prost(bytes = "vec", tag = "2")]
     pub about: ::prost::alloc::vec::Vec<u8>,
-    /// The posting that it takes back.
+    /// Number of the posting that this entry reverses.
     #[prost(uint64, tag = "3")]
     pub reversed: u64,
-    /// In words.
+    /// Human-readable explanation.
     #[prost(string, tag = "4")]
     pub memo: ::prost::alloc::string::String,
-    /// What was moved from where to where.
+    /// Debit and credit lines.
     #[prost(message, repeated, tag = "5")]
     pub lines: ::prost::alloc::vec::Vec<EntryLine>,
 }
-/// An amount on an account.
+/// An amount on one ledger account.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EntryLine {
-    /// Which account.
+    /// The ledger account.
     #[prost(enumeration = "LedgerAccount", tag = "1")]
     pub account: i32,
-    /// What was earned with; revenue only.
+    /// SKU that earned the revenue. Set only for the revenue account.
     #[prost(string, tag = "2")]
     pub sku: ::prost::alloc::string::String,
-    /// Three capital letters, as in ISO 4217.
+    /// ISO 4217 currency code, such as `EUR`.
     #[prost(string, tag = "3")]
     pub currency: ::prost::alloc::string::String,
-    /// In micro-units; a debit is positive.
+    /// Amount in micro-units. Debits are positive and credits are negative.
     #[prost(int64, tag = "4")]
     pub amount: i64,
 }
@@ -1303,7 +1306,7 @@ pub struct EntryLine {
 pub struct SourceRetired {
     #[prost(string, tag = "1")]
     pub source: ::prost::alloc::string::String,
-    /// The last epoch it may have had.
+    /// Last epoch that the source may have used.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
@@ -1320,51 +1323,51 @@ pub struct PricesPut {
     pub card: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub currency: ::prost::alloc::string::String,
-    /// The first day they hold on.
+    /// First day on which the prices apply.
     #[prost(uint32, tag = "3")]
     pub from: u32,
     #[prost(message, optional, tag = "4")]
     pub list: ::core::option::Option<PriceList>,
 }
-/// What things cost.
+/// A list of prices and a minimum fee.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PriceList {
-    /// By SKU.
+    /// Prices by SKU.
     #[prost(btree_map = "string, message", tag = "1")]
     pub prices: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         Price,
     >,
-    /// What a full period costs at least that begins with these prices.
+    /// Minimum fee for a full period that starts with these prices, in micro-units.
     #[prost(int64, tag = "2")]
     pub minimum: i64,
 }
-/// What a quantity of something costs.
+/// The price of one usage dimension.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct Price {
-    /// What it counts.
+    /// Usage dimension to charge for, such as `received_bytes`.
     #[prost(string, tag = "1")]
     pub dimension: ::prost::alloc::string::String,
-    /// The quantity a unit price is for: 1000000000 bytes, 3600 seconds.
+    /// Quantity that a unit price applies to, such as 1000000000 bytes or 3600 seconds.
     #[prost(uint64, tag = "2")]
     pub unit: u64,
-    /// The quantity of a full period that costs nothing; tiers begin after it.
+    /// Free quantity per full period. Tiers start after it.
     #[prost(uint64, tag = "3")]
     pub included: u64,
     /// How tiers are applied.
     #[prost(enumeration = "PriceScheme", tag = "4")]
     pub scheme: i32,
-    /// Rising; the last has no bound.
+    /// Price tiers in ascending order. The last tier has no upper limit.
     #[prost(message, repeated, tag = "5")]
     pub tiers: ::prost::alloc::vec::Vec<PriceTier>,
 }
-/// A price for a part of the quantity.
+/// The price for one range of quantities.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PriceTier {
-    /// The last quantity in the tier; absent on the last tier.
+    /// Upper limit of the tier (inclusive). Absent on the last tier.
     #[prost(uint64, optional, tag = "1")]
     pub up_to: ::core::option::Option<u64>,
-    /// In micro-units.
+    /// Price per unit, in micro-units.
     #[prost(int64, tag = "2")]
     pub unit_price: i64,
 }
@@ -1377,35 +1380,36 @@ pub struct CardDeleted {
 pub struct TermsSet {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
-    /// The first period they hold in.
+    /// First period in which the terms apply.
     #[prost(uint32, tag = "2")]
     pub from: u32,
     #[prost(message, optional, tag = "3")]
     pub terms: ::core::option::Option<Terms>,
 }
-/// What was agreed with a tenant.
+/// The billing terms agreed with a tenant.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct Terms {
-    /// The rate card.
+    /// Name of the rate card.
     #[prost(string, tag = "1")]
     pub card: ::prost::alloc::string::String,
-    /// Negotiated prices by SKU: they stand before those of the card.
+    /// Negotiated prices by SKU. They override the rate card's prices.
     #[prost(btree_map = "string, message", tag = "2")]
     pub overrides: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         Price,
     >,
-    /// Negotiated: stands before that of the card.
+    /// Negotiated minimum fee, in micro-units. It overrides the rate card's minimum.
     #[prost(int64, optional, tag = "3")]
     pub minimum: ::core::option::Option<i64>,
-    /// Tax on what is used, in parts per million; also where a prepaid credit or a commitment pays for it.
+    /// Tax rate on usage, in parts per million. It also applies to usage paid from a prepaid credit or a commitment.
     #[prost(uint32, tag = "4")]
     pub tax_ppm: u32,
-    /// When service began, if within the first period: minimum and included quantities of that period are
-    /// owed for the rest of it only.
+    /// Start of service in Unix nanoseconds, if it falls within the first period. That period's minimum fee and included
+    /// quantities are prorated.
     #[prost(fixed64, optional, tag = "5")]
     pub since: ::core::option::Option<u64>,
-    /// When service ended: from then on, neither is owed. Set when the tenant is deleted.
+    /// End of service, in Unix nanoseconds. No minimum fee or included quantities apply after it. Set when the tenant is
+    /// deleted.
     #[prost(fixed64, optional, tag = "6")]
     pub until: ::core::option::Option<u64>,
 }
@@ -1418,27 +1422,27 @@ pub struct CreditGranted {
     #[prost(message, optional, tag = "3")]
     pub grant: ::core::option::Option<CreditGrant>,
 }
-/// What is granted to a tenant.
+/// The amount and conditions of a credit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreditGrant {
-    /// Three capital letters, as in ISO 4217.
+    /// ISO 4217 currency code, such as `EUR`.
     #[prost(string, tag = "1")]
     pub currency: ::prost::alloc::string::String,
-    /// In micro-units.
+    /// Amount of the credit, in micro-units.
     #[prost(int64, tag = "2")]
     pub amount: i64,
-    /// Among credits of the same expiry the lowest goes first.
+    /// Among credits with the same expiry, the one with the lowest value is used first.
     #[prost(uint32, tag = "3")]
     pub priority: u32,
     #[prost(fixed64, optional, tag = "4")]
     pub expires: ::core::option::Option<u64>,
-    /// The SKUs it may pay for; empty is everything.
+    /// SKUs that the credit can pay for. If empty, it can pay for all.
     #[prost(string, repeated, tag = "5")]
     pub scope: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// It was paid for, and not a gift.
+    /// True if the tenant paid for the credit; false if it is promotional.
     #[prost(bool, tag = "6")]
     pub prepaid: bool,
-    /// What it is for.
+    /// Reason for the credit.
     #[prost(string, tag = "7")]
     pub reason: ::prost::alloc::string::String,
 }
@@ -1458,7 +1462,7 @@ pub struct CreditExpired {
     #[prost(bytes = "vec", tag = "2")]
     pub credit: ::prost::alloc::vec::Vec<u8>,
 }
-/// It was used up or over and made room for another.
+/// A used-up or ended credit was removed to make space for another.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreditForgotten {
     #[prost(string, tag = "1")]
@@ -1474,7 +1478,7 @@ pub struct CommitmentMade {
     pub commitment: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "3")]
     pub promise: ::core::option::Option<CommitmentPromise>,
-    /// An invoice will ask for it. Without, it was owed at once.
+    /// True if an invoice will bill the commitment. If false, the amount was due immediately.
     #[prost(bool, tag = "4")]
     pub unbilled: bool,
 }
@@ -1486,7 +1490,7 @@ pub struct CommitmentPromise {
     pub amount: i64,
     #[prost(uint32, tag = "3")]
     pub from: u32,
-    /// The last period it covers.
+    /// Last period that the commitment covers.
     #[prost(uint32, tag = "4")]
     pub through: u32,
     #[prost(string, tag = "5")]
@@ -1499,7 +1503,7 @@ pub struct CommitmentLapsed {
     #[prost(bytes = "vec", tag = "2")]
     pub commitment: ::prost::alloc::vec::Vec<u8>,
 }
-/// No invoice had asked for it yet.
+/// A commitment was voided before any invoice billed it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitmentVoided {
     #[prost(string, tag = "1")]
@@ -1518,7 +1522,7 @@ pub struct InvoiceDrafted {
     #[prost(message, optional, tag = "3")]
     pub bill: ::core::option::Option<Bill>,
 }
-/// What is owed for a period, and how it comes about.
+/// The amount owed for a period, with its line items.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct Bill {
     #[prost(uint32, tag = "1")]
@@ -1527,7 +1531,7 @@ pub struct Bill {
     pub currency: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub card: ::prost::alloc::string::String,
-    /// Which of the card's lists was in force when the period began: its first day.
+    /// First day of the price list that was in effect at the start of the period.
     #[prost(uint32, tag = "4")]
     pub list: u32,
     #[prost(message, repeated, tag = "5")]
@@ -1565,30 +1569,30 @@ pub struct BilledUsage {
     pub sku: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub dimension: ::prost::alloc::string::String,
-    /// The quantity the unit price is for.
+    /// Quantity that the unit price applies to.
     #[prost(uint64, tag = "3")]
     pub unit: u64,
-    /// Counts from 0.
+    /// Index of the price tier, starting at 0.
     #[prost(uint32, tag = "4")]
     pub tier: u32,
     #[prost(uint64, tag = "5")]
     pub quantity: u64,
     #[prost(int64, tag = "6")]
     pub unit_price: i64,
-    /// Of all lines of a price together rounded once, half up.
+    /// Amount of the line. All lines of one price are rounded together, once, half up.
     #[prost(int64, tag = "7")]
     pub amount: i64,
     /// The first day of the price, if it began within the period.
     #[prost(uint32, optional, tag = "8")]
     pub from: ::core::option::Option<u32>,
 }
-/// What usage falls short of the minimum.
+/// The top-up from the usage charges to the minimum fee.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledMinimum {
     #[prost(int64, tag = "1")]
     pub amount: i64,
 }
-/// What was promised to be used, asked for by the first invoice that it covers.
+/// The charge for a commitment, billed on the first invoice that it covers.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledPurchase {
     #[prost(bytes = "vec", tag = "1")]
@@ -1596,7 +1600,7 @@ pub struct BilledPurchase {
     #[prost(int64, tag = "2")]
     pub amount: i64,
 }
-/// Paid from a credit; the amount is taken off.
+/// A deduction paid from a credit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledCredit {
     #[prost(bytes = "vec", tag = "1")]
@@ -1604,7 +1608,7 @@ pub struct BilledCredit {
     #[prost(int64, tag = "2")]
     pub amount: i64,
 }
-/// Paid from a commitment; the amount is taken off.
+/// A deduction paid from a commitment.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledCommitment {
     #[prost(bytes = "vec", tag = "1")]
@@ -1612,7 +1616,7 @@ pub struct BilledCommitment {
     #[prost(int64, tag = "2")]
     pub amount: i64,
 }
-/// On what was used, less the credits that were gifts.
+/// Tax on the usage charges, less promotional credits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledTax {
     #[prost(uint32, tag = "1")]
@@ -1622,7 +1626,7 @@ pub struct BilledTax {
     #[prost(int64, tag = "3")]
     pub amount: i64,
 }
-/// A draft was thrown away, or one that was settled made room for another.
+/// A draft was discarded, or a settled invoice was removed to make space for another.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InvoiceDiscarded {
     #[prost(string, tag = "1")]
@@ -1636,7 +1640,7 @@ pub struct InvoiceFinalised {
     pub tenant: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "2")]
     pub invoice: ::prost::alloc::vec::Vec<u8>,
-    /// Without holes over all tenants, from 1.
+    /// Invoice number, starting at 1 and without gaps across all tenants.
     #[prost(uint64, tag = "3")]
     pub number: u64,
 }
@@ -1646,7 +1650,7 @@ pub struct InvoicePaid {
     pub tenant: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "2")]
     pub invoice: ::prost::alloc::vec::Vec<u8>,
-    /// Of the payment.
+    /// Payment reference.
     #[prost(string, tag = "3")]
     pub reference: ::prost::alloc::string::String,
 }
@@ -1659,7 +1663,7 @@ pub struct InvoiceWrittenOff {
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
 }
-/// One that was a draft never had a number, and nothing was booked for it.
+/// An invoice was voided. A voided draft has no invoice number and no ledger entries.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InvoiceVoided {
     #[prost(string, tag = "1")]
@@ -1864,7 +1868,7 @@ pub struct ReversedEntry {
     #[prost(uint64, tag = "2")]
     pub by: u64,
 }
-/// Why something was booked.
+/// The cause of a ledger entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum EntryCause {
@@ -1878,7 +1882,7 @@ pub enum EntryCause {
     InvoiceVoided = 7,
     InvoicePaid = 8,
     InvoiceWrittenOff = 9,
-    /// By hand.
+    /// A manual adjustment.
     Adjusted = 10,
     Reversed = 11,
 }
@@ -1922,32 +1926,32 @@ impl EntryCause {
         }
     }
 }
-/// An account of the books.
+/// An account in the double-entry ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum LedgerAccount {
     Unspecified = 0,
-    /// What the customer owes.
+    /// Amounts that the customer owes.
     Receivable = 1,
-    /// What was earned with a SKU.
+    /// Revenue from a SKU.
     Revenue = 2,
-    /// What was granted or paid ahead and is not used up.
+    /// Unused granted or prepaid credit.
     Credits = 3,
-    /// What the customer committed to and has not used up.
+    /// Unused committed amounts.
     Commitments = 4,
-    /// What is owed to a state.
+    /// Tax owed to the tax authority.
     Tax = 5,
-    /// What will never be paid.
+    /// Amounts written off as uncollectable.
     WriteOff = 6,
-    /// What was paid.
+    /// Payments received.
     Cash = 7,
-    /// What granted credits cost.
+    /// The cost of granted credits.
     Promotions = 8,
-    /// What was committed to or paid ahead and lapsed.
+    /// Committed or prepaid amounts that expired unused.
     Breakage = 9,
-    /// The other side of corrections by hand.
+    /// The offsetting account for manual adjustments.
     Adjustments = 10,
-    /// What minimum fees brought.
+    /// Revenue from minimum fees.
     Minimum = 11,
 }
 impl LedgerAccount {
@@ -1995,9 +1999,9 @@ impl LedgerAccount {
 #[repr(i32)]
 pub enum PriceScheme {
     Unspecified = 0,
-    /// Each part of the quantity costs what its tier says.
+    /// Each part of the quantity is charged at the price of its own tier.
     Graduated = 1,
-    /// All of it costs what the tier of the whole quantity says.
+    /// The whole quantity is charged at the price of the highest tier reached.
     Volume = 2,
 }
 impl PriceScheme {
@@ -2027,11 +2031,11 @@ impl PriceScheme {
 #[repr(i32)]
 pub enum CreditStanding {
     Unspecified = 0,
-    /// It can be used.
+    /// The credit can be used.
     Active = 1,
-    /// It was taken back.
+    /// The credit was voided.
     Voided = 2,
-    /// Its time is over.
+    /// The credit has expired.
     Expired = 3,
 }
 impl CreditStanding {
@@ -2058,20 +2062,20 @@ impl CreditStanding {
         }
     }
 }
-/// How far an invoice is.
+/// The status of an invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum InvoiceStanding {
     Unspecified = 0,
-    /// It may still change.
+    /// The invoice can still change.
     Draft = 1,
-    /// It is owed, and does not change.
+    /// The invoice is payable and can no longer change.
     Final = 2,
-    /// It was paid.
+    /// The invoice was paid.
     Paid = 3,
-    /// It was taken back.
+    /// The invoice was voided.
     Void = 4,
-    /// It will never be paid.
+    /// The invoice was written off as uncollectable.
     WrittenOff = 5,
 }
 impl InvoiceStanding {
@@ -2121,7 +2125,7 @@ pub mod licence_event {
         RevocationsTaken(super::RevocationsTaken),
     }
 }
-/// Takes the place of one of the same id.
+/// A licence was added. It replaces any licence with the same ID.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct LicenceAdded {
     /// A JWS in compact form.
@@ -2129,55 +2133,55 @@ pub struct LicenceAdded {
     pub envelope: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub claims: ::core::option::Option<LicenceClaims>,
-    /// The keys that vouch for it, the root first.
+    /// The chain of signing keys, root first.
     #[prost(string, repeated, tag = "3")]
     pub signers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(enumeration = "LicenceStanding", tag = "4")]
     pub standing: i32,
 }
-/// What a licence says.
+/// The terms stated in a licence.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct LicenceClaims {
-    /// Given by whoever issued it.
+    /// ID of the licence, assigned by its issuer.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Whom it is for.
+    /// Customer that the licence was issued to.
     #[prost(string, tag = "2")]
     pub customer: ::prost::alloc::string::String,
-    /// What it allows.
+    /// Products that the licence covers.
     #[prost(string, repeated, tag = "3")]
     pub products: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Of the product.
+    /// Licensed edition of the product.
     #[prost(string, tag = "4")]
     pub edition: ::prost::alloc::string::String,
-    /// What it adds to the edition.
+    /// Features granted in addition to the edition.
     #[prost(string, repeated, tag = "5")]
     pub features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How many of what, as in `tenants`.
+    /// Limits by name, such as `tenants`.
     #[prost(btree_map = "string, uint64", tag = "6")]
     pub limits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// The only cluster it is for, a UUID of 16 bytes; empty: any.
+    /// 16-byte UUID of the only cluster that the licence is valid for. If empty, it is valid for any cluster.
     #[prost(bytes = "vec", tag = "7")]
     pub cluster: ::prost::alloc::vec::Vec<u8>,
-    /// Unix nanoseconds.
+    /// Time of issue, in Unix nanoseconds.
     #[prost(fixed64, tag = "8")]
     pub issued: u64,
-    /// When it begins; Unix nanoseconds.
+    /// Start of validity, in Unix nanoseconds.
     #[prost(fixed64, tag = "9")]
     pub not_before: u64,
-    /// When it ends; Unix nanoseconds.
+    /// Expiry time, in Unix nanoseconds.
     #[prost(fixed64, tag = "10")]
     pub expires: u64,
-    /// How long after it everything still works.
+    /// Number of days after expiry during which everything still works.
     #[prost(uint32, tag = "11")]
     pub grace_days: u32,
-    /// Unix nanoseconds; absent: as long as the licence.
+    /// End of support, in Unix nanoseconds. If absent, support ends when the licence expires.
     #[prost(fixed64, optional, tag = "12")]
     pub support_until: ::core::option::Option<u64>,
-    /// Revoked once the issuer's minimum is above it.
+    /// The licence is revoked once the minimum epoch in the issuer's revocation list exceeds this value.
     #[prost(uint64, tag = "13")]
     pub revocation_epoch: u64,
 }
@@ -2200,16 +2204,16 @@ pub struct RevocationsTaken {
     /// A JWS in compact form.
     #[prost(string, tag = "1")]
     pub envelope: ::prost::alloc::string::String,
-    /// The root that signed it.
+    /// The root key that signed the list.
     #[prost(string, tag = "2")]
     pub signer: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub list: ::core::option::Option<Revocations>,
 }
-/// What no longer counts.
+/// A list of revoked licences and keys.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Revocations {
-    /// Rises from list to list.
+    /// Increases with each new list.
     #[prost(uint64, tag = "1")]
     pub epoch: u64,
     /// Licences of a lower revocation epoch are revoked.
@@ -2217,7 +2221,7 @@ pub struct Revocations {
     pub minimum: u64,
     #[prost(string, repeated, tag = "3")]
     pub licences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Licences these keys vouch for are revoked.
+    /// Licences signed through these keys are revoked.
     #[prost(string, repeated, tag = "4")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(fixed64, tag = "5")]
@@ -2249,24 +2253,24 @@ pub struct HeldLicence {
     #[prost(uint64, tag = "6")]
     pub version: u64,
 }
-/// How a licence stands.
+/// The status of a licence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum LicenceStanding {
     Unspecified = 0,
-    /// Its time has not come.
+    /// The licence is not valid yet.
     Pending = 1,
     Valid = 2,
-    /// It ends within 30, 14 or 7 days, or one.
+    /// The licence expires within 30 days. The next three values mean within 14 days, 7 days and 1 day.
     Expiring30 = 3,
     Expiring14 = 4,
     Expiring7 = 5,
     Expiring1 = 6,
-    /// It is over, and everything still works.
+    /// The licence has expired and is in its grace period. Everything still works.
     Grace = 7,
-    /// It is over: nothing new is made, ingest and reads go on.
+    /// The grace period has ended. You cannot create tenants or policies; ingestion and queries continue.
     Degraded = 8,
-    /// Whoever issued it took it back.
+    /// The issuer revoked the licence.
     Revoked = 9,
 }
 impl LicenceStanding {
@@ -2690,10 +2694,10 @@ pub struct PolicyChanged {
     pub tenant: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]
     pub policy: u32,
-    /// The whole of it, as it is from now on.
+    /// The complete new definition of the policy.
     #[prost(message, optional, tag = "3")]
     pub spec: ::core::option::Option<PolicySpec>,
-    /// What differs from before.
+    /// Fields that changed.
     #[prost(enumeration = "PolicyField", repeated, tag = "4")]
     pub fields: ::prost::alloc::vec::Vec<i32>,
 }
@@ -2715,7 +2719,7 @@ pub struct PolicyExpired {
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
 }
-/// The tenant is deleted, and its set with all numbers.
+/// The tenant was deleted, together with its policy set and policy IDs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PoliciesCleared {
     #[prost(string, tag = "1")]
@@ -2725,7 +2729,7 @@ pub struct PoliciesCleared {
 pub struct RecommendationDismissed {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
-    /// As `slow`, of `slow-2000ms`.
+    /// Kind of recommendation, such as `slow` for `slow-2000ms`.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
 }
@@ -2765,67 +2769,67 @@ pub struct StoredPolicy {
     #[prost(uint64, tag = "5")]
     pub version: u64,
 }
-/// A sampling policy as it is written.
+/// The definition of a sampling policy.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PolicySpec {
-    /// Unique within the tenant's set; up to 128 bytes.
+    /// Name of the policy, unique within the tenant; up to 128 bytes.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// For people.
+    /// Human-readable description.
     #[prost(string, tag = "2")]
     pub description: ::prost::alloc::string::String,
-    /// The person or team to ask.
+    /// Person or team responsible for the policy.
     #[prost(string, tag = "3")]
     pub owner: ::prost::alloc::string::String,
-    /// For people and their tools.
+    /// Labels for organising and filtering.
     #[prost(btree_map = "string, string", tag = "4")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Evaluated and counted, without effect.
+    /// Shadow mode: the policy is evaluated and counted, but does not affect which traces are kept.
     #[prost(bool, tag = "5")]
     pub shadow: bool,
-    /// Where it is evaluated; the tail if nothing is said.
+    /// Whether the policy applies to tail sampling (the default) or head sampling.
     #[prost(enumeration = "PolicyStage", tag = "6")]
     pub stage: i32,
-    /// In effect from then on (Unix nanoseconds); at once if nothing is said.
+    /// Time at which the policy takes effect, in Unix nanoseconds. If unset, it takes effect immediately.
     #[prost(fixed64, optional, tag = "7")]
     pub starts_at: ::core::option::Option<u64>,
-    /// Removed then (Unix nanoseconds); never if nothing is said.
+    /// Time at which the policy is removed, in Unix nanoseconds. If unset, it never expires.
     #[prost(fixed64, optional, tag = "8")]
     pub expires_at: ::core::option::Option<u64>,
-    /// In effect within these parts of the week; always if there are none.
+    /// Weekly time windows in which the policy applies. If empty, it always applies.
     #[prost(message, repeated, tag = "9")]
     pub windows: ::prost::alloc::vec::Vec<WeekWindow>,
-    /// At most this many spans per second are kept because of this policy, by all samplers together.
+    /// Maximum spans per second that this policy keeps, across all samplers.
     #[prost(uint64, optional, tag = "10")]
     pub max_spans_per_second: ::core::option::Option<u64>,
-    /// At most this many bytes per second are kept because of this policy, by all samplers together.
+    /// Maximum bytes per second that this policy keeps, across all samplers.
     #[prost(uint64, optional, tag = "11")]
     pub max_bytes_per_second: ::core::option::Option<u64>,
-    /// The id of the recommendation it comes from, if it does.
+    /// ID of the recommendation that the policy came from, if any.
     #[prost(string, tag = "12")]
     pub recommendation: ::prost::alloc::string::String,
-    /// What it keeps, or drops.
+    /// The rule that selects traces to keep or drop.
     #[prost(message, optional, tag = "13")]
     pub rule: ::core::option::Option<PolicyRule>,
-    /// What it keeps may cost so much a month, in micro-units of the tenant's currency. `max_bytes_per_second` is then not written but
-    /// follows from this and the tenant's prices of `kept_bytes`.
+    /// Maximum monthly cost of the traces that this policy keeps, in micro-units of the tenant's currency. If you set
+    /// this, omit `max_bytes_per_second`: Takt derives it from this amount and the tenant's price for `kept_bytes`.
     #[prost(uint64, optional, tag = "14")]
     pub max_amount_per_month: ::core::option::Option<u64>,
 }
-/// A part of the week, in minutes since Monday 00:00 UTC.
+/// A weekly time window, in minutes since Monday 00:00 UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WeekWindow {
-    /// Part of it.
+    /// Start of the window (inclusive), in minutes since Monday 00:00 UTC.
     #[prost(uint32, tag = "1")]
     pub from_minute: u32,
-    /// Not part of it.
+    /// End of the window (exclusive), in minutes since Monday 00:00 UTC.
     #[prost(uint32, tag = "2")]
     pub to_minute: u32,
 }
-/// What a policy keeps, or drops: exactly one of these.
+/// The rule that selects traces to keep or drop. Set exactly one field.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct PolicyRule {
     #[prost(
@@ -2838,76 +2842,76 @@ pub struct PolicyRule {
 pub mod policy_rule {
     #[derive(Clone, PartialEq, Eq, ::prost::Oneof)]
     pub enum Rule {
-        /// Every trace.
+        /// Keeps every trace.
         #[prost(message, tag = "1")]
         AlwaysSample(super::AlwaysSampleRule),
-        /// A share of all traces.
+        /// Keeps a fixed fraction of all traces.
         #[prost(message, tag = "2")]
         Probabilistic(super::ProbabilisticRule),
-        /// Traces that take long.
+        /// Keeps slow traces.
         #[prost(message, tag = "3")]
         Latency(super::LatencyRule),
-        /// Traces with a span of one of these statuses.
+        /// Keeps traces that have a span with a given status.
         #[prost(message, tag = "4")]
         StatusCode(super::StatusCodeRule),
-        /// Traces with an attribute of one of these values.
+        /// Keeps traces with a string attribute that matches a given value.
         #[prost(message, tag = "5")]
         StringAttribute(super::StringAttributeRule),
-        /// Traces with an attribute within a range.
+        /// Keeps traces with a numeric attribute in a given range.
         #[prost(message, tag = "6")]
         NumericAttribute(super::NumericAttributeRule),
-        /// Traces with an attribute that is true, or false.
+        /// Keeps traces with a boolean attribute of a given value.
         #[prost(message, tag = "7")]
         BooleanAttribute(super::BooleanAttributeRule),
-        /// Traces with a member of the W3C trace state.
+        /// Keeps traces with a given entry in the W3C trace state.
         #[prost(message, tag = "8")]
         TraceState(super::TraceStateRule),
-        /// Traces with a span that has the W3C sampled flag.
+        /// Keeps traces that have a span with the W3C sampled flag.
         #[prost(message, tag = "9")]
         TraceFlags(super::TraceFlagsRule),
-        /// Traces with so many spans.
+        /// Keeps traces whose number of spans is in a given range.
         #[prost(message, tag = "10")]
         SpanCount(super::SpanCountRule),
-        /// So many spans per second.
+        /// Keeps traces up to a limit of spans per second.
         #[prost(message, tag = "11")]
         RateLimiting(super::RateLimitingRule),
-        /// So many bytes per second.
+        /// Keeps traces up to a limit of bytes per second.
         #[prost(message, tag = "12")]
         BytesLimiting(super::BytesLimitingRule),
-        /// Traces with a span or event for which a condition in OTTL holds.
+        /// Keeps traces with a span or event that matches an OTTL condition.
         #[prost(message, tag = "13")]
         OttlCondition(super::OttlConditionRule),
-        /// Traces that a TraceQL query finds.
+        /// Keeps traces that match a TraceQL query.
         #[prost(message, tag = "14")]
         Traceql(super::TraceqlRule),
-        /// What all of its rules keep.
+        /// Keeps traces that all of its nested rules keep.
         #[prost(message, tag = "15")]
         And(super::AndRule),
-        /// What its rule does not keep.
+        /// Keeps traces that its nested rule does not match.
         #[prost(message, tag = "16")]
         Not(::prost::alloc::boxed::Box<super::NotRule>),
-        /// A veto on what all of its rules match; beats every policy that keeps.
+        /// Drops traces that match all of its nested rules, overriding other policies.
         #[prost(message, tag = "17")]
         Drop(super::DropRule),
-        /// A budget divided among rules.
+        /// Divides a budget of spans per second among nested rules.
         #[prost(message, tag = "18")]
         Composite(super::CompositeRule),
-        /// Ordered cases, of which the first that matches decides.
+        /// Checks cases in order and applies the first that matches.
         #[prost(message, tag = "19")]
         FirstMatch(super::FirstMatchRule),
-        /// At least some traces of every kind.
+        /// Keeps a minimum number of traces of each kind.
         #[prost(message, tag = "20")]
         Diversity(super::DiversityRule),
-        /// A share of the volume, small groups over-represented.
+        /// Keeps a fraction of the volume, favouring small groups.
         #[prost(message, tag = "21")]
         Volumetric(super::VolumetricRule),
-        /// Rare keys more often than frequent ones.
+        /// Samples rare keys at a higher rate than frequent keys.
         #[prost(message, tag = "22")]
         Adaptive(super::AdaptiveRule),
-        /// More, while something is unusual.
+        /// Keeps more traces during an anomaly.
         #[prost(message, tag = "23")]
         Anomaly(super::AnomalyRule),
-        /// What an evaluator from outside says.
+        /// Delegates to an external evaluator (not implemented).
         #[prost(message, tag = "24")]
         Extension(super::ExtensionRule),
     }
@@ -2915,218 +2919,218 @@ pub mod policy_rule {
 /// Keeps every trace.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AlwaysSampleRule {}
-/// Keeps a share of all traces.
+/// Keeps a fixed fraction of all traces.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbabilisticRule {
-    /// Billionths of all traces; 1000000000 keeps all, 0 none.
+    /// Sample rate, in billionths: 1000000000 keeps all traces and 0 keeps none.
     #[prost(uint32, tag = "1")]
     pub share: u32,
-    /// With a salt, a hash of salt and trace id decides, as in older collectors: independent of other tiers, and
-    /// without an exact weight. Without one, the randomness of the trace itself decides, consistently everywhere.
+    /// If set, a hash of this salt and the trace ID decides, as in older collectors. That decision is independent of other
+    /// sampling tiers and has no exact weight. If unset, the trace's own randomness decides, consistently across tiers.
     #[prost(string, optional, tag = "2")]
     pub hash_salt: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// Keeps traces that took long.
+/// Keeps slow traces.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LatencyRule {
-    /// Longer than this, from the first start to the last end, gaps included. Nanoseconds.
+    /// Keep traces longer than this, measured from the first span start to the last span end, including gaps. Nanoseconds.
     #[prost(uint64, tag = "1")]
     pub above_ns: u64,
-    /// And not longer than this. Nanoseconds.
+    /// Keep only traces that are no longer than this. Nanoseconds.
     #[prost(uint64, optional, tag = "2")]
     pub up_to_ns: ::core::option::Option<u64>,
 }
-/// Keeps traces with spans of a status.
+/// Keeps traces that have a span with a given status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusCodeRule {
-    /// Any span with any of them matches. `UNSET` matches nearly every trace.
+    /// A trace matches if any span has one of these statuses. `UNSET` matches nearly every trace.
     #[prost(enumeration = "SpanStatus", repeated, tag = "1")]
     pub status_codes: ::prost::alloc::vec::Vec<i32>,
 }
-/// Keeps traces by the text of an attribute.
+/// Keeps traces by the value of a string attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StringAttributeRule {
-    /// Of the resource or of any span.
+    /// Name of a resource or span attribute.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// Any of them.
+    /// Values to match. One match is enough.
     #[prost(string, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The values are regular expressions, found anywhere in the text; else they are compared exactly.
+    /// Treat the values as regular expressions that can match anywhere in the string. Otherwise they must match exactly.
     #[prost(bool, tag = "3")]
     pub enabled_regex_matching: bool,
-    /// Results for this many texts are remembered; 0 leaves it to the sampler. Only with regular expressions.
+    /// Number of regular expression results to cache. With 0, the sampler chooses.
     #[prost(uint32, tag = "4")]
     pub cache_max_size: u32,
-    /// Keep what does not match: the same as `not` around it.
+    /// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
     #[prost(bool, tag = "5")]
     pub invert_match: bool,
 }
-/// Keeps traces by a number in an attribute.
+/// Keeps traces by the value of a numeric attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NumericAttributeRule {
-    /// Of the resource or of any span. Integers and floats are compared by value; a text is not a number.
+    /// Name of a resource or span attribute. Integers and floats are compared by value; strings never match.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// Inclusive; no lower bound if nothing is said.
+    /// Minimum value (inclusive). If unset, there is no minimum.
     #[prost(sint64, optional, tag = "2")]
     pub min_value: ::core::option::Option<i64>,
-    /// Inclusive; no upper bound if nothing is said.
+    /// Maximum value (inclusive). If unset, there is no maximum.
     #[prost(sint64, optional, tag = "3")]
     pub max_value: ::core::option::Option<i64>,
-    /// Keep what does not match: the same as `not` around it.
+    /// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
     #[prost(bool, tag = "4")]
     pub invert_match: bool,
 }
-/// Keeps traces by an attribute that is true or false.
+/// Keeps traces by the value of a boolean attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BooleanAttributeRule {
-    /// Of the resource or of any span.
+    /// Name of a resource or span attribute.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// What it must be.
+    /// Value that the attribute must have.
     #[prost(bool, tag = "2")]
     pub value: bool,
-    /// Keep what does not match: the same as `not` around it.
+    /// Keep traces that do not match. Equivalent to wrapping the rule in `not`.
     #[prost(bool, tag = "3")]
     pub invert_match: bool,
 }
-/// Keeps traces by what stands in `tracestate`.
+/// Keeps traces by an entry in the W3C `tracestate`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceStateRule {
-    /// The key of the member.
+    /// Key of the `tracestate` entry.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// Any of them, on any span.
+    /// Values to match. One match on any span is enough.
     #[prost(string, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Keeps traces whose `sampled` flag is set.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceFlagsRule {}
-/// Keeps traces by how many spans they have.
+/// Keeps traces by their number of spans.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SpanCountRule {
-    /// Inclusive, over the spans that came before the decision; at least 1.
+    /// Minimum number of spans (inclusive) received before the sampling decision. At least 1.
     #[prost(uint64, tag = "1")]
     pub min_spans: u64,
-    /// Inclusive; no upper bound if nothing is said.
+    /// Maximum number of spans (inclusive). If unset, there is no maximum.
     #[prost(uint64, optional, tag = "2")]
     pub max_spans: ::core::option::Option<u64>,
 }
-/// Keeps traces up to so many spans a second.
+/// Keeps traces up to a limit of spans per second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RateLimitingRule {
-    /// Of all samplers. Of the traces that are due together those with the highest randomness are kept, so
-    /// that what is kept has an honest weight. At the head: traces a second of each SDK.
+    /// Spans per second, across all samplers. Among traces that are decided together, those with the highest randomness
+    /// are kept, so their weights stay unbiased. In head sampling, this is traces per second for each SDK.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
-    /// What may be saved up; twice the rate if nothing is said.
+    /// Maximum burst, in spans. Defaults to twice the rate.
     #[prost(uint64, optional, tag = "2")]
     pub burst_capacity: ::core::option::Option<u64>,
 }
-/// Keeps traces up to so many bytes a second.
+/// Keeps traces up to a limit of bytes per second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BytesLimitingRule {
-    /// Of all samplers together, as encoded in protobuf.
+    /// Bytes per second across all samplers, measured as encoded protobuf.
     #[prost(uint64, tag = "1")]
     pub bytes_per_second: u64,
-    /// What may be saved up; twice the rate if nothing is said.
+    /// Maximum burst, in bytes. Defaults to twice the rate.
     #[prost(uint64, optional, tag = "2")]
     pub burst_capacity: ::core::option::Option<u64>,
 }
-/// Keeps traces for which a condition of the OpenTelemetry Transformation Language holds.
+/// Keeps traces that match a condition in the OpenTelemetry Transformation Language (OTTL).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OttlConditionRule {
-    /// What an error while evaluating comes to. Takt passes over the condition for that span, whatever is said here.
+    /// How to handle evaluation errors. Takt ignores this setting and always skips the condition for that span.
     #[prost(enumeration = "OttlErrorMode", tag = "1")]
     pub error_mode: i32,
-    /// Conditions on spans, any of which is enough.
+    /// Conditions on spans. One match is enough.
     #[prost(string, repeated, tag = "2")]
     pub span: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Conditions on span events, any of which is enough.
+    /// Conditions on span events. One match is enough.
     #[prost(string, repeated, tag = "3")]
     pub span_event: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Keeps traces that a TraceQL query finds.
+/// Keeps traces that match a TraceQL query.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceqlRule {
-    /// Filters on single spans, with `&&`, `||` and `!` between them.
+    /// TraceQL filters on individual spans, combined with `&&`, `||` and `!`.
     #[prost(string, tag = "1")]
     pub query: ::prost::alloc::string::String,
 }
-/// Keeps traces that several rules keep.
+/// Keeps traces that all nested rules keep.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct AndRule {
-    /// All of them must keep the trace; the smallest share counts.
+    /// Rules that must all keep the trace. The lowest sample rate applies.
     #[prost(message, repeated, tag = "1")]
     pub policies: ::prost::alloc::vec::Vec<PolicyRule>,
 }
 /// Keeps traces that a rule does not match.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct NotRule {
-    /// A rule that is true or false of a trace by itself.
+    /// The rule to negate. Its result must depend only on the trace itself.
     #[prost(message, optional, boxed, tag = "1")]
     pub policy: ::core::option::Option<::prost::alloc::boxed::Box<PolicyRule>>,
 }
-/// Drops traces, whatever other policies say.
+/// Drops matching traces, overriding all other policies.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct DropRule {
-    /// All of them must match. Each is true or false of a trace by itself.
+    /// Rules that must all match. The result of each must depend only on the trace itself.
     #[prost(message, repeated, tag = "1")]
     pub policies: ::prost::alloc::vec::Vec<PolicyRule>,
 }
 /// Divides a budget of spans among rules.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct CompositeRule {
-    /// The budget, of all samplers together. It is kept: the parts never come to more.
+    /// Total budget in spans per second, across all samplers. The parts together never exceed it.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
-    /// In the order in which they are asked; the first that matches decides, and if its share is spent, the trace
-    /// is not kept by this policy.
+    /// Parts in evaluation order. The first matching part decides; if its budget is used up, this policy does not keep the
+    /// trace.
     #[prost(message, repeated, tag = "2")]
     pub parts: ::prost::alloc::vec::Vec<CompositePart>,
 }
-/// A rule and its share of the budget.
+/// A rule and its fraction of the budget.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct CompositePart {
-    /// Unique within the policy.
+    /// Name of the part, unique within the policy.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Billionths of the budget. Parts without one divide evenly what the others leave.
+    /// Fraction of the budget, in billionths. Parts without one split the remainder evenly.
     #[prost(uint32, optional, tag = "2")]
     pub share: ::core::option::Option<u32>,
-    /// What goes to this part.
+    /// The rule that selects traces for this part.
     #[prost(message, optional, tag = "3")]
     pub rule: ::core::option::Option<PolicyRule>,
 }
-/// Asks cases in order; the first that matches decides.
+/// Checks cases in order and applies the first that matches.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct FirstMatchRule {
-    /// In the order in which they are asked.
+    /// Cases in evaluation order.
     #[prost(message, repeated, tag = "1")]
     pub cases: ::prost::alloc::vec::Vec<MatchCase>,
-    /// What becomes of a trace that no case matches; nothing is said about it if nothing is said here.
+    /// Action for traces that match no case. If unset, this policy makes no decision about them.
     #[prost(message, optional, tag = "2")]
     pub otherwise: ::core::option::Option<MatchAction>,
 }
-/// Conditions, and what becomes of a trace for which they hold.
+/// A set of conditions and the action for traces that match them.
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct MatchCase {
-    /// Unique within the policy.
+    /// Name of the case, unique within the policy.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Whether one span must satisfy all conditions; different spans may if nothing is said.
+    /// Whether one span must satisfy all conditions. By default, different spans may satisfy them.
     #[prost(enumeration = "MatchScope", tag = "2")]
     pub scope: i32,
-    /// All of them; with none, every trace matches.
+    /// Conditions that must all be true. If empty, every trace matches.
     #[prost(message, repeated, tag = "3")]
     pub conditions: ::prost::alloc::vec::Vec<MatchCondition>,
-    /// What becomes of a trace that matches.
+    /// Action for matching traces.
     #[prost(message, optional, tag = "4")]
     pub action: ::core::option::Option<MatchAction>,
 }
-/// Something that is true or false of a trace.
+/// A condition on a trace.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchCondition {
     #[prost(oneof = "match_condition::Condition", tags = "1, 2, 3")]
@@ -3150,20 +3154,20 @@ pub mod match_condition {
 /// A comparison of an attribute with values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchCompare {
-    /// The first that is there is compared. `root.` before a name asks the root span.
+    /// Attributes to look up; the first one present is compared. The prefix `root.` reads from the root span.
     #[prost(string, repeated, tag = "1")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How they are compared.
+    /// The comparison operator.
     #[prost(enumeration = "MatchOperator", tag = "2")]
     pub operator: i32,
-    /// One; several for `IN` and `NOT_IN`; none for `EXISTS` and `NOT_EXISTS`.
+    /// Values to compare with: usually one, several for `IN` and `NOT_IN`, and none for `EXISTS` and `NOT_EXISTS`.
     #[prost(string, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the values are read as; text if nothing is said.
+    /// Data type of the values. Defaults to string.
     #[prost(enumeration = "MatchDatatype", tag = "4")]
     pub datatype: i32,
 }
-/// What becomes of a trace.
+/// The action to apply to a trace.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchAction {
     #[prost(oneof = "match_action::Action", tags = "1, 2, 3, 4, 5")]
@@ -3173,254 +3177,255 @@ pub struct MatchAction {
 pub mod match_action {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Action {
-        /// This policy has nothing to say.
+        /// Leave the decision to other policies.
         #[prost(message, tag = "1")]
         Pass(super::MatchPass),
-        /// A veto, as of a policy of type `drop`.
+        /// Drop the trace, overriding other policies like a `drop` policy.
         #[prost(message, tag = "2")]
         Drop(super::MatchDrop),
-        /// Keep it.
+        /// Keep the trace.
         #[prost(message, tag = "3")]
         Keep(super::MatchKeep),
-        /// Keep one in so many.
+        /// Keep one in this many traces.
         #[prost(uint64, tag = "4")]
         KeepOneIn(u64),
-        /// Keep it at an adaptive rate.
+        /// Sample the trace at an adaptive rate.
         #[prost(message, tag = "5")]
         KeepAdaptively(super::AdaptiveRule),
     }
 }
-/// Nothing is said about the trace.
+/// Leaves the decision to other policies.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchPass {}
-/// The trace is dropped, whatever other policies say.
+/// Drops the trace, overriding other policies.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchDrop {}
-/// The trace is kept.
+/// Keeps the trace.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MatchKeep {}
-/// Keeps some traces of every kind there is.
+/// Keeps a minimum number of traces of each kind.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiversityRule {
-    /// Nanoseconds, at least a second; 15 minutes are usual.
+    /// Length of the time window: at least one second, typically 15 minutes. Nanoseconds.
     #[prost(uint64, tag = "1")]
     pub window_ns: u64,
-    /// How many traces of each kind are kept in a window; at least 1.
+    /// Number of traces of each kind to keep per window. At least 1.
     #[prost(uint32, tag = "2")]
     pub per_window: u32,
-    /// What makes two traces the same kind.
+    /// Defines which traces count as the same kind.
     #[prost(enumeration = "Fingerprint", tag = "3")]
     pub fingerprint: i32,
-    /// Attributes that tell kinds apart, beside the fingerprint's own.
+    /// Attributes that distinguish kinds of traces, in addition to the fingerprint.
     #[prost(string, repeated, tag = "4")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Keeps a share of the volume, group by group.
+/// Keeps a fraction of the volume, divided among groups of traces.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumetricRule {
-    /// Billionths of the volume.
+    /// Fraction of the volume to keep, in billionths.
     #[prost(uint32, tag = "1")]
     pub share: u32,
-    /// What is counted; spans if nothing is said.
+    /// Unit in which volume is measured. Defaults to spans.
     #[prost(enumeration = "Volume", tag = "2")]
     pub volume: i32,
-    /// Attributes that make the groups; service and root operation if there are none.
+    /// Attributes to group traces by. Defaults to service and root operation.
     #[prost(string, repeated, tag = "3")]
     pub group_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Keeps traces at a rate of their key, which follows the traffic.
+/// Groups traces by a key and adapts each key's sample rate to the traffic.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdaptiveRule {
-    /// Attributes that make the key.
+    /// Attributes that form the key.
     #[prost(string, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Keys beyond this many share one rate, so that no flood of keys raises what is kept; at least 1, 500 are usual.
+    /// Maximum number of keys with their own rate: at least 1, typically 500. Further keys share one rate, so a flood of
+    /// keys does not increase the kept volume.
     #[prost(uint32, tag = "2")]
     pub max_keys: u32,
-    /// How many spans a trace has is part of the key.
+    /// Include the trace's number of spans in the key.
     #[prost(bool, tag = "3")]
     pub use_trace_length: bool,
-    /// How rates are found: exactly one.
+    /// The algorithm that calculates sample rates. Set exactly one.
     #[prost(oneof = "adaptive_rule::Algorithm", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
     pub algorithm: ::core::option::Option<adaptive_rule::Algorithm>,
 }
 /// Nested message and enum types in `AdaptiveRule`.
 pub mod adaptive_rule {
-    /// How rates are found: exactly one.
+    /// The algorithm that calculates sample rates. Set exactly one.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Algorithm {
-        /// One in so many, whatever the key.
+        /// Uses one fixed sample rate for all keys.
         #[prost(message, tag = "4")]
         Deterministic(super::DeterministicRate),
-        /// A goal rate over intervals, each for itself.
+        /// Targets an average sample rate, recalculated for each interval.
         #[prost(message, tag = "5")]
         Dynamic(super::DynamicRate),
-        /// A goal rate over a moving average.
+        /// Targets an average sample rate, using a moving average of the traffic.
         #[prost(message, tag = "6")]
         EmaDynamic(super::EmaDynamicRate),
-        /// Spans per second over a moving average.
+        /// Targets a throughput in spans per second, using a moving average of the traffic.
         #[prost(message, tag = "7")]
         EmaThroughput(super::EmaThroughputRate),
-        /// Spans per second, looking back over a window.
+        /// Targets a throughput in spans per second, using a sliding window.
         #[prost(message, tag = "8")]
         WindowedThroughput(super::WindowedThroughputRate),
-        /// Spans per second over intervals, each for itself.
+        /// Targets a throughput in spans per second, recalculated for each interval.
         #[prost(message, tag = "9")]
         TotalThroughput(super::TotalThroughputRate),
-        /// A share of the span volume.
+        /// Targets a fraction of the span volume.
         #[prost(message, tag = "10")]
         Percentage(super::AdaptivePercentageRate),
-        /// Spans per second, over the last minute.
+        /// Targets a throughput in spans per second, based on the last minute.
         #[prost(message, tag = "11")]
         Throughput(super::AdaptiveThroughputRate),
     }
 }
-/// One in so many, whatever the key.
+/// Uses one fixed sample rate for all keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeterministicRate {
-    /// One trace in so many is kept.
+    /// Keep one in this many traces.
     #[prost(uint64, tag = "1")]
     pub one_in: u64,
 }
-/// A goal rate over intervals, each for itself.
+/// Targets an average sample rate, recalculated for each interval.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DynamicRate {
-    /// On average.
+    /// Keep one in this many traces on average.
     #[prost(uint64, tag = "1")]
     pub one_in: u64,
-    /// Nanoseconds.
+    /// Interval between rate calculations. Nanoseconds.
     #[prost(uint64, tag = "2")]
     pub interval_ns: u64,
 }
-/// A goal rate over a moving average.
+/// Targets an average sample rate, using a moving average of the traffic.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmaDynamicRate {
-    /// On average.
+    /// Keep one in this many traces on average.
     #[prost(uint64, tag = "1")]
     pub one_in: u64,
-    /// How the counts are averaged.
+    /// Settings of the moving average.
     #[prost(message, optional, tag = "2")]
     pub average: ::core::option::Option<MovingAverage>,
 }
-/// Spans per second over a moving average.
+/// Targets a throughput in spans per second, using a moving average of the traffic.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmaThroughputRate {
-    /// Of all samplers together.
+    /// Target spans per second, across all samplers.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
-    /// Until the first average is there.
+    /// Keep one in this many traces until the first average is available.
     #[prost(uint64, tag = "2")]
     pub initial_one_in: u64,
-    /// How the counts are averaged.
+    /// Settings of the moving average.
     #[prost(message, optional, tag = "3")]
     pub average: ::core::option::Option<MovingAverage>,
 }
-/// Spans per second, looking back over a window.
+/// Targets a throughput in spans per second, using a sliding window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowedThroughputRate {
-    /// Of all samplers together.
+    /// Target spans per second, across all samplers.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
-    /// Nanoseconds.
+    /// Interval between rate calculations. Nanoseconds.
     #[prost(uint64, tag = "2")]
     pub update_ns: u64,
-    /// Nanoseconds, not less than the update.
+    /// Length of the sliding window; at least the update interval. Nanoseconds.
     #[prost(uint64, tag = "3")]
     pub lookback_ns: u64,
 }
-/// Spans per second over intervals, each for itself.
+/// Targets a throughput in spans per second, recalculated for each interval.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TotalThroughputRate {
-    /// Of all samplers together.
+    /// Target spans per second, across all samplers.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
-    /// Nanoseconds.
+    /// Interval between rate calculations. Nanoseconds.
     #[prost(uint64, tag = "2")]
     pub interval_ns: u64,
 }
-/// A share of the span volume.
+/// Targets a fraction of the span volume.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdaptivePercentageRate {
-    /// Billionths of the span volume.
+    /// Fraction of the span volume to keep, in billionths.
     #[prost(uint32, tag = "1")]
     pub share: u32,
 }
-/// Spans per second, over the last minute.
+/// Targets a throughput in spans per second, based on the last minute.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdaptiveThroughputRate {
-    /// Of all samplers together.
+    /// Target spans per second, across all samplers.
     #[prost(uint64, tag = "1")]
     pub spans_per_second: u64,
 }
-/// How counts are averaged over intervals.
+/// Settings of an exponential moving average of counts per interval.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MovingAverage {
-    /// Nanoseconds; 15 seconds are usual.
+    /// Length of an interval, typically 15 seconds. Nanoseconds.
     #[prost(uint64, tag = "1")]
     pub interval_ns: u64,
-    /// Billionths that the newest interval counts; half is usual.
+    /// Weight of the newest interval, in billionths. A typical weight is one half.
     #[prost(uint32, tag = "2")]
     pub weight: u32,
-    /// A key whose average falls below so many billionths of one is forgotten.
+    /// A key is forgotten when its average count falls below this fraction of one, in billionths.
     #[prost(uint32, tag = "3")]
     pub age_out: u32,
-    /// An interval with more than so many thousandths of the average is a burst, and rates are computed at once;
-    /// 2000 are usual.
+    /// Burst threshold, in thousandths of the average; typically 2000. If an interval exceeds it, rates are recalculated
+    /// immediately.
     #[prost(uint32, tag = "4")]
     pub burst_thousandths: u32,
-    /// Bursts are looked for after this many intervals; 3 are usual.
+    /// Number of intervals before burst detection starts, typically 3.
     #[prost(uint32, tag = "5")]
     pub burst_delay: u32,
 }
-/// Keeps more while something is not as usual.
+/// Keeps more traces during an anomaly.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AnomalyRule {
-    /// What is looked for.
+    /// Kinds of anomalies to detect.
     #[prost(enumeration = "AnomalyDetector", repeated, tag = "1")]
     pub detectors: ::prost::alloc::vec::Vec<i32>,
-    /// Nanoseconds by which a latency must differ from what is usual, at least.
+    /// Minimum deviation from the usual latency that counts as an anomaly. Nanoseconds.
     #[prost(uint64, tag = "2")]
     pub min_latency_ns: u64,
-    /// Billionths by which anything must differ from what is usual, at least.
+    /// Minimum deviation from the usual value that counts as an anomaly, in billionths.
     #[prost(uint32, tag = "3")]
     pub min_change: u32,
-    /// How likely a false alarm may be, over all series together, in billionths.
+    /// Accepted false discovery rate across all series, in billionths.
     #[prost(uint32, tag = "4")]
     pub false_discovery: u32,
-    /// It must last this long. Nanoseconds.
+    /// How long an anomaly must last before it is confirmed. Nanoseconds.
     #[prost(uint64, tag = "5")]
     pub confirm_ns: u64,
-    /// How long more is kept. Nanoseconds.
+    /// How long to keep extra traces after an anomaly is confirmed. Nanoseconds.
     #[prost(uint64, tag = "6")]
     pub hold_ns: u64,
-    /// How long it is quiet afterwards. Nanoseconds.
+    /// How long to wait after an anomaly before triggering again. Nanoseconds.
     #[prost(uint64, tag = "7")]
     pub cooldown_ns: u64,
-    /// What a false alarm may cost, of all samplers together.
+    /// Maximum extra spans per second to keep, across all samplers. This limits the cost of a false alarm.
     #[prost(uint64, tag = "8")]
     pub extra_spans_per_second: u64,
-    /// Attributes that tell series apart; service and operation if there are none.
+    /// Attributes that distinguish series (not implemented). If empty, series are grouped by service and operation.
     #[prost(string, repeated, tag = "9")]
     pub group_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Billionths of all traces that it keeps in the long run, the most unusual first; 0 for no such bound.
-    /// An incident may overdraw it by what five hours earn, and 2,000 traces.
+    /// Long-run limit on the fraction of all traces that this rule keeps, in billionths; 0 means no limit. The most
+    /// unusual traces are kept first. An incident may exceed the limit by five hours' allowance plus 2,000 traces.
     #[prost(uint32, tag = "10")]
     pub max_share: u32,
 }
-/// Asks an evaluator outside of Takt.
+/// Delegates to an external evaluator (not implemented).
 #[derive(Clone, PartialEq, Eq, ::prost::Message)]
 pub struct ExtensionRule {
     /// The name of the evaluator.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Passed to the evaluator as they are.
+    /// Settings passed to the evaluator unchanged.
     #[prost(btree_map = "string, string", tag = "2")]
     pub settings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
 }
-/// A field of a policy, as it is named in a change.
+/// Names a field of a sampling policy that changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum PolicyField {
@@ -3486,14 +3491,14 @@ impl PolicyField {
         }
     }
 }
-/// When a policy decides.
+/// The sampling stage at which a policy applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum PolicyStage {
     Unspecified = 0,
-    /// Once the trace is there.
+    /// Tail sampling: Takt decides after it has received the trace.
     Tail = 1,
-    /// Where the trace begins: in SDKs that ask for their sampling rules.
+    /// Head sampling: SDKs that fetch their sampling rules from Takt decide when the trace starts.
     Head = 2,
 }
 impl PolicyStage {
@@ -3551,16 +3556,16 @@ impl SpanStatus {
         }
     }
 }
-/// What an error while evaluating comes to.
+/// How to handle an error while evaluating an OTTL condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum OttlErrorMode {
     Unspecified = 0,
-    /// The condition does not hold, and a log line says so.
+    /// Treat the condition as false and log the error.
     Ignore = 1,
-    /// The condition does not hold.
+    /// Treat the condition as false without logging.
     Silent = 2,
-    /// The whole policy has nothing to say about the trace and the error is counted; other policies decide.
+    /// Skip the whole policy for this trace and count the error. The other policies decide.
     Propagate = 3,
 }
 impl OttlErrorMode {
@@ -3593,7 +3598,8 @@ impl OttlErrorMode {
 pub enum MatchScope {
     /// Different spans may satisfy different conditions.
     Unspecified = 0,
-    /// Different spans may satisfy different conditions: a negative one holds as soon as any span has another value or, but for `NOT_EQUAL`, none.
+    /// Different spans may satisfy different conditions. A negated condition is true if any span has a different value or,
+    /// except for `NOT_EQUAL`, no value.
     AnySpan = 1,
     /// One span must satisfy all conditions.
     SameSpan = 2,
@@ -3636,9 +3642,9 @@ pub enum MatchOperator {
     DoesNotContain = 9,
     Exists = 10,
     NotExists = 11,
-    /// Asks the trace: no field, one value `true` or `false`.
+    /// Tests whether the trace has a root span. Give no field and one value, `true` or `false`.
     HasRootSpan = 12,
-    /// A regular expression.
+    /// Matches a regular expression.
     Matches = 13,
     In = 14,
     NotIn = 15,
@@ -3691,7 +3697,7 @@ impl MatchOperator {
         }
     }
 }
-/// What values are read as.
+/// The data type that values are parsed as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum MatchDatatype {
@@ -3727,7 +3733,7 @@ impl MatchDatatype {
         }
     }
 }
-/// What makes two traces the same kind.
+/// Defines which traces count as the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Fingerprint {
@@ -3738,7 +3744,7 @@ pub enum Fingerprint {
     Root = 2,
     /// The set of edges from parent service and operation to child service and operation.
     Edges = 3,
-    /// The edges and how often each occurs: once, up to 4, up to 10, more.
+    /// The edges and how often each occurs, in buckets: once, up to 4, up to 10, or more.
     CountedEdges = 4,
 }
 impl Fingerprint {
@@ -3767,7 +3773,7 @@ impl Fingerprint {
         }
     }
 }
-/// What is counted.
+/// The unit in which volume is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Volume {
@@ -3800,26 +3806,26 @@ impl Volume {
         }
     }
 }
-/// What is looked for.
+/// A kind of anomaly to detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum AnomalyDetector {
     Unspecified = 0,
-    /// A latency above what is usual for the operation at this hour of the week.
+    /// Latency above the operation's usual value for this hour of the week.
     LatencyOutlier = 1,
-    /// A change of the share of errors.
+    /// A change in the error rate.
     ErrorRate = 2,
-    /// A kind of trace not seen for days.
+    /// A kind of trace that has not been seen for days.
     NewPattern = 3,
-    /// An expected call that is not there.
+    /// An expected call is missing.
     MissingPattern = 4,
-    /// More, or fewer, spans in a trace or calls of a parent.
+    /// An unusual number of spans in a trace, or of calls from one parent span.
     FanOut = 5,
-    /// Attributes that bad traces have and good ones have not.
+    /// Attributes that occur in bad traces but not in good ones.
     AttributeContrast = 6,
-    /// Metrics of the machine that are not as forecast.
+    /// Host metrics that deviate from their forecast.
     RuntimeState = 7,
-    /// An alert, or the burn rate of an objective.
+    /// An alert, or the burn rate of a service level objective.
     Alert = 8,
 }
 impl AnomalyDetector {
