@@ -129,7 +129,7 @@ fn versions(nodes: &[Node]) -> Option<Finding> {
         .collect();
     Some(Finding::warning(
         format!("versions differ: {}", each.join("; ")),
-        "finish the upgrade, or roll it back (docs/scaling.md)",
+        "finish the upgrade, or roll it back (docs/compatibility.md)",
     ))
 }
 
