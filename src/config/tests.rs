@@ -37,10 +37,10 @@ fn a_small_journal_has_smaller_segments() {
     assert_eq!(small.settings.journal.segment_bytes, 5 << 20);
 }
 
-/// The file that README shows.
+/// Returns the cluster configuration that `docs/scaling.md` shows.
 fn shared_file() -> String {
-    let readme = include_str!("../../README.md");
-    let (_, section) = readme.split_once("## Many machines").unwrap();
+    let guide = include_str!("../../docs/scaling.md");
+    let (_, section) = guide.split_once("## Configure the cluster").unwrap();
     let lines = section.lines().skip_while(|it| !it.starts_with("    "));
     let lines = lines.map_while(|it| it.strip_prefix("    "));
     lines.collect::<Vec<_>>().join("\n")
