@@ -30,6 +30,7 @@ TAKT, TOOLS = os.path.abspath(os.environ["TAKT"]), os.path.abspath(os.environ["T
 RUN = ("run", "run if slow") if os.environ.get("SLOW") else ("run",)
 PAGE_SECONDS = 600
 NEXT_BLOCK = "\x1e"
+MAX_WORDS = {"README.md": 900, "CHANGELOG.md": 1500}
 
 SITE: dict[str, Page] = {}
 FILES: set[str] = set()
@@ -74,6 +75,12 @@ class Site(unittest.TestCase):
                 if target not in FILES or (link.fragment and target in SITE and unquote(link.fragment) not in SITE[target].anchors):
                     broken.append(f"{path}: {link.geturl()}")
         self.assertEqual(broken, [])
+
+    def test_the_readme_and_the_changelog_stay_within_their_word_limits(self):
+        """Counts words as `wc -w` does."""
+        for path, limit in MAX_WORDS.items():
+            with self.subTest(path):
+                self.assertLessEqual(len((ROOT / path).read_text().split()), limit, "move details to a page in docs/")
 
     def test_the_reference_has_every_method_of_the_contract(self):
         protos = "".join(it.read_text() for it in ROOT.glob("api/proto/takt/admin/v1/*.proto"))
