@@ -2,6 +2,7 @@
 
 mod convert;
 mod export;
+mod restore;
 mod show;
 
 use std::path::PathBuf;
@@ -51,6 +52,8 @@ enum Command {
     Convert(convert::Args),
     /// Export the spans in blocks as OTLP, JSON or CSV.
     Export(export::Args),
+    /// Bring back blocks that retention removed within `compaction.retention_grace`. Correct the retention first, or it removes them again.
+    Restore(restore::Args),
 }
 
 /// Selects blocks.
@@ -81,7 +84,9 @@ struct Selected {
 /// When the store cannot be asked, or a block cannot be read; the others are done first.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let mut store = open(args.config, args.store)?;
-    if matches!(&args.command, Command::Convert(convert) if convert.adopt) {
+    // Only blocks that were adopted can have expired.
+    let is_restore = matches!(args.command, Command::Restore(_));
+    if is_restore || matches!(&args.command, Command::Convert(convert) if convert.adopt) {
         store = store.adopting(true);
     }
     let (settings, metrics) = (
@@ -94,6 +99,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         Command::Inspect(args) => show::inspect(&catalogue, args).await,
         Command::Verify(selection) => verify(&catalogue, &selection).await,
         Command::Convert(args) => convert::run(&catalogue, args).await,
+        Command::Restore(args) => restore::run(&catalogue, args).await,
         Command::Export(args) => export::run(&catalogue, args).await,
     }
 }
@@ -128,7 +134,8 @@ async fn verify(catalogue: &Catalogue, selection: &Selection) -> Result<()> {
 }
 
 impl Selection {
-    async fn find(&self, catalogue: &Catalogue) -> Result<Selected> {
+    /// Returns the selected tenants that have objects in the store.
+    async fn tenants(&self, catalogue: &Catalogue) -> Result<Vec<TenantId>> {
         let mut tenants = catalogue.store().list_tenants().await?;
         if let Some(unknown) = self.tenants.iter().find(|it| !tenants.contains(it)) {
             bail!(
@@ -136,21 +143,33 @@ impl Selection {
             );
         }
         tenants.retain(|tenant| self.tenants.is_empty() || self.tenants.contains(tenant));
+        Ok(tenants)
+    }
+
+    fn time(&self) -> Result<TimeRange> {
         let time = TimeRange {
             start: self.start.unwrap_or(UnixNano::MIN),
             end: self.end.unwrap_or(UnixNano::MAX),
         };
         ensure!(time.start <= time.end, "`--end` is before `--start`");
-        let is_named = |block: BlockId| self.blocks.is_empty() || self.blocks.contains(&block);
+        Ok(time)
+    }
+
+    fn names(&self, block: BlockId) -> bool {
+        self.blocks.is_empty() || self.blocks.contains(&block)
+    }
+
+    async fn find(&self, catalogue: &Catalogue) -> Result<Selected> {
+        let (tenants, time) = (self.tenants(catalogue).await?, self.time()?);
         let mut found = Selected::default();
         for tenant in &tenants {
             let blocks = catalogue.refresh(tenant).await?;
-            let metas = blocks.metas.iter().filter(|meta| is_named(meta.block));
+            let metas = blocks.metas.iter().filter(|meta| self.names(meta.block));
             found.metas.extend(metas.cloned());
             let unreadable = blocks
                 .unreadable
                 .iter()
-                .filter(|known| is_named(known.block));
+                .filter(|known| self.names(known.block));
             found
                 .unreadable
                 .extend(unreadable.map(|known| (tenant.clone(), known.clone())));

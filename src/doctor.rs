@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use console::style;
-use takt_kit::{Clock as _, SystemClock};
+use takt_kit::{Clock as _, Problem, SystemClock};
 
 use crate::FileArgs;
 use crate::config::{self, Settings, reachable};
@@ -62,6 +62,15 @@ impl Finding {
             verdict,
             seen,
             advice,
+        }
+    }
+}
+
+impl From<Problem> for Finding {
+    fn from(problem: Problem) -> Self {
+        match problem.is_critical {
+            true => Self::problem(problem.summary, problem.detail),
+            false => Self::warning(problem.summary, problem.detail),
         }
     }
 }
@@ -146,6 +155,10 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     report.tell("disk", machine::disks(settings))?;
     report.tell("disk", machine::owner(settings, runs))?;
     report.tell("bucket", bucket::examine(settings).await)?;
+    // A running server reports this itself.
+    if !runs {
+        report.tell("store", bucket::ownership(settings).await)?;
+    }
     report.tell("kafka", machine::brokers(settings).await)?;
     match runs || is_named {
         true => report.tell("server", server::examine(&connection).await?),

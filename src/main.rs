@@ -16,6 +16,7 @@ mod query;
 mod sampling;
 mod send;
 mod serve;
+mod store;
 mod telemetry;
 mod top;
 
@@ -57,8 +58,10 @@ enum Command {
     Ctl(ctl::Args),
     /// Migrate from Tempo: convert its configuration and overrides, and compare its query results with Takt's.
     Migrate(migrate::Args),
-    /// List, inspect, verify, convert and export Takt and Tempo blocks in a bucket. No server is needed.
+    /// List, inspect, verify, convert, export and restore Takt and Tempo blocks in a bucket. No server is needed.
     Block(block::Args),
+    /// Show which installation owns the store, or take the store over.
+    Store(store::Args),
     /// Check the configuration, ports, disks, bucket, clocks and cluster, and suggest fixes; exit 1 if there is a problem.
     Doctor(doctor::Args),
     /// Show live per-tenant rates, lag and the slowest queries.
@@ -128,6 +131,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Migrate(args) => runtime()?.block_on(migrate::run(args)),
         Command::Ctl(args) => done(runtime()?.block_on(ctl::run(args))),
         Command::Block(args) => done(runtime()?.block_on(block::run(args))),
+        Command::Store(args) => done(runtime()?.block_on(store::run(args))),
         Command::Doctor(args) => runtime()?.block_on(doctor::run(args)),
         Command::Top(args) => done(runtime()?.block_on(top::run(args))),
         Command::Ready(connection) => {

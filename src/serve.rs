@@ -13,6 +13,7 @@ mod ring;
 mod roles;
 mod rules;
 mod shutdown;
+pub(crate) mod store;
 pub(crate) mod tls;
 pub(crate) mod wire;
 
@@ -43,8 +44,7 @@ use takt_query::{ApiState, Frontend, LiveService, QuerierService};
 use takt_receive::Receiver;
 use takt_rules::Ruler;
 use takt_server::auth::{Guard, HttpKeys};
-use takt_store::shared::{self, SharedCaches};
-use takt_store::{Catalogue, Store};
+use takt_store::Catalogue;
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic::transport::Channel;
@@ -65,11 +65,17 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let tls = tls::acceptor(&settings.server)?;
     let mut server = Server::new(settings)?;
     let (control, mut storage) = match &settings.cluster {
-        None => server.alone().await?,
+        None => {
+            tokio::select! {
+                restored = server.restore_control_log() => restored?,
+                () = signals.heard() => return Ok(()),
+            }
+            server.alone().await?
+        }
         Some(cluster) => {
             // It may wait for long, and nothing has been taken in yet.
             let entered = tokio::select! {
-                entered = server.enter(cluster, &*server.dial) => entered?,
+                entered = server.enter(cluster) => entered?,
                 () = signals.heard() => return Ok(()),
             };
             server.among_others(cluster, entered).await?
@@ -105,12 +111,14 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         stages,
         registry,
         clock,
+        problems,
         ..
     } = server;
     let ready = edge::Readiness::new(
         storage.lanes.clone(),
         control.following.clone(),
         membership,
+        problems,
         clock,
     );
     let registry = Arc::new(Mutex::new(registry));
@@ -151,6 +159,7 @@ struct Server<'a> {
     registry: Registry,
     journal: takt_journal::Metrics,
     problems: takt_kit::Problems,
+    stores: store::Stores,
 }
 
 /// The control plane of this process, unless it is elsewhere, and the data plane's eye on it.
@@ -219,15 +228,19 @@ impl<'a> Server<'a> {
             build,
         );
         let credentials = nodes::credentials(&settings.control.nodes)?;
+        let problems = takt_kit::Problems::register(&mut registry);
+        let (stages, clock): (_, Arc<dyn Clock>) = (Stages::default(), clock);
+        let stores = store::Stores::open(settings, &clock, &problems, &stages.api, &mut registry)?;
         Ok(Self {
             settings,
             started: clock.now(),
             clock,
             dial: nodes::dial(credentials.as_ref()),
             credentials,
-            stages: Stages::default(),
+            stages,
             journal: takt_journal::Metrics::register(&mut registry),
-            problems: takt_kit::Problems::register(&mut registry),
+            problems,
+            stores,
             registry,
         })
     }
@@ -236,10 +249,10 @@ impl<'a> Server<'a> {
     async fn alone(&mut self) -> Result<(Control, Storage)> {
         let settings = self.settings;
         let control = match settings.control.addresses.is_empty() {
-            true => self.control(settings.control.log.clone()).await?.0,
-            false => self.control_elsewhere()?,
+            true => self.control(settings.control.log.clone(), None).await?.0,
+            false => self.control_elsewhere().await?,
         };
-        let parts = self.blocks(control.following.view().clone())?;
+        let parts = self.blocks(control.following.view().clone());
         let logs = Local::new(settings.journal.clone(), self.journal.clone());
         let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
         let mut topics = Topics::take(&logs, &dropped).await?;
@@ -269,9 +282,9 @@ impl<'a> Server<'a> {
         entered: cluster::Entered,
     ) -> Result<(Control, Storage)> {
         let control = match entered.control {
-            None => self.control_elsewhere()?,
+            None => self.control_elsewhere().await?,
             Some((generation, log)) => {
-                let (control, log) = self.control(log).await?;
+                let (control, log) = self.control(log, Some(generation.backup_path())).await?;
                 self.keep_control(generation, &log);
                 control
             }
@@ -281,7 +294,7 @@ impl<'a> Server<'a> {
             let storage = self.over_kafka(kafka, entered.bucket, (&control, &generators))?;
             return Ok((control, storage));
         }
-        let parts = self.blocks(control.following.view().clone())?;
+        let parts = self.blocks(control.following.view().clone());
         let lanes = self.lanes_in(
             entered.bucket,
             cluster,
@@ -309,23 +322,15 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// Opens the object store: what lanes work with.
-    fn blocks(&mut self, view: ViewHandle) -> Result<pipeline::Parts> {
-        let metrics = takt_store::Metrics::register(&mut self.registry);
-        let of_caches = shared::Metrics::register(&mut self.registry);
-        let caches =
-            SharedCaches::start(self.settings.caches.clone(), &of_caches, &self.stages.api);
-        let store = Store::open(&wire::store(self.settings), metrics.clone())?.sharing(caches);
-        let settings = wire::catalogue(self.settings);
-        let catalogue =
-            |store, metrics| Catalogue::new(store, settings, Arc::clone(&self.clock), metrics);
-        Ok(pipeline::Parts {
-            dropped: catalogue(store.beside("dropped"), takt_store::Metrics::default()),
-            kept: catalogue(store, metrics),
+    /// What lanes work with.
+    fn blocks(&mut self, view: ViewHandle) -> pipeline::Parts {
+        pipeline::Parts {
+            dropped: self.stores.dropped.clone(),
+            kept: self.stores.kept.clone(),
             view,
             clock: Arc::clone(&self.clock),
             metrics: pipeline::Metrics::register(&mut self.registry),
-        })
+        }
     }
 
     /// Tells the control plane what was used, and looks after stored blocks where that is enabled.
@@ -355,6 +360,7 @@ impl<'a> Server<'a> {
             }),
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::register(&mut self.registry),
+            problems: self.problems.clone(),
         };
         let control = takt_compact::Control::new(replicas, wire::node(self.settings));
         if self.settings.target.has(Role::BackendScheduler) {
@@ -429,6 +435,7 @@ impl<'a> Server<'a> {
         refusals.load(&file);
         let parts = (storage.view.clone(), Arc::clone(&self.clock));
         tasks.spawn("refusals", refusals.keep(file, parts, tasks.clone()));
+        let distributor = distributor.with_read_only(self.settings.storage.read_only);
         Arc::new(distributor.among(storage.peers.clone()))
     }
 
@@ -450,6 +457,10 @@ impl<'a> Server<'a> {
             frontend.beside(storage.peers.clone()),
             &self.stages.pipeline.sample,
         );
+        // Both write blocks.
+        if self.settings.storage.read_only {
+            return Ok(frontend);
+        }
         tasks.spawn("reviver", frontend.clone().revive(tasks.clone()));
         let every = self.settings.storage.blocklist_poll;
         tasks.spawn("mender", frontend.clone().mend(every, tasks.clone()));

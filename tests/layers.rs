@@ -93,6 +93,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-chaos",
             "takt-sim",
             "takt-sim-journal",
+            "takt-accidents",
             "takt-week",
             "takt-bench",
             "takt-bench-blocks",

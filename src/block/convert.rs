@@ -93,6 +93,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         let wanted = Wanted {
             format: args.to,
             expires: meta.takt.expires,
+            ..Wanted::default()
         };
         let within = (wanted, args.memory.as_usize());
         match replace_in_parts(

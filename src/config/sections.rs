@@ -97,10 +97,14 @@ impl Settings {
         let storage = Storage::read(fields, &server, &data);
         if let Some(cluster) = &cluster {
             cluster.check(fields, &storage.backend, &data);
+            if storage.read_only {
+                let why = "cannot be used with `cluster.enabled`, because a cluster writes to its bucket; read the store with a single process";
+                fields.refuse("storage.read_only", why);
+            }
         }
         let company = Company::of(fields, &target, cluster.as_ref(), &ingest);
         let caches = cache::read(fields);
-        let compaction = compaction::read(fields, &server);
+        let compaction = compaction::read(fields, &server).filter(|_| !storage.read_only);
         let report_every = metering::read(fields);
         let query = query::read(fields, &server, &multitenancy);
         let ruler =

@@ -36,6 +36,23 @@ pub(super) async fn examine(settings: &Settings) -> Vec<Finding> {
     findings
 }
 
+/// Checks whether a server with these settings would own its store.
+pub(super) async fn ownership(settings: &Settings) -> Option<Finding> {
+    let is_absent = matches!(&settings.storage.backend, Backend::Local { path } if !path.exists());
+    if settings.storage.read_only || is_absent && !settings.control.log.dir.exists() {
+        return None;
+    }
+    let status = match crate::store::status(settings).await {
+        Ok((status, _)) => status,
+        Err(error) => return Some(Finding::problem(format!("{error:#}"), ADVICE)),
+    };
+    Some(match (status.problem, status.owner) {
+        (Some(problem), _) => problem.into(),
+        (None, Some(owner)) => Finding::ok(format!("the store belongs to installation {owner}")),
+        (None, None) => Finding::ok("the store has no owner yet; the server will claim it"),
+    })
+}
+
 async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
     let impatient = takt_store::Settings {
         try_timeout: ANSWERS_WITHIN,
@@ -44,6 +61,13 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
     };
     let (store, prefix) =
         takt_store::client(&impatient).context("cannot create an object store client")?;
+    if settings.storage.read_only {
+        let listed = store.list_with_delimiter(Some(&prefix)).await;
+        listed.context("cannot list objects")?;
+        return Ok(vec![Finding::ok(
+            "listing works; writes are not checked, because `storage.read_only` is set",
+        )]);
+    }
     // No tenant can have this name.
     let dir = prefix.join(format!("=doctor-{}", takt_kit::ids::random()));
     let (probe, asked) = (dir.clone().join("probe"), Instant::now());

@@ -37,6 +37,9 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     // Whatever listens there may never end.
     let said = answer.chunk().await.ok().flatten().unwrap_or_default();
     let said: String = String::from_utf8_lossy(&said).chars().take(1000).collect();
+    let problems: Vec<Finding> = said.lines().filter_map(problem).collect();
+    let lines = said.lines().filter(|line| problem(line).is_none());
+    let said = lines.collect::<Vec<_>>().join("\n");
     findings.push(match status.is_success() && said.starts_with("ready") {
         true => Finding::ok(said),
         false => Finding::problem(
@@ -47,9 +50,20 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let asked = timeout(ANSWERS_WITHIN, control_plane(&connection.admin()?)).await;
     match asked.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out"))) {
         Ok(more) => findings.extend(more),
-        Err(status) => findings.push(unanswered(&status)),
+        // Attention has the same problems, with their details.
+        Err(status) => findings.extend(problems.into_iter().chain([unanswered(&status)])),
     }
     Ok(findings)
+}
+
+/// Reads a line of `/ready` that names a problem of the process.
+fn problem(line: &str) -> Option<Finding> {
+    let advice = "the server's log has the details; see also docs/runbooks.md";
+    match line.split_once(": ")? {
+        ("problem", summary) => Some(Finding::problem(summary, advice)),
+        ("warning", summary) => Some(Finding::warning(summary, advice)),
+        _ => None,
+    }
 }
 
 async fn control_plane(client: &Client) -> Result<Vec<Finding>, Status> {

@@ -11,7 +11,7 @@ use takt_ingest::keeper::{self, Keeper};
 use takt_ingest::{Lanes, Spool, pipeline};
 use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
-use takt_log::{Dial, Handle};
+use takt_log::Handle;
 use takt_peers::{Census, Identity, Journals, Peers};
 use takt_reconcile::generation::{Generation, Place};
 use takt_reconcile::voters;
@@ -46,7 +46,7 @@ pub(super) struct Membership {
 
 impl Server<'_> {
     /// Finds out whether the bucket can be used, and who is there already.
-    pub(super) async fn enter(&self, cluster: &Cluster, dial: &dyn Dial) -> Result<Entered> {
+    pub(super) async fn enter(&mut self, cluster: &Cluster) -> Result<Entered> {
         self.ensure_nothing_is_left().await?;
         let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
         let settings = wire::bucket(self.settings, cluster);
@@ -61,7 +61,9 @@ impl Server<'_> {
             let checked = bucket.check().await;
             checked.context("cannot join the cluster: the check of the cluster's bucket failed")?;
         }
-        if !target.has(Role::ControlPlane) {
+        let is_member = target.has(Role::ControlPlane);
+        self.stores.check_layout(is_member).await?;
+        if !is_member {
             return Ok(Entered {
                 bucket,
                 control: None,
@@ -73,7 +75,8 @@ impl Server<'_> {
             restore_after: cluster.restore_after,
         };
         let mut log = self.settings.control.log.clone();
-        let generation = place.enter(&mut log, dial).await?;
+        let generation = place.enter(&mut log, &*self.dial).await?;
+        self.stores.note_restore(generation.restored).await;
         let token = &self.settings.control.auth.admin_token_file;
         if log.start != takt_log::Start::Alone && !token.exists() {
             tracing::warn!(file = %token.display(), "creating an admin token that other processes of the cluster will not accept; copy the first process's token file to this path");
@@ -104,7 +107,7 @@ impl Server<'_> {
         Ok(())
     }
 
-    /// Has the control plane kept in the bucket, and its voters chosen.
+    /// Publishes the voters' addresses in the bucket, and chooses the voters.
     pub(super) fn keep_control(&self, generation: Generation, log: &Handle) {
         let (address, stages) = (wire::address(self.settings), &self.stages);
         let choosing = voters::run(log.clone(), address.clone(), stages.control.clone());

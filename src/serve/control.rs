@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use object_store::path::Path;
 use takt_reconcile::budgets::Budgets;
+use takt_reconcile::installation;
 use takt_server::auth::{Guard, HttpKeys};
 
 use super::{Admin, Control, Nodes, Server, auth, nodes, wire};
@@ -12,6 +14,7 @@ impl Server<'_> {
     pub(super) async fn control(
         &mut self,
         log: takt_log::Settings,
+        cluster_backup: Option<Path>,
     ) -> Result<(Control, takt_log::Handle)> {
         let (settings, tasks) = (self.settings, &self.stages.control);
         let clock = || Arc::clone(&self.clock);
@@ -21,6 +24,11 @@ impl Server<'_> {
             ..takt_log::Parts::new(clock())
         };
         let log = takt_log::open(log, parts, tasks, &mut self.registry).await?;
+        let replica = installation::Control::Replica {
+            log: log.clone(),
+            cluster_backup,
+        };
+        self.stores.monitor(replica, &self.stages.cluster).await;
         let registry = &mut self.registry;
         let views = takt_views::Settings::default();
         let views = takt_views::Views::start(log.clone(), views, tasks, registry).await?;
@@ -48,6 +56,8 @@ impl Server<'_> {
                 })
                 .checking_policies(takt_sampling::check)
                 .with_presence(presence)
+                .with_problems(self.problems.clone())
+                .with_retention_preview(self.stores.retention_preview(settings, clock()))
                 .with_cells(
                     settings.routing.name.clone(),
                     settings.routing.others.keys().cloned(),
@@ -74,7 +84,7 @@ impl Server<'_> {
     }
 
     /// Follows the control plane of other processes.
-    pub(super) fn control_elsewhere(&mut self) -> Result<Control> {
+    pub(super) async fn control_elsewhere(&mut self) -> Result<Control> {
         let (settings, tasks) = (self.settings, &self.stages.control);
         let sources = wire::replicas(&settings.control.addresses, &*self.dial)?;
         let replicas = Nodes::Elsewhere(sources.clone());
@@ -82,6 +92,13 @@ impl Server<'_> {
         let follower = wire::follower(settings, self.started);
         let registry = &mut self.registry;
         let following = takt_follower::follow(follower, sources, clock, tasks, registry)?;
+        let view = following.view().clone();
+        let identity = move || {
+            let view = view.load();
+            Some((view.installation()?, view.revision))
+        };
+        let control = installation::Control::View(Box::new(identity));
+        self.stores.monitor(control, &self.stages.cluster).await;
         Ok(Control {
             admin: None,
             following,

@@ -17,7 +17,7 @@ use takt_cells::{FROM_CELL, FromCell};
 use takt_follower::Following;
 use takt_gateway::Gateway;
 use takt_ingest::Lanes;
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Clock, Problem, Problems, Tasks};
 use takt_query::{BuildInfo, Frontend, Pages, QuerierService, RemoteSampling, Streaming};
 use takt_wire::methods::AdminMethod;
 use tokio::net::TcpListener;
@@ -93,6 +93,7 @@ pub(super) struct Readiness {
     lanes: Lanes,
     following: Following,
     membership: Option<Arc<dyn Standing>>,
+    problems: Problems,
     clock: Arc<dyn Clock>,
     /// Once: balancers are not to lose a process that serves because it has more to read again.
     was_read: Arc<AtomicBool>,
@@ -104,12 +105,14 @@ impl Readiness {
         lanes: Lanes,
         following: Following,
         membership: Option<Arc<dyn Standing>>,
+        problems: Problems,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {
             lanes,
             following,
             membership,
+            problems,
             clock,
             was_read: Arc::default(),
             stopping: Arc::default(),
@@ -133,7 +136,8 @@ impl Readiness {
         // First, since roles pass as long as there is none.
         let view = self.view();
         let troubles = self.membership.as_ref().map(|it| it.check()).transpose()?;
-        let troubles = troubles.unwrap_or_default();
+        let mut troubles = troubles.unwrap_or_default();
+        troubles.extend(self.problems.own().iter().map(problem_line));
         match view {
             Ok(view) => Ok(format!("{view}{troubles}")),
             Err(why) => Err(format!("{why}\n{troubles}").trim_end().to_owned()),
@@ -162,6 +166,16 @@ impl Readiness {
             age.as_secs_f64()
         ))
     }
+}
+
+/// Leaves out the detail, which names buckets and hosts: `/ready` needs no credentials.
+fn problem_line(problem: &Problem) -> String {
+    let severity = if problem.is_critical {
+        "problem"
+    } else {
+        "warning"
+    };
+    format!("{severity}: {}\n", problem.summary)
 }
 
 /// What the status pages tell.

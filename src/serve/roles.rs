@@ -60,7 +60,7 @@ impl Server<'_> {
         (control, generators): (&Control, &Generators),
     ) -> Result<Storage> {
         let (settings, following) = (self.settings, &control.following);
-        let parts = self.blocks(following.view().clone())?;
+        let parts = self.blocks(following.view().clone());
         let catalogues = vec![parts.kept.clone(), parts.dropped.clone()];
         let partitions =
             Partitions::new(kafka.topic.clone(), notes, parts.view.clone(), catalogues);

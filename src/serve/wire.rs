@@ -124,6 +124,7 @@ pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
         cache_bytes: storage.cache_bytes.0,
         merged_class: storage.merged_class.clone(),
         adopt: storage.adopt_tempo_blocks,
+        read_only: storage.read_only,
         ..takt_store::Settings::local("".into())
     }
 }

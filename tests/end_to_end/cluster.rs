@@ -326,6 +326,7 @@ async fn the_control_plane_comes_back_from_the_bucket_when_all_disks_are_gone() 
         .expect("one restores, the other joins");
     assert!(ctl(&b, &["tenant", "list"]).contains("shop"));
     finds(&b, "", spans).await;
+    super::accidents::attention(&b, "restored from its backup", true).await;
     ctl(&b, &["tenant", "create", "later"]);
     a.run().await.expect("it puts its log aside, and joins");
     assert!(ctl(&a, &["tenant", "list"]).contains("later"));

@@ -1,6 +1,7 @@
 //! The real binary, asked as its users ask it.
 
 mod access;
+mod accidents;
 mod ask;
 mod billing;
 mod cluster;

@@ -220,10 +220,12 @@ async fn traces_that_were_taken_out_are_nowhere() {
         Vec::<String>::new()
     );
     let left = files_with(&data, order.as_bytes());
-    // Who asked for it, and for what, is in the control log.
+    // Who asked for it, and for what, is in the control log and its backup.
     let left: Vec<_> = left
         .iter()
-        .filter(|path| !path.starts_with(data.join("control")))
+        .filter(|path| {
+            !path.starts_with(data.join("control")) && !path.ends_with("@control.backup")
+        })
         .collect();
     assert!(left.is_empty(), "{order} is in {left:?}");
     assert!(set_aside.exists(), "the other traces stay");

@@ -5,6 +5,8 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use takt_domain::CommandId;
@@ -12,7 +14,7 @@ use takt_domain::cluster::{ClusterId, Command};
 use takt_kit::Tasks;
 use uuid::Uuid;
 
-use crate::handle::Handle;
+use crate::handle::{Handle, Leader};
 use crate::members::{Members, Role};
 use crate::metrics::{Metrics, Peer};
 use crate::proposer::Proposal;
@@ -93,6 +95,19 @@ pub(crate) async fn watch(members: Members, metrics: Metrics, tasks: Tasks) -> i
 
 fn count(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+impl Handle {
+    /// Records the cluster's id in the log if it is not there yet and this node leads. A lone voter does not do so by itself.
+    pub fn record_cluster_id(&self) -> BoxFuture<'_, ()> {
+        async move {
+            let is_needed = self.state().cluster.id.is_none() && self.leader() == Leader::Here;
+            if let Some(id) = self.members.identity.cluster().filter(|_| is_needed) {
+                propose(self, id, Command::Found { id }).await;
+            }
+        }
+        .boxed()
+    }
 }
 
 /// A lone voter needs no name; whoever has company does.

@@ -14,18 +14,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
-use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
 use serde::{Deserialize, Serialize};
 use takt_kit::Tasks;
 use takt_log::{Dial, Handle, Leader, RestoreError, Settings, Start};
+use takt_model::Revision;
 use takt_wire::takt::control::raft::v1::DescribeRequest;
 use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
-use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::io::{StreamReader, SyncIoBridge};
+
+use crate::backup;
 
 const FOUNDER: &str = "founder";
 const VOTERS: &str = "voters";
@@ -36,10 +35,7 @@ const FILE: &str = "generation";
 const TICK: Duration = Duration::from_millis(500);
 /// How often the leader shows that it lives. [`Place::restore_after`] is several times that.
 pub const BEACON_EVERY: Duration = Duration::from_secs(10);
-/// The shortest time between two backups; a long one is followed by a pause of twenty times its length.
-const BACKUP_EVERY: Duration = Duration::from_secs(30);
 const ASK_WITHIN: Duration = Duration::from_secs(1);
-const LAST_BACKUP_WITHIN: Duration = Duration::from_secs(5);
 
 /// Where the generations are.
 #[derive(Debug, Clone)]
@@ -82,6 +78,8 @@ pub enum GenerationError {
 pub struct Generation {
     place: Place,
     number: u64,
+    /// The revision of the backup from which this process founded it, if it did.
+    pub restored: Option<Revision>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,14 +147,16 @@ impl Place {
             watched = Some((newest, beacon, since));
             sleep(TICK).await;
         };
+        let mut restored = None;
         if own != Some(number) {
-            self.change(own, number, settings, start == Start::Alone)
-                .await?;
+            let founds = start == Start::Alone;
+            restored = self.change(own, number, settings, founds).await?;
         }
         settings.start = start;
         Ok(Generation {
             place: self,
             number,
+            restored,
         })
     }
 
@@ -167,41 +167,37 @@ impl Place {
         to: u64,
         settings: &Settings,
         founds: bool,
-    ) -> Result<(), GenerationError> {
+    ) -> Result<Option<Revision>, GenerationError> {
         let file = settings.file();
         if let Some(earlier) = from.filter(|_| file.exists()) {
             let aside = file.with_extension(format!("generation-{earlier}"));
             tracing::warn!(aside = %aside.display(), generation = to, "the control plane was restored from a backup in the meantime; the outdated local control log is quarantined");
             takt_kit::file::rename(&file, &aside)?;
         }
-        if founds && !file.exists() {
-            self.restore(to, settings.clone()).await?;
-        }
+        let restored = match founds && !file.exists() {
+            true => self.restore(to, settings).await?,
+            false => None,
+        };
         std::fs::create_dir_all(&settings.dir)?;
         let write = |file: &mut std::fs::File| writeln!(file, "{to}");
-        Ok(takt_kit::file::replace(&settings.dir.join(FILE), write)?)
+        takt_kit::file::replace(&settings.dir.join(FILE), write)?;
+        Ok(restored)
     }
 
     /// From the newest backup before a generation, if there is one.
-    async fn restore(&self, before: u64, settings: Settings) -> Result<(), GenerationError> {
+    async fn restore(
+        &self,
+        before: u64,
+        settings: &Settings,
+    ) -> Result<Option<Revision>, GenerationError> {
         for generation in self.numbers().await?.into_iter().filter(|it| *it < before) {
             let path = self.path(generation, BACKUP);
-            let found = match self.store.get(&path).await {
-                Err(object_store::Error::NotFound { .. }) => continue,
-                found => found?,
-            };
-            let bytes = found.into_stream().map_err(io::Error::other);
-            let bytes = SyncIoBridge::new(StreamReader::new(bytes));
-            let restored = takt_kit::blocking(move || settings.restore(bytes)).await;
-            let restored = restored.map_err(|error| GenerationError::Restore(path, error))?;
-            tracing::warn!(
-                generation,
-                revision = restored.newest.0,
-                "restored the control plane from its backup; changes made after that backup are lost"
-            );
-            break;
+            match backup::restore(&*self.store, &path, settings.clone()).await {
+                Ok(None) => {}
+                restored => return restored.map_err(|error| GenerationError::Restore(path, error)),
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Whether this process founds a generation; it tries to be the one if it `may`.
@@ -288,7 +284,13 @@ async fn members_with_a_log<'a>(
 }
 
 impl Generation {
-    /// While this node leads, tells the bucket where the voters are and keeps the backup there fresh. `address` is its own.
+    /// Returns the path of this generation's backup in the cluster's bucket.
+    #[must_use]
+    pub fn backup_path(&self) -> Path {
+        self.place.path(self.number, BACKUP)
+    }
+
+    /// While this node leads, tells the bucket where the voters are. `address` is its own.
     ///
     /// # Errors
     /// When a later generation was founded: this one must not go on beside it.
@@ -298,18 +300,10 @@ impl Generation {
         address: String,
         tasks: Tasks,
     ) -> Result<(), GenerationError> {
-        let mut saved = None;
         tokio::select! {
-            later = self.announce(&log, &address) => return Err(GenerationError::Superseded(later)),
-            () = self.keep_backup(&log, &mut saved) => {}
-            () = tasks.stopped() => {}
+            later = self.announce(&log, &address) => Err(GenerationError::Superseded(later)),
+            () = tasks.stopped() => Ok(()),
         }
-        // All may be stopping, and their disks going with them. The leader is about to hand over, so every voter does it.
-        let status = log.status();
-        if status.voters.contains(&status.node) && status.leader.is_some() {
-            let _late = timeout(LAST_BACKUP_WITHIN, self.back_up(&log, &mut saved)).await;
-        }
-        Ok(())
     }
 
     /// Ends with a later generation.
@@ -349,45 +343,6 @@ impl Generation {
         let json = json.expect("texts and numbers serialise");
         let path = self.place.path(self.number, VOTERS);
         self.place.store.put(&path, json.into()).await.map(drop)
-    }
-
-    async fn keep_backup(&self, log: &Handle, saved: &mut Option<u64>) {
-        loop {
-            let began = Instant::now();
-            let pause = match log.leader() == Leader::Here && self.back_up(log, saved).await {
-                true => BACKUP_EVERY.max(began.elapsed() * 20),
-                false => TICK,
-            };
-            sleep(pause).await;
-        }
-    }
-
-    /// Whether there was anything to do.
-    async fn back_up(&self, log: &Handle, saved: &mut Option<u64>) -> bool {
-        let revision = log.status().revision.0;
-        if *saved == Some(revision) {
-            return false;
-        }
-        let path = self.place.path(self.number, BACKUP);
-        let mut object = BufWriter::new(Arc::clone(&self.place.store), path);
-        let mut pieces = std::pin::pin!(log.backup());
-        let written = async {
-            while let Some(piece) = pieces.try_next().await? {
-                if let Err(error) = object.put(piece).await {
-                    // What made it fail says more than a failed clean-up would.
-                    let _aborted = object.abort().await;
-                    return Err(io::Error::other(error));
-                }
-            }
-            object.shutdown().await
-        };
-        match written.await {
-            Ok(()) => *saved = Some(revision),
-            Err(error) => {
-                tracing::warn!(%error, "failed to back up the control log to the bucket")
-            }
-        }
-        true
     }
 }
 

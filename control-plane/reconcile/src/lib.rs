@@ -13,10 +13,12 @@
 //! - a node acts on a lease no longer than its time to live, which ends before anybody else is given it;
 //! - nobody who is heard loses anything because a wall clock was set, forward or back.
 
+mod backup;
 pub mod budgets;
 mod driver;
 pub mod generation;
 mod heartbeat;
+pub mod installation;
 mod leases;
 mod metrics;
 mod plan;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use takt_domain::ledger::invoice;
 use takt_domain::licences::{self, merged};
 use takt_domain::{Resource, Standing, State, Subject, jobs, ledger, nodes, ring};
-use takt_kit::blocking;
+use takt_kit::{Problem, blocking};
 use takt_log::Cluster;
 use takt_model::{TenantId, UnixNano};
 use takt_wire::takt::admin::v1 as wire;
@@ -54,6 +54,7 @@ fn attention(
     let mut needs = Vec::new();
     if may(Verb::Read, Kind::Cluster)? {
         needs.extend(voters(cluster));
+        needs.extend(call.shared.problems.all().into_iter().map(problem));
     }
     if may(Verb::Read, Kind::Node)? {
         let lost = together(lost_nodes(state), Resource::Node, "nodes are lost");
@@ -105,6 +106,14 @@ fn grave(subject: &Subject, what: String, why: impl Into<String>) -> wire::Need 
         what,
         why: why.into(),
         since: 0,
+    }
+}
+
+fn problem(problem: Problem) -> wire::Need {
+    let subject = Subject::named(Resource::Cluster, "");
+    wire::Need {
+        grave: problem.is_critical,
+        ..grave(&subject, problem.summary, problem.detail)
     }
 }
 

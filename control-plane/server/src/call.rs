@@ -11,7 +11,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use sha2::{Digest as _, Sha256};
 use takt_domain::licences::Trust;
 use takt_domain::{Command, CommandId, Event, Fingerprint, State};
-use takt_kit::{Clock, Code, Reject};
+use takt_kit::{Clock, Code, Problems, Reject};
 use takt_log::{Handle, Proposal};
 use takt_model::{Limits, Revision, UnixNano};
 use takt_views::Views;
@@ -24,11 +24,11 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 use uuid::Uuid;
 
-use crate::Advisor;
 use crate::auth::Caller;
 use crate::left_out::LeftOut;
 use crate::refusal::{gone_since, invalid, proposing, reading};
 use crate::request::{Actor, Sees, fresh, split_actor};
+use crate::{Advisor, RetentionPreview};
 
 /// What all methods answer from. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -44,6 +44,8 @@ pub(crate) struct Shared {
     pub(crate) queries: CheckQuery,
     pub(crate) policies: CheckPolicy,
     pub(crate) advisor: Advisor,
+    pub(crate) retention: Option<RetentionPreview>,
+    pub(crate) problems: Problems,
     pub(crate) cells: Arc<Cells>,
     /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
     pub(crate) multitenancy: bool,

@@ -34,6 +34,7 @@ mod purge;
 mod refusal;
 mod request;
 mod resources;
+mod retention;
 mod ring;
 mod rows;
 mod scheduler;
@@ -47,6 +48,7 @@ mod voters;
 
 pub use call::{CheckPolicy, CheckQuery};
 pub use policies::recommendations::Advisor;
+pub use retention::{RetentionChange, RetentionPreview};
 pub use scheduler::Scheduler;
 pub use services::{CLUSTER_NAME, ControlServer, Services};
 pub use takt_wire::DESCRIPTORS;

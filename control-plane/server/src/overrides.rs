@@ -1,6 +1,7 @@
 //! Overrides over the wire.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use takt_domain::overrides::{Command, Values, Wish};
 use takt_domain::{Layer, Rejection, State};
@@ -8,7 +9,8 @@ use takt_model::{KeepRules, Limits, OverridesPatch, Revision};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
-use crate::call::{Call, Methods};
+use crate::RetentionChange;
+use crate::call::{Call, Changed, Methods};
 use crate::refusal::{invalid, past, rejected};
 use crate::request::layer;
 use crate::tenants::known_cell;
@@ -114,8 +116,22 @@ async fn change(
         wish,
         if_match: call.if_match(),
     };
-    let now = |state: &State| Some(to_wire(&layer, &values(state, &layer)));
-    call.change_one(command, now).await
+    let before = call.shared.log.state();
+    let Changed {
+        mut outcome, state, ..
+    } = call.change(command).await?;
+    let overrides = to_wire(&layer, &values(&state, &layer));
+    let preview = call.shared.retention.as_ref().filter(|_| call.dry_run);
+    if let Some((outcome, preview)) = outcome.as_mut().zip(preview) {
+        let change = RetentionChange {
+            layer,
+            before,
+            after: state,
+            base: Arc::clone(&call.shared.base),
+        };
+        outcome.warnings = preview.warnings(change).await;
+    }
+    Ok((outcome, Some(overrides)))
 }
 
 fn values(state: &State, layer: &Layer) -> Values {

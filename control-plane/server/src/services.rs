@@ -6,7 +6,7 @@ use axum::middleware::from_fn;
 use axum::{Extension, Router};
 use prometheus_client::registry::Registry;
 use takt_domain::licences::Trust;
-use takt_kit::Clock;
+use takt_kit::{Clock, Problems};
 use takt_log::Handle;
 use takt_model::{Limits, Revision};
 use takt_reconcile::Presence;
@@ -17,7 +17,6 @@ use takt_wire::tempopb::backend_scheduler_server::BackendSchedulerServer;
 use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 
-use crate::Advisor;
 use crate::auth::Guard;
 use crate::call::{Cells, CheckPolicy, CheckQuery, Methods, Shared};
 use crate::forward::Forward;
@@ -30,6 +29,7 @@ use crate::scheduler::Scheduler;
 use crate::subscribe::ControlApi;
 use crate::v3::{V3, V3Parts};
 use crate::voters::Voters;
+use crate::{Advisor, RetentionPreview};
 use crate::{
     access, attention, audit, billing, cluster, costs, decisions, jobs, ledger, licences, log,
     nodes, operations, overrides, policies, presence, purge, resources, ring, session, status,
@@ -65,6 +65,8 @@ impl Services {
             queries: |_| Ok(()),
             policies: |_| Ok(()),
             advisor: Advisor::default(),
+            retention: None,
+            problems: Problems::default(),
             cells: Arc::default(),
             multitenancy: false,
         };
@@ -117,6 +119,20 @@ impl Services {
     #[must_use]
     pub fn advised_by(mut self, advisor: Advisor) -> Self {
         self.shared.advisor = advisor;
+        self
+    }
+
+    /// Dry runs of a retention change say how much it would delete.
+    #[must_use]
+    pub fn with_retention_preview(mut self, preview: RetentionPreview) -> Self {
+        self.shared.retention = Some(preview);
+        self
+    }
+
+    /// Attention also lists these problems.
+    #[must_use]
+    pub fn with_problems(mut self, problems: Problems) -> Self {
+        self.shared.problems = problems;
         self
     }
 

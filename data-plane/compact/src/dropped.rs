@@ -1,16 +1,15 @@
 //! Traces that were dropped stay for as long as their tenant wants, in blocks of their own that nobody merges.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
-use takt_follower::ViewHandle;
 use takt_ingest::set_aside::SetAside;
-use takt_kit::{Clock, Tasks};
-use takt_model::{BlockId, TenantId};
+use takt_kit::Tasks;
+use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
 
+use crate::Parts;
 use crate::plan::kept_from;
 
 /// How often blocks are looked at whose time may be over.
@@ -28,41 +27,35 @@ impl Dropped {
     ///
     /// # Errors
     /// Never: what cannot be deleted now is deleted later.
-    pub(crate) async fn sweep(
-        self,
-        view: ViewHandle,
-        clock: Arc<dyn Clock>,
-        tasks: Tasks,
-    ) -> Result<(), Infallible> {
+    pub(crate) async fn sweep(self, parts: Parts, tasks: Tasks) -> Result<(), Infallible> {
         let every = SWEEP_EVERY;
         loop {
             tokio::select! {
                 () = tasks.stopped() => return Ok(()),
                 () = tokio::time::sleep(every) => {}
             }
+            if self.catalogue.store().ensure_owner().is_err() {
+                continue;
+            }
             let tenants = self.catalogue.store().list_tenants().await;
             for tenant in tenants.unwrap_or_default() {
-                if let Err(error) = self.expire(&tenant, &view, &*clock).await {
+                if let Err(error) = self.expire(&tenant, &parts).await {
                     tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; they stay past their retention");
                 }
             }
         }
     }
 
-    async fn expire(
-        &self,
-        tenant: &TenantId,
-        view: &ViewHandle,
-        clock: &dyn Clock,
-    ) -> Result<(), takt_store::Error> {
-        let (keep, now) = (view.load().limits(tenant).dropped_retention, clock.now());
+    async fn expire(&self, tenant: &TenantId, parts: &Parts) -> Result<(), takt_store::Error> {
+        let keep = parts.view.load().limits(tenant).dropped_retention;
+        let now = parts.clock.now();
         let blocks = self.catalogue.refresh(tenant).await?;
-        let is_over = |from: takt_model::UnixNano| from.plus(keep) <= now;
+        let is_over = |from: UnixNano| from.plus(keep) <= now;
         let metas = blocks.metas.iter().filter(|meta| is_over(kept_from(meta)));
         let unreadable = blocks.unreadable.iter().filter(|known| is_over(known.cut));
         let unreadable = unreadable.map(|known| known.block);
         let gone: Vec<BlockId> = metas.map(|meta| meta.block).chain(unreadable).collect();
-        if gone.is_empty() {
+        if gone.is_empty() || parts.confirmed_time().await?.is_none_or(|time| time < now) {
             return Ok(());
         }
         match self.catalogue.replace(tenant, None, gone).await {

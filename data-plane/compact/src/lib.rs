@@ -8,11 +8,13 @@
 //!
 //! Start reading at [`plan`], then `work`.
 
+mod clock;
 mod control;
 mod dropped;
 pub mod metrics;
 pub mod plan;
 mod planner;
+pub mod retention;
 mod rewrite;
 mod select;
 mod work;
@@ -23,7 +25,7 @@ use std::time::Duration;
 use takt_follower::{Source, ViewHandle};
 use takt_ingest::Lanes;
 use takt_ingest::set_aside::SetAside;
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Clock, Problems, Tasks};
 use takt_model::{BlockId, TenantId};
 use takt_peers::Peers;
 use takt_store::Catalogue;
@@ -48,6 +50,8 @@ pub struct Settings {
     pub idle: Duration,
     /// How long blocks that were replaced or deleted stay readable.
     pub grace: Duration,
+    /// How long blocks that retention has removed can be restored.
+    pub retention_grace: Duration,
     /// How often a worker asks for jobs when there are none.
     pub ask: Duration,
     /// Every block is read once in this time to see whether it is damaged; none, if it is zero.
@@ -61,6 +65,7 @@ impl Default for Settings {
             busy: Duration::from_secs(300),
             idle: Duration::from_secs(3600),
             grace: Duration::from_secs(3600),
+            retention_grace: Duration::from_hours(24),
             ask: Duration::from_secs(5),
             verify_within: Duration::from_secs(14 * 24 * 3600),
         }
@@ -82,6 +87,7 @@ pub struct Parts {
     pub dropped: Option<Dropped>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
+    pub problems: Problems,
 }
 
 impl Parts {
@@ -100,7 +106,12 @@ impl Parts {
         self.metrics.damaged.inc();
         tracing::error!(%tenant, %block, %error, "a block is damaged; query results omit it and are marked as partial");
         let reason = error.to_string();
-        match self.catalogue.quarantine(tenant, block, reason).await {
+        let removed = match self.catalogue.quarantine(tenant, block, reason).await {
+            // An expired block cannot be quarantined, and a redaction must not leave it behind.
+            Err(CommitError::Gone(_)) => self.catalogue.purge(tenant, vec![block]).await,
+            quarantined => quarantined,
+        };
+        match removed {
             Ok(()) | Err(CommitError::Gone(_)) => Ok(block),
             Err(CommitError::Store(error)) => Err(error),
         }
@@ -115,7 +126,7 @@ pub fn spawn_planner<S: Source>(
     tasks: &Tasks,
 ) {
     if let Some(dropped) = parts.dropped.clone() {
-        let sweep = dropped.sweep(parts.view.clone(), Arc::clone(&parts.clock), tasks.clone());
+        let sweep = dropped.sweep(parts.clone(), tasks.clone());
         tasks.spawn("dropped_traces", sweep);
     }
     let planner = Planner::new(settings, parts, control);

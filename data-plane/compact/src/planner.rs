@@ -8,9 +8,11 @@ use std::time::Duration;
 use takt_block::Meta;
 use takt_follower::{Role, Source, TenantState};
 use takt_journal::{LogId, Offset};
-use takt_kit::Tasks;
+use takt_kit::{Safeguard, Tasks};
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_peers::{Journals, Peers, Seat};
+use takt_store::Blocks;
+use takt_store::catalogue::CommitError;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use tokio::time::{Instant, sleep_until};
@@ -63,6 +65,8 @@ pub(crate) struct Planner<S> {
     tenants: BTreeMap<TenantId, Tenant>,
     /// Blocks whose turn it is to be read.
     to_read: VecDeque<Arc<Meta>>,
+    /// Whether the last check confirmed this machine's clock.
+    is_clock_confirmed: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -96,6 +100,7 @@ impl<S: Source> Planner<S> {
             control,
             tenants: BTreeMap::new(),
             to_read: VecDeque::new(),
+            is_clock_confirmed: false,
         }
     }
 
@@ -129,9 +134,12 @@ impl<S: Source> Planner<S> {
 
     /// Does one thing that is due.
     async fn turn(&mut self, listed: &mut Instant, reads: &mut Instant) {
+        self.parts.catalogue.store().access().until_owner().await;
         let now = Instant::now();
         if *listed <= now {
             *listed = now + self.settings.busy;
+            // If the store is unreachable, the listing reports it.
+            self.is_clock_confirmed = matches!(self.parts.confirmed_time().await, Ok(Some(_)));
             match self.parts.catalogue.store().list_tenants().await {
                 Ok(mut found) => {
                     // Some that are to be deleted have no blocks.
@@ -269,13 +277,8 @@ impl<S: Source> Planner<S> {
             blocks = catalogue.refresh(tenant).await?;
         }
         let now = clock.now();
-        let is_due =
-            |meta: &Meta| catalogue.store().owns(meta) && plan::expires(meta, limits) <= now;
-        let is_any_due = blocks.metas.iter().any(|meta| is_due(meta))
-            || !plan::unreadable_due(&blocks.unreadable, limits, now).is_empty();
-        if is_any_due {
-            let retention = Kind::Retention(log::RetentionJob {});
-            self.control.plan(name, retention, 5).await?;
+        if self.is_clock_confirmed {
+            self.plan_retention(tenant, &blocks, now).await?;
         }
         // Small tenants first: their blocks cost most for what is in them.
         let all: u64 = blocks.metas.iter().map(|meta| stored(meta)).sum();
@@ -324,6 +327,47 @@ impl<S: Source> Planner<S> {
         Ok((again, backlog))
     }
 
+    /// Plans a retention job if a block is past its retention, and purges the expired blocks whose grace period is over.
+    async fn plan_retention(
+        &self,
+        tenant: &TenantId,
+        blocks: &Blocks,
+        now: UnixNano,
+    ) -> Result<(), Failure> {
+        let (catalogue, view) = (&self.parts.catalogue, self.parts.view.load());
+        let limits = view.limits(tenant);
+        let is_due =
+            |meta: &Meta| catalogue.store().owns(meta) && plan::expires(meta, limits) <= now;
+        let is_any_due = blocks.metas.iter().any(|meta| is_due(meta))
+            || !plan::unreadable_due(&blocks.unreadable, limits, now).is_empty();
+        if is_any_due {
+            let retention = Kind::Retention(log::RetentionJob {});
+            self.control.plan(tenant.as_str(), retention, 5).await?;
+        }
+        let grace = match Safeguard::RetentionGrace.is_enabled() {
+            true => self.settings.retention_grace,
+            false => Duration::ZERO,
+        };
+        let past_grace = |now: UnixNano| -> Vec<BlockId> {
+            let over = blocks
+                .expired
+                .iter()
+                .filter(|(_, at)| now.since(**at) >= grace);
+            over.map(|(block, _)| *block).collect()
+        };
+        if past_grace(now).is_empty() {
+            return Ok(());
+        }
+        // The clock may have jumped since the last check, and this step cannot be undone.
+        let Some(now) = self.parts.confirmed_time().await? else {
+            return Ok(());
+        };
+        match catalogue.purge(tenant, past_grace(now)).await {
+            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
+            Err(CommitError::Store(error)) => Err(error.into()),
+        }
+    }
+
     /// Notes the blocks of a tenant whose turn it is to be read.
     async fn find_turns(&mut self, tenant: &TenantId) {
         if self.to_read.len() >= MOST_TO_READ {
@@ -349,7 +393,8 @@ impl<S: Source> Planner<S> {
             return Duration::MAX;
         };
         let hour = now / HOUR;
-        if bytes > 0 && tenant.counted < hour {
+        // The ledger accepts no hour before the last one, so an hour from a wrong clock would stop the billing of storage.
+        if bytes > 0 && tenant.counted < hour && self.is_clock_confirmed {
             tenant.counted = hour;
             tenant.stored.insert(hour, bytes);
         }

@@ -6,8 +6,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use takt_block::{Meta, Spec};
 use takt_kit::Clock;
 use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
-use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
+use takt_store::{Catalogue, Disposal};
 use takt_trace::{SpanColumns, reorder};
 
 use crate::plan::TIMES;
@@ -53,6 +53,8 @@ pub struct Wanted {
     pub format: BlockFormat,
     /// See [`Spec::expires`].
     pub expires: Option<UnixNano>,
+    /// What happens to the blocks that are replaced.
+    pub disposal: Disposal,
 }
 
 /// Puts what `choose` leaves of some blocks into one, and that in their place: every span once, traces in one piece, parents found
@@ -86,7 +88,9 @@ pub async fn replace(
         ..Rewritten::default()
     };
     if parts.iter().all(SpanColumns::is_empty) {
-        catalogue.replace(tenant, None, removes).await?;
+        catalogue
+            .commit(tenant, Vec::new(), removes, wanted.disposal)
+            .await?;
         return Ok(done);
     }
     let spec = spec(clock, tenant, blocks, wanted);
@@ -105,7 +109,10 @@ pub async fn replace(
         .min()
         .unwrap_or(1);
     done.add(&encoded.meta);
-    catalogue.replace(tenant, Some(&encoded), removes).await?;
+    catalogue.stage(&encoded).await?;
+    catalogue
+        .commit(tenant, vec![encoded.meta], removes, wanted.disposal)
+        .await?;
     Ok(done)
 }
 
@@ -153,7 +160,7 @@ pub async fn replace_in_parts(
         progress(meta.size / opened.groups() as u64);
     }
     catalogue
-        .commit(&meta.tenant, adds, vec![meta.block])
+        .commit(&meta.tenant, adds, vec![meta.block], wanted.disposal)
         .await?;
     Ok(done)
 }
@@ -236,7 +243,7 @@ mod tests {
         let within = (
             Wanted {
                 format,
-                expires: None,
+                ..Wanted::default()
             },
             1,
         );

@@ -1,5 +1,6 @@
 //! Carries out jobs, one at a time.
 
+mod expire;
 mod redact;
 
 use std::collections::BTreeSet;
@@ -10,8 +11,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use takt_block::Meta;
 use takt_follower::Source;
 use takt_kit::Tasks;
-use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
-use takt_trace::{SpanColumns, reorder};
+use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
+use takt_store::Disposal;
+use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::v1 as wire;
@@ -19,9 +21,8 @@ use takt_wire::takt::control::v1::record_purge_request::Step;
 use uuid::Uuid;
 
 use crate::control::TTL;
-use crate::plan::{cost, expires, kept_from, unreadable_due};
+use crate::plan::cost;
 use crate::rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
-use crate::select::Selector;
 use crate::{Control, Dropped, Parts, Settings};
 
 /// The kinds of jobs that it takes.
@@ -105,7 +106,11 @@ impl<S: Source> Worker<S> {
     /// # Errors
     /// Never.
     pub(crate) async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
-        while let Some(leased) = unless_stopped(&tasks, self.control.lease(&KINDS)).await {
+        let lease = || async {
+            self.parts.catalogue.store().access().until_owner().await;
+            self.control.lease(&KINDS).await
+        };
+        while let Some(leased) = unless_stopped(&tasks, lease()).await {
             let rest = match leased {
                 Ok(Some(job)) => {
                     self.carry_out(&job, &tasks).await;
@@ -272,16 +277,29 @@ impl<S: Source> Worker<S> {
         }
         let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
         let mut result = log::JobResult::default();
-        self.replace(tenant, &metas, expires, |all| all, &mut result)
+        let wanted = self.wanted(tenant, expires, Disposal::Delete);
+        self.replace(tenant, &metas, wanted, |all| all, &mut result)
             .await?;
         Ok(result)
+    }
+
+    fn wanted(&self, tenant: &TenantId, expires: Option<UnixNano>, disposal: Disposal) -> Wanted {
+        let format = match self.is_of_dropped {
+            true => BlockFormat::Native,
+            false => self.parts.view.load().block_format(tenant),
+        };
+        Wanted {
+            format,
+            expires,
+            disposal,
+        }
     }
 
     async fn replace(
         &self,
         tenant: &TenantId,
         metas: &[Arc<Meta>],
-        expires: Option<UnixNano>,
+        wanted: Wanted,
         choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
@@ -291,15 +309,6 @@ impl<S: Source> Worker<S> {
             metrics,
             ..
         } = &self.parts;
-        let format = self.parts.view.load().block_format(tenant);
-        let wanted = Wanted {
-            format: if self.is_of_dropped {
-                BlockFormat::Native
-            } else {
-                format
-            },
-            expires,
-        };
         let done = match metas {
             [large] if large.is_foreign() => {
                 let within = (wanted, self.settings.memory_bytes);
@@ -328,71 +337,6 @@ impl<S: Source> Worker<S> {
         result.bytes_read += bytes_read;
         result.bytes_written += bytes_written;
         Ok(())
-    }
-
-    /// Deletes the blocks that are too old, but for traces that are kept longer.
-    async fn expire(
-        &self,
-        tenant: &TenantId,
-        progress: &Progress,
-    ) -> Result<log::JobResult, Failure> {
-        let limits = Arc::clone(self.parts.view.load().limits(tenant));
-        let now = self.parts.clock.now();
-        let listed = self.parts.catalogue.refresh(tenant).await?;
-        let due = listed.metas.iter();
-        let store = self.parts.catalogue.store();
-        let due = due.filter(|meta| store.owns(meta) && expires(meta, &limits) <= now);
-        let due: Vec<Arc<Meta>> = due.cloned().collect();
-        progress.of(due.len());
-        let mut result = log::JobResult::default();
-        let mut gone = unreadable_due(&listed.unreadable, &limits, now);
-        for meta in due {
-            let came = kept_from(&meta);
-            let longer = limits
-                .keeps
-                .iter()
-                .filter(|rule| came.plus(rule.keep) > now);
-            let longer: Vec<_> = longer.collect();
-            let Some(next) = longer.iter().map(|rule| came.plus(rule.keep)).min() else {
-                gone.push(meta.block);
-                progress.one();
-                continue;
-            };
-            let selectors = longer
-                .iter()
-                .map(|rule| Selector::new(&rule.query, TimeRange::ALL));
-            let selectors: Vec<Selector> =
-                selectors.collect::<Result<_, _>>().map_err(|error| {
-                    // Nothing is deleted because of a typing error.
-                    Failure::Wrong(format!(
-                        "the tenant's `compaction.keep` is invalid: {error}"
-                    ))
-                })?;
-            let selectors = Arc::new(selectors);
-            let keep = move |columns: SpanColumns| {
-                let kept = selectors
-                    .iter()
-                    .flat_map(|selector| selector.traces(&columns));
-                let kept: Vec<u32> = kept
-                    .filter_map(|trace| columns.traces.find(trace))
-                    .collect();
-                reorder::select(&columns, &kept)
-            };
-            match self
-                .replace(tenant, &[meta], Some(next), keep, &mut result)
-                .await
-            {
-                // Somebody merged it; the next one has it.
-                Ok(()) | Err(RewriteError::Gone(_) | RewriteError::LeftOut(_)) => progress.one(),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        if !gone.is_empty() {
-            result.objects_deleted = gone.len() as u64;
-            let deleted = self.parts.catalogue.replace(tenant, None, gone).await;
-            deleted.map_err(RewriteError::from)?;
-        }
-        Ok(result)
     }
 
     /// Deletes everything of a deleted tenant, and tells how far that is.

@@ -34,7 +34,6 @@ use takt_live::{Live, Sealed};
 use takt_meter::Meter;
 use takt_model::{BlockId, TenantId};
 use takt_store::Catalogue;
-use takt_store::catalogue::CommitError;
 use tokio::sync::Semaphore;
 
 use self::metrics::Metrics;
@@ -198,6 +197,8 @@ impl BlockBuilder {
             };
             tracing::info!(%tenant, %block, is_stored, "the previous run stopped while writing this block");
             if is_stored {
+                let catalogue = &self.parts.catalogue;
+                catalogue.announce_if_late(&tenant, block).await?;
                 return Ok(Note::Stored(tenant, block));
             }
             if !is_shared {
@@ -225,10 +226,7 @@ impl BlockBuilder {
             // First: the next start asks for it, and skips its spans if it is there.
             catalogue.store().delete_block(tenant, *block).await?;
             // Somebody may have listed it.
-            match catalogue.replace(tenant, None, vec![*block]).await {
-                Ok(()) | Err(CommitError::Gone(_)) => {}
-                Err(CommitError::Store(error)) => return Err(error.into()),
-            }
+            catalogue.withdraw(tenant, *block).await?;
             notes.push(Note::Dropped(tenant.clone(), *block));
         }
         self.store_away.store(false, Ordering::Relaxed);
@@ -276,8 +274,8 @@ impl BlockBuilder {
     /// The tenants that have something to write.
     async fn due(&self) -> Vec<TenantId> {
         let (live, mut max_age) = (self.parts.live.clone(), self.settings.max_block_age);
-        // A lane's share of the memory may be less than its segments take.
-        if live.saturated() && self.parts.log.is_shared() {
+        // A full live store reads no more of the journal, so acknowledged spans are not found until a block frees memory.
+        if live.saturated() {
             max_age = Duration::ZERO;
         }
         takt_kit::blocking(move || {
@@ -379,9 +377,11 @@ impl BlockBuilder {
         let encoded = encoded.await??;
         self.asked(self.parts.catalogue.store().put_block(&encoded))
             .await?;
-        if self.parts.log.is_shared() {
-            self.parts.catalogue.announce_if_late(&encoded.meta).await?;
-        }
+        let announced = self
+            .parts
+            .catalogue
+            .announce_if_late(tenant, sealed.cut.block);
+        self.asked(announced).await?;
         let bytes = encoded.data.len() + encoded.index.len();
         let (block, carried) = (sealed.cut.block, sealed.cut.carried.len());
         tracing::info!(%tenant, %block, spans, bytes, carried, "block stored");

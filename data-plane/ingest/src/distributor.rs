@@ -81,6 +81,7 @@ pub struct Distributor {
     span_rates: RateLimiter<TenantId>,
     metrics: DistributorMetrics,
     refusals: Refusals,
+    is_read_only: bool,
 }
 
 impl Distributor {
@@ -99,6 +100,7 @@ impl Distributor {
             span_rates: RateLimiter::default(),
             metrics: DistributorMetrics::register(registry),
             refusals: Refusals::default(),
+            is_read_only: false,
         }
     }
 
@@ -106,6 +108,23 @@ impl Distributor {
     #[must_use]
     pub fn among(self, peers: Option<Peers>) -> Self {
         Self { peers, ..self }
+    }
+
+    /// Rejects every request, for a process whose store is read-only.
+    #[must_use]
+    pub fn with_read_only(self, is_read_only: bool) -> Self {
+        Self {
+            is_read_only,
+            ..self
+        }
+    }
+
+    fn ensure_writable(&self) -> Result<(), Reject> {
+        let text = "this process accepts no spans, because `storage.read_only` is set";
+        match self.is_read_only {
+            true => Err(Reject::new(Code::Denied, "STORE_READ_ONLY", text)),
+            false => Ok(()),
+        }
     }
 
     /// What was refused lately, for those who ask.
@@ -155,6 +174,7 @@ impl Distributor {
     /// # Errors
     /// When the tenant may not write, or has used up its rate.
     pub fn check(&self, tenant: &TenantId, bytes: u64) -> Result<(), Reject> {
+        self.ensure_writable()?;
         let view = self.view.load();
         view.admit_write(tenant)?;
         let now = Instant::now();
@@ -169,6 +189,8 @@ impl Distributor {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<Accepted, Refused> {
+        self.ensure_writable()
+            .map_err(|reject| Refused { reject, spans: 0 })?;
         let view = self.view.load();
         view.admit_write(tenant)
             .map_err(|reject| Refused { reject, spans: 0 })?;

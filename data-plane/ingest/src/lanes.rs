@@ -38,7 +38,7 @@ impl Flushed {
 }
 
 /// Clones are the same.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Lanes {
     /// The own one first, where there is one.
     held: watch::Sender<Vec<Arc<Lane>>>,

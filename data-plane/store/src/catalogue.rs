@@ -7,10 +7,12 @@
 //!
 //! Start reading at [`Catalogue::blocks`], then [`Catalogue::replace`].
 
+mod change;
+mod expired;
 mod stored;
 mod tenant;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -18,17 +20,20 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use moka::sync::Cache;
 use parking_lot::Mutex;
-use takt_block::{Encoded, Meta};
-use takt_kit::Clock;
+use takt_block::Meta;
+use takt_kit::{AccessLevel, Clock};
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
+pub use self::change::{CommitError, Disposal};
 pub(crate) use self::stored::{Change, Index, NoIndex};
 pub use self::tenant::{Blocks, Unreadable};
 
+use self::change::Precondition;
 use self::tenant::Entry;
 use crate::objects::Names;
-use crate::{Error, Metrics, Store, StoredMeta};
+use crate::tempo::COMPACTED;
+use crate::{Error, META, Metrics, Store, StoredMeta};
 
 /// How the catalogue is kept.
 #[derive(Debug, Clone, Copy)]
@@ -71,15 +76,6 @@ pub struct Tidied {
     pub deleted: u64,
     /// Blocks that somebody is writing or has left unfinished, and when they were cut.
     pub unfinished: Vec<(BlockId, UnixNano)>,
-}
-
-/// Why a change was not made.
-#[derive(Debug, thiserror::Error)]
-pub enum CommitError {
-    #[error("block `{0}` was replaced or deleted by another operation")]
-    Gone(BlockId),
-    #[error(transparent)]
-    Store(#[from] Error),
 }
 
 /// A cheap handle; clones are the same catalogue.
@@ -145,6 +141,14 @@ impl Catalogue {
     /// # Errors
     /// As [`blocks`](Self::blocks).
     pub async fn blocks_with(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
+        let mut listed = self.polled(tenant, news).await?;
+        if let AccessLevel::WrongStore(why) = self.store.access().level() {
+            listed.lacks = Some(format!("stored spans may be missing: {why}"));
+        }
+        Ok(listed)
+    }
+
+    async fn polled(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
         let (entry, outdated) = (self.entry(tenant), self.lately.lock().outdated);
         // One looks; the others wait for what it finds.
         let mut looks = match tokio::time::timeout(PATIENCE, entry.looks.lock()).await {
@@ -245,27 +249,6 @@ impl Catalogue {
         self.lately.lock().outdated += 1;
     }
 
-    /// Makes a block that was stored long after it was cut known to all: looks go by what ids say of the time.
-    ///
-    /// # Errors
-    /// When the store cannot be asked.
-    pub async fn announce_if_late(&self, meta: &Meta) -> Result<(), Error> {
-        let now = self.clock.now();
-        if now.since(cut(meta.block)) < tenant::MARGIN / 2 {
-            return Ok(());
-        }
-        let change = Change {
-            at: now,
-            adds: vec![meta.clone()],
-            removes: Vec::new(),
-            damaged: BTreeMap::new(),
-        };
-        match self.make(&meta.tenant, change).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
-            Err(CommitError::Store(error)) => Err(error),
-        }
-    }
-
     /// Forgets what was read of a tenant: it is read again when somebody asks.
     pub fn forget(&self, tenant: &TenantId) {
         self.tenants.invalidate(tenant);
@@ -288,100 +271,6 @@ impl Catalogue {
         }
     }
 
-    /// Puts a block, or nothing, in the place of others: for every reader at once, or not at all.
-    ///
-    /// # Errors
-    /// When one of `removes` is not there any more, or the store cannot be asked. In the second case it may have happened all the
-    /// same; to look at the blocks again tells.
-    pub async fn replace(
-        &self,
-        tenant: &TenantId,
-        block: Option<&Encoded>,
-        removes: Vec<BlockId>,
-    ) -> Result<(), CommitError> {
-        self.removable(tenant, &removes)?;
-        match block {
-            Some(block) => self.stage(block).await?,
-            None => self.ensure_index(tenant).await?,
-        }
-        let adds = block.iter().map(|block| block.meta.clone()).collect();
-        self.commit(tenant, adds, removes).await
-    }
-
-    /// Stores a block that replaces others. It counts once it is [committed](Self::commit).
-    ///
-    /// # Errors
-    /// When what it replaces is Tempo's, or the store cannot be asked.
-    pub async fn stage(&self, block: &Encoded) -> Result<(), Error> {
-        self.removable(&block.meta.tenant, &block.meta.takt.replaces)?;
-        self.ensure_index(&block.meta.tenant).await?;
-        self.store.put_block(block).await
-    }
-
-    /// The metas of some blocks, as far as they are known.
-    ///
-    /// # Errors
-    /// When one is Tempo's, and not adopted.
-    pub fn removable(
-        &self,
-        tenant: &TenantId,
-        blocks: &[BlockId],
-    ) -> Result<Vec<Arc<Meta>>, Error> {
-        if let Some(foreign) = blocks.iter().find(|block| !self.store.owns_id(**block)) {
-            return Err(Error::Foreign(*foreign));
-        }
-        let (known, blocks) = (self.entry(tenant).blocks(), BTreeSet::from_iter(blocks));
-        let metas = known
-            .metas
-            .iter()
-            .filter(|meta| blocks.contains(&meta.block));
-        self.store.ensure_owns(metas.clone())?;
-        Ok(metas.cloned().collect())
-    }
-
-    /// Without an index a block would count as soon as it is stored, whatever comes of the change.
-    async fn ensure_index(&self, tenant: &TenantId) -> Result<(), Error> {
-        if !self.entry(tenant).has_index() {
-            self.write_index(tenant).await?;
-        }
-        Ok(())
-    }
-
-    /// Puts [staged](Self::stage) blocks in the place of others.
-    ///
-    /// # Errors
-    /// As [`replace`](Self::replace).
-    pub async fn commit(
-        &self,
-        tenant: &TenantId,
-        adds: Vec<Meta>,
-        removes: Vec<BlockId>,
-    ) -> Result<(), CommitError> {
-        let removed = self.removable(tenant, &removes)?;
-        let change = Change {
-            at: self.clock.now(),
-            adds: adds.clone(),
-            removes,
-            damaged: BTreeMap::new(),
-        };
-        let made = self.make(tenant, change).await;
-        match &made {
-            Ok(()) => {
-                if let Err(error) = self.store.tell_tempo(&adds, &removed).await {
-                    tracing::warn!(%tenant, %error, "cannot mark replaced blocks as compacted for Tempo; a Tempo that uses this bucket still sees them until they are deleted");
-                }
-            }
-            // Nobody will ever count them; what cannot be deleted now is swept up later.
-            Err(CommitError::Gone(_)) => {
-                for meta in &adds {
-                    let _swept = self.store.delete_block(tenant, meta.block).await;
-                }
-            }
-            Err(CommitError::Store(_)) => {}
-        }
-        made
-    }
-
     /// Leaves a tenant so that who goes by metas alone, as Tempo does, sees each span once: blocks that were replaced, or can never
     /// be committed, lose theirs. False if the tenant's list for Tempo was left for Tempo to make anew.
     ///
@@ -397,30 +286,14 @@ impl Catalogue {
             if entry.has_removed(block) || replaces.any(|other| entry.has_removed(*other)) {
                 // Asked last: a change that came meanwhile may have removed them for this one.
                 if !entry.has(block) {
+                    if entry.is_expired(block) {
+                        self.store.copy_meta(&meta, META, COMPACTED).await?;
+                    }
                     self.store.retire(&meta).await?;
                 }
             }
         }
         Ok(self.store.owns_tenant_index(&index, &found))
-    }
-
-    /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
-    ///
-    /// # Errors
-    /// When it is not there any more, or the store cannot be asked.
-    pub async fn quarantine(
-        &self,
-        tenant: &TenantId,
-        block: BlockId,
-        reason: String,
-    ) -> Result<(), CommitError> {
-        let change = Change {
-            at: self.clock.now(),
-            adds: Vec::new(),
-            removes: Vec::new(),
-            damaged: BTreeMap::from([(block, reason)]),
-        };
-        self.make(tenant, change).await
     }
 
     /// Takes blocks into answers again that can be read now: somebody mended them, or this build knows later versions than the one
@@ -460,34 +333,11 @@ impl Catalogue {
         let change = Change {
             at: now,
             adds,
-            removes: Vec::new(),
-            damaged: BTreeMap::new(),
+            ..Change::default()
         };
-        match self.make(tenant, change).await {
+        match self.make(tenant, change, Precondition::default()).await {
             Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
             Err(CommitError::Store(error)) => Err(error),
-        }
-    }
-
-    async fn make(&self, tenant: &TenantId, change: Change) -> Result<(), CommitError> {
-        let entry = self.entry(tenant);
-        let mut looks = entry.looks.lock().await;
-        loop {
-            self.look(tenant, &entry).await?;
-            looks.succeeded = Some(Instant::now());
-            if entry.has_made(&change) {
-                return Ok(());
-            }
-            let mut blocks = change.removes.iter().chain(change.damaged.keys());
-            if let Some(gone) = blocks.find(|block| !entry.has(**block)) {
-                return Err(CommitError::Gone(*gone));
-            }
-            let number = entry.next_change();
-            if self.store.put_change(tenant, number, &change).await? {
-                entry.apply(number, change);
-                return Ok(());
-            }
-            // Somebody else was first; what they changed is known after another look.
         }
     }
 
@@ -508,6 +358,9 @@ impl Catalogue {
         let entry = self.entry(tenant);
         let now = self.clock.now();
         let (index, found) = self.write_index(tenant).await?;
+        // An object is old only if both this machine's clock and the store's say so.
+        let written = self.store.stored_at(&self.store.index_path(tenant)).await?;
+        let now = now.min(written.unwrap_or_default());
         let is_old = |at: UnixNano| now.since(at) >= KEPT;
         for change in &found.changes {
             if change.number >= index.next_change || !is_old(change.modified) {
@@ -519,15 +372,12 @@ impl Catalogue {
                 self.store.delete_change(tenant, change.number).await?;
             }
         }
-        // Without grace, clocks that differ keep nothing either.
-        let (removed, silent) = match grace.is_zero() {
-            true => (UnixNano::MAX, SILENT),
-            false => (now.minus(grace), KEPT),
-        };
+        let silent = if grace.is_zero() { SILENT } else { KEPT };
+        // A removal time far in the future comes from a wrong clock, and must not keep a block until then.
+        let is_past_grace = |at: UnixNano| now.since(at) >= grace || at.since(now) >= KEPT;
+        let (begun, voided) = (now.minus(silent), now.minus(VOIDS_KEPT));
         let mut tidied = Tidied::default();
-        for (block, is_over) in
-            entry.leftovers(&found, removed, now.minus(silent), now.minus(VOIDS_KEPT))
-        {
+        for (block, is_over) in entry.leftovers(&found, is_past_grace, begun, voided) {
             // Who replaced one of Tempo's was allowed to.
             if !self.store.owns_id(block) && !entry.has_removed(block) {
                 continue;
@@ -541,7 +391,9 @@ impl Catalogue {
                 }
                 tidied.deleted += 1;
             } else if !entry.has_removed(block) {
-                tidied.unfinished.push((block, cut(block)));
+                // Its id may come from a clock that was ahead.
+                let begun = cut(block).min(found.objects[&block]);
+                tidied.unfinished.push((block, begun));
             }
         }
         self.store.sweep_staged(tenant, silent).await?;
@@ -549,6 +401,7 @@ impl Catalogue {
     }
 
     async fn write_index(&self, tenant: &TenantId) -> Result<(Index, Names), Error> {
+        self.store.ensure_owner()?;
         let entry = self.entry(tenant);
         let mut looks = entry.looks.lock().await;
         let now = self.clock.now();

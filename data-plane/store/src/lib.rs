@@ -27,9 +27,10 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_block::{Encoded, Meta};
-use takt_model::{BlockId, TenantId};
+use takt_kit::{AccessLevel, StoreAccess};
+use takt_model::{BlockId, TenantId, UnixNano};
 
-pub use catalogue::{Blocks, Catalogue, News, Unreadable};
+pub use catalogue::{Blocks, Catalogue, Disposal, News, Unreadable};
 pub use metrics::Metrics;
 pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
 
@@ -40,6 +41,8 @@ use shared::SharedCaches;
 const DATA: &str = "data.parquet";
 const INDEX: &str = "index";
 const META: &str = "meta.json";
+/// An empty object whose timestamp tells the store's time.
+const CLOCK: &str = "@clock";
 
 /// Why the store could not do what was asked.
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +79,8 @@ pub enum Error {
         "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
     )]
     Foreign(BlockId),
+    #[error("this process may not change the store: {0}")]
+    Denied(String),
     #[error("a block decoding thread stopped unexpectedly")]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -103,6 +108,7 @@ pub struct Store {
     merged: Attributes,
     /// See [`Settings::adopt`].
     adopts: bool,
+    access: StoreAccess,
     caches: Caches,
     shared: SharedCaches,
     metrics: Metrics,
@@ -134,6 +140,10 @@ impl Store {
         let class = settings.merged_class.iter();
         let class = class.map(|class| (Attribute::StorageClass, class.clone()));
         store.merged = class.collect();
+        if settings.read_only {
+            let why = "`storage.read_only` is set".to_owned();
+            store.access.set(AccessLevel::ReadOnly(why));
+        }
         Ok(store.adopting(settings.adopt))
     }
 
@@ -151,6 +161,7 @@ impl Store {
             files: None,
             merged: Attributes::default(),
             adopts: false,
+            access: StoreAccess::default(),
             caches: Caches::new(cache_bytes),
             shared: SharedCaches::default(),
             metrics,
@@ -161,6 +172,43 @@ impl Store {
     #[must_use]
     pub fn sharing(self, shared: SharedCaches) -> Self {
         Self { shared, ..self }
+    }
+
+    /// Limits what may be changed in the store. Without this, everything may.
+    #[must_use]
+    pub fn with_access(self, access: StoreAccess) -> Self {
+        Self { access, ..self }
+    }
+
+    #[must_use]
+    pub fn access(&self) -> &StoreAccess {
+        &self.access
+    }
+
+    /// # Errors
+    /// When this process may not delete or rewrite existing blocks.
+    pub fn ensure_owner(&self) -> Result<(), Error> {
+        let level = self.access.level();
+        let why = level.why_not_owner();
+        why.map_or(Ok(()), |why| Err(Error::Denied(why.to_owned())))
+    }
+
+    fn ensure_writable(&self) -> Result<(), Error> {
+        match self.access.level().why_not_writable() {
+            Some(why) => Err(Error::Denied(why.to_owned())),
+            None => self.ensure_there(),
+        }
+    }
+
+    /// Returns the time on the store's own clock, by writing an empty object.
+    ///
+    /// # Errors
+    /// When the object cannot be written or read.
+    pub async fn time(&self) -> Result<UnixNano, Error> {
+        let path = self.prefix.clone().join(CLOCK);
+        self.put(path.clone(), Bytes::new(), Attributes::default())
+            .await?;
+        Ok(self.stored_at(&path).await?.unwrap_or_default())
     }
 
     /// For what others have to keep of its blocks.
@@ -236,9 +284,14 @@ impl Store {
     }
 
     async fn has(&self, path: &Path) -> Result<bool, Error> {
+        Ok(self.stored_at(path).await?.is_some())
+    }
+
+    /// Returns when an object was written, by the store's clock, or `None` if it does not exist.
+    async fn stored_at(&self, path: &Path) -> Result<Option<UnixNano>, Error> {
         match self.objects.head(path).await {
-            Ok(_) => Ok(true),
-            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Ok(found) => Ok(Some(objects::modified(&found))),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(source) => Err(failed(path, source)),
         }
     }
@@ -274,7 +327,16 @@ impl Store {
         tenant: &TenantId,
         block: BlockId,
     ) -> Result<StoredMeta, Error> {
-        let path = self.path(tenant, block, META);
+        self.meta_in(tenant, block, META).await
+    }
+
+    async fn meta_in(
+        &self,
+        tenant: &TenantId,
+        block: BlockId,
+        object: &str,
+    ) -> Result<StoredMeta, Error> {
+        let path = self.path(tenant, block, object);
         let found = match self.objects.get(&path).await {
             Ok(found) => found,
             Err(object_store::Error::NotFound { .. }) => return Ok(StoredMeta::Absent),
@@ -307,6 +369,7 @@ impl Store {
     /// # Errors
     /// When the store refuses; deleting again goes on.
     pub async fn delete_tenant(&self, tenant: &TenantId) -> Result<(), Error> {
+        self.ensure_owner()?;
         let dir = self.prefix.clone().join(tenant.as_str());
         let list = || async {
             let listed = self.objects.list(Some(&dir));
@@ -334,7 +397,7 @@ impl Store {
     }
 
     async fn put(&self, path: Path, bytes: Bytes, attributes: Attributes) -> Result<(), Error> {
-        self.ensure_there()?;
+        self.ensure_writable()?;
         self.metrics.written(bytes.len());
         let payload = PutPayload::from_bytes(bytes);
         let stored = self.objects.put_opts(&path, payload, attributes.into());

@@ -52,7 +52,7 @@ impl Store {
         self.prefix.clone().join(tenant.as_str())
     }
 
-    fn index_path(&self, tenant: &TenantId) -> Path {
+    pub(crate) fn index_path(&self, tenant: &TenantId) -> Path {
         self.tenant(tenant).join(OURS).join(INDEX)
     }
 
@@ -99,12 +99,12 @@ impl Store {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Err(source) => return Err(failed(&path, source)),
         };
-        let version = version(&found.meta);
+        let (version, stored_at) = (version(&found.meta), modified(&found.meta));
         let bytes = found.bytes().await;
         let bytes = bytes.map_err(|source| failed(&path, source))?;
         self.metrics.read(bytes.len());
         match Index::from_bytes(&bytes) {
-            Ok(index) => Ok(Some((version, Arc::new(index)))),
+            Ok(index) => Ok(Some((version, Arc::new(index.stored_at(stored_at))))),
             Err(NoIndex::Damaged(reason)) => {
                 tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
                 Ok(None)
@@ -150,7 +150,7 @@ impl Store {
     /// Stores an object that must not be there yet. False when another one is: a request whose answer was lost
     /// may have stored this one, so what is there is compared.
     pub(crate) async fn create(&self, path: Path, bytes: Vec<u8>) -> Result<bool, Error> {
-        self.ensure_there()?;
+        self.ensure_writable()?;
         let options = PutOptions {
             mode: PutMode::Create,
             ..PutOptions::default()
@@ -180,6 +180,7 @@ impl Store {
     }
 
     pub(crate) async fn delete(&self, path: &Path) -> Result<(), Error> {
+        self.ensure_writable()?;
         let delete = || async {
             match self.objects.delete(path).await {
                 Err(object_store::Error::NotFound { .. }) => Ok(()),

@@ -29,6 +29,8 @@ pub struct Settings {
     pub merged_class: Option<String>,
     /// Whether blocks that Tempo wrote may be replaced and deleted.
     pub adopt: bool,
+    /// Whether every write is rejected.
+    pub read_only: bool,
 }
 
 impl Settings {
@@ -42,6 +44,7 @@ impl Settings {
             deadline: Duration::from_secs(90),
             merged_class: None,
             adopt: false,
+            read_only: false,
         }
     }
 }
@@ -115,7 +118,7 @@ impl fmt::Debug for Azure {
 /// When the settings do not make one.
 pub fn open(settings: &Settings) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
     match &settings.backend {
-        Backend::Local { path } => local(path),
+        Backend::Local { path } => local(path, settings.read_only),
         Backend::S3(s3) => Ok((
             self::s3(s3, settings).map_err(Error::Open)?,
             prefix(s3.prefix.as_deref()),
@@ -136,8 +139,12 @@ fn prefix(prefix: Option<&str>) -> Path {
 }
 
 /// Written files and their directories are synced: the journal forgets what the store says it has.
-fn local(path: &std::path::Path) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
-    std::fs::create_dir_all(path).map_err(|source| Error::Directory {
+fn local(path: &std::path::Path, read_only: bool) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+    let exists = match read_only {
+        true => std::fs::read_dir(path).map(drop),
+        false => std::fs::create_dir_all(path),
+    };
+    exists.map_err(|source| Error::Directory {
         path: path.to_owned(),
         source,
     })?;

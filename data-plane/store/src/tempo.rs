@@ -164,14 +164,21 @@ impl Store {
 
     /// Takes its meta from a block that does not count. Its spans stay for whoever still reads them.
     pub(crate) async fn retire(&self, meta: &Meta) -> Result<(), Error> {
-        let path = |name| self.path(&meta.tenant, meta.block, name);
         if meta.block_format() != BlockFormat::Native {
-            match self.objects.copy(&path(META), &path(COMPACTED)).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(source) => return Err(failed(&path(COMPACTED), source)),
-            }
+            self.copy_meta(meta, META, COMPACTED).await?;
         }
-        self.delete(&path(META)).await
+        self.delete(&self.path(&meta.tenant, meta.block, META))
+            .await
+    }
+
+    /// Copies a block's metadata to another object name, if it exists under the first.
+    pub(crate) async fn copy_meta(&self, meta: &Meta, from: &str, to: &str) -> Result<(), Error> {
+        self.ensure_writable()?;
+        let path = |name| self.path(&meta.tenant, meta.block, name);
+        match self.objects.copy(&path(from), &path(to)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(source) => Err(failed(&path(to), source)),
+        }
     }
 
     /// Whether the list of blocks for Tempo is Takt's to write: it is not while a block is Tempo's own, or one that Takt cannot list.

@@ -453,19 +453,20 @@ async fn who_writes_the_index_slowly_loses_no_block_that_was_merged_meanwhile() 
 }
 
 #[tokio::test]
-async fn a_block_that_is_being_written_stays_though_the_clock_of_the_store_is_days_behind() {
-    let (shim, store) = counted(Duration::ZERO);
+async fn a_block_that_is_being_written_stays_until_both_clocks_say_that_it_is_old() {
     let (days, tenant) = (Duration::from_hours(48), TenantId::new("a").unwrap());
-    let clock = ManualClock::at(SystemClock.now().plus(days));
+    let [clock, of_store] = [(); 2].map(|()| ManualClock::at(SystemClock.now()));
+    let shim = Shim::new(Arc::new(InMemory::new()), Duration::ZERO).by(Arc::new(of_store.clone()));
     let id = takt_kit::ids::block(&clock);
     let data = Path::from(format!("a/{id}/data"));
     shim.put(&data, "spans".into()).await.unwrap();
     let (settings, metrics) = (catalogue::Settings::default(), Metrics::default());
+    let store = Store::over(Arc::new(shim), Path::default(), 0, metrics.clone());
     let catalogue = Catalogue::new(store, settings, Arc::new(clock.clone()), metrics);
-    for deleted in [0, 1] {
+    for (advanced, deleted) in [(&clock, 0), (&of_store, 1)] {
+        advanced.advance(days);
         let tidied = catalogue.tidy(&tenant, Duration::ZERO).await.unwrap();
         assert_eq!(tidied.deleted, deleted);
-        clock.advance(days);
     }
 }
 

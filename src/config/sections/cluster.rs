@@ -125,23 +125,10 @@ impl Cluster {
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
             fields.refuse("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");
         }
-        let (journals, blocks) = (whereabouts(&self.backend(blocks)), whereabouts(blocks));
+        let (journals, blocks) = (self.backend(blocks).path(), blocks.path());
         if journals.starts_with(&blocks) || blocks.starts_with(&journals) {
             let (journals, blocks) = (journals.display(), blocks.display());
             fields.refuse("cluster", format!("the journal location `{journals}` and the block location `{blocks}` must not overlap; set a `prefix` for the blocks in `storage`, or set a separate `cluster.bucket`"));
         }
     }
-}
-
-fn whereabouts(backend: &Backend) -> PathBuf {
-    let (bucket, prefix) = match backend {
-        Backend::Local { path } => return path.clone(),
-        Backend::S3(s3) => (&s3.bucket, &s3.prefix),
-        Backend::Gcs(gcs) => (&gcs.bucket_name, &gcs.prefix),
-        Backend::Azure(azure) => (&azure.container_name, &azure.prefix),
-    };
-    PathBuf::from(format!(
-        "{bucket}/{}",
-        prefix.as_deref().unwrap_or_default()
-    ))
 }

@@ -35,6 +35,11 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             "1h",
             "How long replaced or deleted blocks are kept for processes that still read them. Set it higher than `storage.blocklist_poll` on every process.",
         );
+        let retention_grace: Duration = fields.value(
+            "retention_grace",
+            "24h",
+            "How long blocks that retention has removed stay in the store, so that `takt block restore` can bring them back. Redaction and tenant deletion do not wait for it.",
+        );
         let verify_within: Duration = fields.value(
             "verify_within",
             "14d",
@@ -48,6 +53,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             busy,
             idle: busy.saturating_mul(IDLE),
             grace,
+            retention_grace,
             ask: Settings::default().ask.min(busy),
             verify_within,
         })

@@ -17,6 +17,7 @@ pub(crate) struct Storage {
     pub(crate) cache_bytes: ByteSize,
     pub(crate) merged_class: Option<String>,
     pub(crate) adopt_tempo_blocks: bool,
+    pub(crate) read_only: bool,
 }
 
 /// The one place blocks are in, with what it takes to get there.
@@ -68,6 +69,20 @@ enum Kind {
 
 words!(Kind, "`local`, `s3`, `gcs` or `azure`": Kind::Local = "local", Kind::S3 = "s3", Kind::Gcs = "gcs", Kind::Azure = "azure");
 
+impl Backend {
+    /// Returns the directory, or the bucket followed by the prefix.
+    pub(crate) fn path(&self) -> PathBuf {
+        let (bucket, prefix) = match self {
+            Self::Local { path } => return path.clone(),
+            Self::S3(s3) => (&s3.bucket, &s3.prefix),
+            Self::Gcs(gcs) => (&gcs.bucket_name, &gcs.prefix),
+            Self::Azure(azure) => (&azure.container_name, &azure.prefix),
+        };
+        let prefix = prefix.as_deref().unwrap_or_default();
+        PathBuf::from(format!("{bucket}/{prefix}"))
+    }
+}
+
 impl Storage {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, data: &Path) -> Self {
         fields.section("storage", "Where blocks are stored.", |fields| {
@@ -97,6 +112,11 @@ impl Storage {
                 "false",
                 "Whether retention, redaction, conversion and tenant deletion apply to blocks written by Tempo. Otherwise those blocks are read-only. Enable it only after Tempo has stopped using the bucket. Requires an explicit `overrides.defaults.compaction.block_retention`.",
             );
+            let read_only = fields.value(
+                "read_only",
+                "false",
+                "Whether this process only queries the store, such as Tempo's bucket or that of another installation. It writes nothing there, rejects spans, and runs no compaction or retention. Credentials with read access are enough.",
+            );
             let path = local(fields, data);
             let s3 = s3(fields, kind == Kind::S3);
             let gcs = gcs(fields, kind == Kind::Gcs);
@@ -113,6 +133,7 @@ impl Storage {
                 cache_bytes,
                 merged_class,
                 adopt_tempo_blocks,
+                read_only,
             }
         })
     }

@@ -145,7 +145,8 @@ impl Client {
 }
 
 /// A client that trusts no certificate: reading those of the machine takes longer than most requests.
-pub(crate) fn plain_http() -> reqwest::Client {
+#[must_use]
+pub fn plain_http() -> reqwest::Client {
     let client = reqwest::Client::builder().tls_certs_only([]).build();
     client.expect("nothing is read")
 }

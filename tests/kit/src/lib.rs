@@ -20,7 +20,7 @@ mod usage;
 
 pub use bucket::Bucket;
 pub use cache::{CacheServer, program};
-pub use client::{Answer, Client, eventually};
+pub use client::{Answer, Client, eventually, plain_http};
 pub use cluster::Cluster;
 pub use corpus::{Corpus, Replay, spans_by_trace};
 pub use kafka::{Broker, Deployment};

@@ -47,7 +47,7 @@ impl Shim {
         }
     }
 
-    /// Lists tell when objects were written by this clock.
+    /// Dates objects by this clock.
     #[must_use]
     pub fn by(self, clock: Arc<dyn Clock>) -> Self {
         let clock = Some(clock);
@@ -148,7 +148,10 @@ impl ObjectStore for Shim {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         self.ask().await?;
         let is_head = options.head;
-        let found = self.inner.get_opts(location, options).await?;
+        let mut found = self.inner.get_opts(location, options).await?;
+        if let Some(written) = self.state.written.lock().get(location) {
+            found.meta.last_modified = *written;
+        }
         if !is_head {
             let Range { start, end } = found.range;
             let read = &self.state.read_bytes;

@@ -9,6 +9,7 @@ use takt_block::{Meta, TraceFilter};
 use takt_follower::Source;
 use takt_ingest::set_aside::Spans;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
+use takt_store::{Blocks, Disposal};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
@@ -83,6 +84,25 @@ impl<S: Source> Worker<S> {
         ended.and(Ok(result))
     }
 
+    /// Returns the tenant's blocks together with its expired ones: a restore must not bring redacted traces back.
+    async fn stored(&self, tenant: &TenantId) -> Result<Blocks, Failure> {
+        let catalogue = &self.parts.catalogue;
+        let mut stored = Arc::unwrap_or_clone(catalogue.refresh(tenant).await?);
+        let expired = catalogue.read_expired(tenant, &stored).await?;
+        stored.metas.extend(expired.metas);
+        Ok(stored)
+    }
+
+    /// Purges the expired blocks that cannot be searched for the traces.
+    async fn purge_unreadable(&self, tenant: &TenantId) -> Result<(), Failure> {
+        let catalogue = &self.parts.catalogue;
+        let listed = catalogue.refresh(tenant).await?;
+        let unreadable = catalogue.read_expired(tenant, &listed).await?.unreadable;
+        let blocks = unreadable.iter().map(|it| it.block).collect();
+        let purged = catalogue.purge(tenant, blocks).await;
+        Ok(purged.map_err(RewriteError::from)?)
+    }
+
     /// A name that is mistyped must not read as "nothing found".
     async fn ensure_is_known(
         &self,
@@ -93,6 +113,7 @@ impl<S: Source> Worker<S> {
         let is_known = || self.parts.view.load().tenants.contains_key(tenant);
         if listed.metas.is_empty()
             && listed.unreadable.is_empty()
+            && listed.expired.is_empty()
             && !is_known()
             && self
                 .set_aside(tenant, only, |_, _| Ok(()))
@@ -115,7 +136,8 @@ impl<S: Source> Worker<S> {
         result: &mut log::JobResult,
     ) -> Result<(), Failure> {
         for _ in 0..ROUNDS {
-            let holders = self.holders(tenant, traces, only).await?;
+            let stored = self.stored(tenant).await?;
+            let holders = self.holders(tenant, &stored, traces, only).await?;
             if holders.is_empty() {
                 self.take_from_set_aside(tenant, only, traces).await?;
                 return self.leave_nothing(tenant, began, result).await;
@@ -126,8 +148,12 @@ impl<S: Source> Worker<S> {
             for meta in holders {
                 let gone = Arc::clone(traces);
                 let choose = move |columns: SpanColumns| without(&columns, &gone);
-                let expires = meta.takt.expires;
-                match self.replace(tenant, &[meta], expires, choose, result).await {
+                let disposal = match stored.expired.contains_key(&meta.block) {
+                    true => Disposal::ReplaceExpired,
+                    false => Disposal::Delete,
+                };
+                let wanted = self.wanted(tenant, meta.takt.expires, disposal);
+                match self.replace(tenant, &[meta], wanted, choose, result).await {
                     // Whatever took the place of one that is gone is among the holders of the next round.
                     Ok(()) | Err(RewriteError::Gone(_) | RewriteError::LeftOut(_)) => {
                         progress.one();
@@ -148,6 +174,7 @@ impl<S: Source> Worker<S> {
         began: UnixNano,
         result: &mut log::JobResult,
     ) -> Result<(), Failure> {
+        self.purge_unreadable(tenant).await?;
         // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
         let tidied = self.parts.catalogue.tidy(tenant, Duration::ZERO).await?;
         result.objects_deleted += tidied.deleted;
@@ -230,7 +257,7 @@ impl<S: Source> Worker<S> {
         only: Option<BlockId>,
         progress: &Progress,
     ) -> Result<BTreeSet<TraceId>, Failure> {
-        let listed = self.parts.catalogue.refresh(tenant).await?;
+        let listed = self.stored(tenant).await?;
         let near = listed.metas.iter().filter(|meta| meta.overlaps(window));
         let near = near.filter(|meta| only.is_none_or(|only| only == meta.block));
         let near: Vec<&Arc<Meta>> = near.collect();
@@ -314,12 +341,12 @@ impl<S: Source> Worker<S> {
     async fn holders(
         &self,
         tenant: &TenantId,
+        listed: &Blocks,
         traces: &BTreeSet<TraceId>,
         only: Option<BlockId>,
     ) -> Result<Vec<Arc<Meta>>, Failure> {
         let mut numbers: Vec<u64> = traces.iter().map(|id| TraceFilter::number(*id)).collect();
         numbers.sort_unstable();
-        let listed = self.parts.catalogue.refresh(tenant).await?;
         let mut holders = Vec::new();
         for meta in &listed.metas {
             let may = traces.iter().any(|trace| meta.may_hold(*trace));
@@ -355,7 +382,8 @@ impl<S: Source> Worker<S> {
         };
         let set_aside = self.set_aside(tenant, only, find).await?;
         let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
-        for meta in &self.holders(tenant, traces, only).await? {
+        let stored = self.stored(tenant).await?;
+        for meta in &self.holders(tenant, &stored, traces, only).await? {
             let opened = self.parts.catalogue.store().opened(meta).await?;
             let found = traces.iter().filter(|trace| opened.find(**trace).is_some());
             present.extend(found);

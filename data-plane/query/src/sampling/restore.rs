@@ -217,13 +217,14 @@ impl Frontend {
         if let Err(failure) = self.ensure_still_dropped(tenant, &ids).await {
             // Others may have listed it. Of a tenant who is being purged nobody reads, and nothing is to be written.
             if self.view().admit(tenant).is_ok()
-                && let Err(error) = self.catalogue().replace(tenant, None, vec![block]).await
+                && let Err(error) = self.catalogue().withdraw(tenant, block).await
             {
                 tracing::warn!(%tenant, %block, %error, "cannot remove the block of an aborted restore from the catalogue");
             }
             self.store().delete_block(tenant, block).await?;
             return Err(failure);
         }
+        self.catalogue().announce_if_late(tenant, block).await?;
         self.catalogue().add(encoded.meta);
         if let Some(bill) = self.bill(std::slice::from_ref(tenant)) {
             bill.add(Dimension::KeptBytes, bytes);

@@ -6,16 +6,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use takt_block::Meta;
+use takt_kit::Safeguard;
 use takt_model::{BlockId, UnixNano};
+use uuid::{NoContext, Timestamp, Uuid};
+
+use super::tenant::MARGIN;
 
 /// Blocks that came and went at one moment.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) at: UnixNano,
     pub(crate) adds: Vec<Meta>,
     pub(crate) removes: Vec<BlockId>,
     /// Blocks that were found to be damaged, and how.
     pub(crate) damaged: BTreeMap<BlockId, String>,
+    /// Those of `removes` that can be restored until a later change removes them again.
+    pub(crate) expires: Vec<BlockId>,
+    /// Those of `adds` that an earlier change had expired.
+    pub(crate) restores: Vec<BlockId>,
 }
 
 impl Change {
@@ -26,6 +34,8 @@ impl Change {
             adds: self.adds.clone(),
             removes: self.removes.iter().map(ToString::to_string).collect(),
             damaged: texts(&self.damaged, String::clone),
+            expires: self.expires.iter().map(ToString::to_string).collect(),
+            restores: self.restores.iter().map(ToString::to_string).collect(),
         };
         serde_json::to_vec(&written).expect("text and numbers serialise")
     }
@@ -37,6 +47,8 @@ impl Change {
             adds: written.adds,
             removes: written.removes.iter().map(id).collect::<Result<_, _>>()?,
             damaged: ids(written.damaged, |reason| reason)?,
+            expires: written.expires.iter().map(id).collect::<Result<_, _>>()?,
+            restores: written.restores.iter().map(id).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -63,9 +75,26 @@ pub(crate) struct Index {
     pub(crate) damaged: BTreeSet<BlockId>,
     /// Blocks that count no more and may still be stored, and since when.
     pub(crate) removed: BTreeMap<BlockId, UnixNano>,
+    /// Those of `removed` that can be restored.
+    pub(crate) expired: BTreeSet<BlockId>,
+}
+
+/// Returns the id from which readers must list blocks, given an index that was made at `time`.
+pub(super) fn listed_at(time: UnixNano) -> BlockId {
+    let made = Timestamp::from_unix(NoContext, time.minus(MARGIN).as_secs(), 0);
+    let first = Uuid::new_v7(made).as_u128() & !((1 << 76) - 1);
+    BlockId(Uuid::from_u128(first))
 }
 
 impl Index {
+    /// Caps `listed` by the store's timestamp. Otherwise a writer whose clock was ahead would hide every block written after it.
+    pub(crate) fn stored_at(mut self, time: UnixNano) -> Self {
+        if Safeguard::CapIndexTime.is_enabled() {
+            self.listed = self.listed.min(listed_at(time));
+        }
+        self
+    }
+
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let written = WrittenIndex {
             version: VERSION,
@@ -75,6 +104,7 @@ impl Index {
             unreadable: texts(&self.unreadable, String::clone),
             damaged: self.damaged.iter().map(ToString::to_string).collect(),
             removed: texts(&self.removed, |at| at.0),
+            expired: self.expired.iter().map(ToString::to_string).collect(),
         };
         let text = serde_json::to_vec(&written).expect("text and numbers serialise");
         let compressed = zstd::bulk::Compressor::new(LEVEL).and_then(|mut zstd| {
@@ -103,6 +133,7 @@ impl Index {
             unreadable: ids(written.unreadable, |reason| reason)?,
             damaged: written.damaged.iter().map(id).collect::<Result<_, _>>()?,
             removed: ids(written.removed, UnixNano)?,
+            expired: written.expired.iter().map(id).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -119,6 +150,10 @@ struct WrittenChange {
     removes: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     damaged: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    expires: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    restores: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -132,6 +167,8 @@ struct WrittenIndex {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     damaged: Vec<String>,
     removed: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    expired: Vec<String>,
 }
 
 fn version(text: &[u8]) -> Result<u32, String> {

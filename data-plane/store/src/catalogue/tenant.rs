@@ -12,9 +12,8 @@ use parking_lot::Mutex;
 use takt_block::Meta;
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
-use uuid::{NoContext, Timestamp, Uuid};
 
-use super::stored::{Change, Index};
+use super::stored::{Change, Index, listed_at};
 use super::{Listed, cut};
 use crate::objects::Names;
 use crate::{Error, Metrics, Store, StoredMeta};
@@ -34,6 +33,8 @@ pub struct Blocks {
     pub metas: Vec<Arc<Meta>>,
     /// Every answer lacks these until they are mended or deleted.
     pub unreadable: Vec<Unreadable>,
+    /// Blocks that retention has removed and that can still be restored, with the time of their removal.
+    pub expired: BTreeMap<BlockId, UnixNano>,
 }
 
 /// A block that is there and whose meta cannot be read: nobody knows what it holds.
@@ -80,6 +81,8 @@ struct State {
     /// Those of the unreadable whose metas can be read: something else of them is damaged.
     damaged: BTreeSet<BlockId>,
     removed: BTreeMap<BlockId, UnixNano>,
+    /// Those of the removed that can be restored.
+    expired: BTreeSet<BlockId>,
     /// Since the index.
     changes: BTreeMap<u64, Arc<Change>>,
     next_change: u64,
@@ -211,15 +214,23 @@ impl Entry {
         state.metas.contains_key(&block) || state.unreadable.contains_key(&block)
     }
 
+    pub(super) fn is_expired(&self, block: BlockId) -> bool {
+        self.state.lock().expired.contains(&block)
+    }
+
     /// Whether what a change does is so already.
     pub(super) fn has_made(&self, change: &Change) -> bool {
         let state = self.state.lock();
-        let mut removes = change.removes.iter();
+        let expires = BTreeSet::from_iter(&change.expires);
+        let is_removed = |block: &BlockId| {
+            state.removed.contains_key(block)
+                && state.expired.contains(block) == expires.contains(block)
+        };
         change
             .adds
             .iter()
             .all(|meta| state.metas.contains_key(&meta.block))
-            && removes.all(|block| state.removed.contains_key(block))
+            && change.removes.iter().all(is_removed)
             && change
                 .damaged
                 .keys()
@@ -248,7 +259,7 @@ impl Entry {
             let first = state.own.keys().next();
             first.is_some_and(|first| *first < index.listed)
         };
-        !state.removed.is_empty()
+        state.removed.len() > state.expired.len()
             || state.metas.len() >= indexed + UNTIDY
             || state.index.as_ref().is_some_and(is_hidden)
     }
@@ -416,6 +427,7 @@ impl Entry {
         if let Some((_, index)) = &index {
             state.next_change = index.next_change;
             state.removed.clone_from(&index.removed);
+            state.expired.clone_from(&index.expired);
             if all.is_none() {
                 state.unreadable.clone_from(&index.unreadable);
             }
@@ -472,6 +484,7 @@ impl Entry {
         if let Some(all) = all {
             // Of the others nothing is left to be deleted.
             state.removed.retain(|block, _| !all.has_nothing(*block));
+            state.expired.retain(|block| !all.has_nothing(*block));
             let names = all.names;
             if names.is_shared() {
                 // Also those that a change has added.
@@ -483,25 +496,21 @@ impl Entry {
         self.publish(&state);
     }
 
-    /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted before `removed`,
-    /// cut and last written to before `begun` and never finished, or a void from before `voided`.
+    /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted at a time that
+    /// `is_past_grace`, last written to before `begun` and never finished, or a void from before `voided`. Expired blocks stay.
     pub(super) fn leftovers(
         &self,
         all: &Names,
-        removed: UnixNano,
+        is_past_grace: impl Fn(UnixNano) -> bool,
         begun: UnixNano,
         voided: UnixNano,
     ) -> Vec<(BlockId, bool)> {
         let state = self.state.lock();
-        let left = |(block, modified): (&BlockId, &UnixNano)| {
+        let left = |(block, &touched): (&BlockId, &UnixNano)| {
             let counts = state.metas.contains_key(block) || state.unreadable.contains_key(block);
-            // The store's clock may be behind, and a block must not be deleted while it is written.
-            let touched = match block.0.get_timestamp() {
-                Some(_) => cut(*block).max(*modified),
-                None => *modified,
-            };
             match state.removed.get(block) {
-                Some(at) => Some((*block, *at <= removed)),
+                Some(_) if state.expired.contains(block) => None,
+                Some(at) => Some((*block, is_past_grace(*at))),
                 None if state.voids.contains(block) => {
                     (touched <= voided).then_some((*block, true))
                 }
@@ -524,12 +533,8 @@ impl Entry {
 
     /// The index as it should be written, of what was found by a look that began at `looked_at`.
     pub(super) fn index(&self, looked_at: UnixNano) -> Index {
-        let listed = looked_at.minus(MARGIN);
-        let made = Timestamp::from_unix(NoContext, listed.as_secs(), 0);
-        let first = Uuid::new_v7(made).as_u128() & !((1 << 76) - 1);
-        let state = self.state.lock();
+        let (listed, state) = (listed_at(looked_at), self.state.lock());
         // What the store refused is looked for again.
-        let listed = BlockId(Uuid::from_u128(first));
         let refused = state.refused.first().copied();
         let unreadable = state.unreadable.iter();
         let unreadable = unreadable.filter(|(block, _)| !state.refused.contains(*block));
@@ -542,6 +547,7 @@ impl Entry {
                 .collect(),
             damaged: state.damaged.clone(),
             removed: state.removed.clone(),
+            expired: state.expired.clone(),
         }
     }
 
@@ -554,7 +560,13 @@ impl Entry {
             reason: reason.clone(),
         });
         let unreadable = unreadable.collect();
-        let now = Blocks { metas, unreadable };
+        let expired = state.expired.iter();
+        let expired = expired.filter_map(|block| Some((*block, *state.removed.get(block)?)));
+        let now = Blocks {
+            metas,
+            unreadable,
+            expired: expired.collect(),
+        };
         self.metrics.listed(&self.blocks.load(), &now);
         self.blocks.store(Arc::new(now));
     }
@@ -592,6 +604,10 @@ impl State {
     }
 
     fn apply(&mut self, number: u64, change: &Change) {
+        for block in &change.restores {
+            self.expired.remove(block);
+            self.removed.remove(block);
+        }
         for meta in &change.adds {
             if !self.removed.contains_key(&meta.block) {
                 self.unreadable.remove(&meta.block);
@@ -606,8 +622,10 @@ impl State {
             self.unreadable.remove(block);
             self.damaged.remove(block);
             self.own.remove(block);
-            self.removed.insert(*block, change.at);
+            self.expired.remove(block);
+            self.removed.entry(*block).or_insert(change.at);
         }
+        self.expired.extend(&change.expires);
         for (block, reason) in &change.damaged {
             if self.metas.remove(block).is_some() {
                 self.unreadable.insert(*block, reason.clone());

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
@@ -22,6 +22,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::oracle::Oracle;
+
+/// The Unix time at which every run starts.
+pub(crate) const START_SECONDS: u64 = 1_700_000_000;
 
 /// What all processes share.
 #[derive(Debug)]
@@ -192,8 +195,11 @@ impl ObjectStore for Link {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.request(self.bucket.objects.get_opts(path, options))
-            .await
+        let get = self.bucket.objects.get_opts(path, options);
+        let mut found = self.request(get).await?;
+        // The machine's clock has no part in a run.
+        found.meta.last_modified = (UNIX_EPOCH + Duration::from_secs(START_SECONDS)).into();
+        Ok(found)
     }
 
     fn delete_stream(

@@ -37,7 +37,7 @@ pub(crate) struct World {
 
 impl Clock for World {
     fn now(&self) -> UnixNano {
-        UnixNano::from_secs(1_700_000_000).plus(self.began.elapsed())
+        UnixNano::from_secs(crate::link::START_SECONDS).plus(self.began.elapsed())
     }
 }
 

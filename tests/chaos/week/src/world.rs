@@ -137,6 +137,7 @@ impl World {
             busy: Duration::from_millis(20),
             idle: Duration::from_millis(200),
             grace: Duration::from_secs(3600),
+            retention_grace: Duration::from_secs(3600),
             ask: Duration::from_millis(5),
             verify_within: DAY,
         };
@@ -149,6 +150,7 @@ impl World {
             dropped: None,
             clock: Arc::new(self.clock.clone()),
             metrics: takt_compact::Metrics::default(),
+            problems: takt_kit::Problems::default(),
         };
         let control = Control::new(Replicas::new(vec![self.control.clone()]), "worker");
         takt_compact::spawn_planner(settings, parts.clone(), control.clone(), &tasks);

@@ -1,0 +1,162 @@
+//! Ties a block store to the one installation that may delete from it, and keeps that installation's control log backed up (ADR 77).
+//!
+//! An installation is a control log and everything restored from it; its id is the cluster id in the log. The store has:
+//!
+//! ```text
+//! @owner.json       the installation that owns the store; created once, and changed only by `takt store take-over`
+//! @control.json     the owner's heartbeat, and the position of its newest backup
+//! @control.backup   the control log of a single process; a cluster keeps it under `cluster.prefix`
+//! @problems/<node>  the problems of a process that Attention could not see otherwise
+//! ```
+//!
+//! Start reading at [`Installation`], then `verdict`, then `monitor`.
+
+mod local;
+mod monitor;
+mod records;
+mod reports;
+mod startup;
+mod takeover;
+mod verdict;
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::path::Path;
+use takt_kit::{AccessLevel, Clock, Problems, Safeguard, StoreAccess};
+use takt_log::RestoreError;
+
+use self::local::LocalRecord;
+pub use self::monitor::Control;
+pub use self::records::{Layout, Location};
+pub use self::takeover::StoreStatus;
+
+/// The default of [`Settings::period`].
+pub const CHECK_EVERY: Duration = Duration::from_secs(10);
+
+/// Where this process keeps its data, and how it is deployed.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub blocks: Location,
+    /// `None` for a single process.
+    pub cluster: Option<ClusterLocation>,
+    /// The local directory of the control log and the view.
+    pub dir: PathBuf,
+    /// Whether that directory had a control log or a view before this start.
+    pub has_local_state: bool,
+    /// The name of this process in messages.
+    pub node: String,
+    /// Whether this process runs compaction and retention, or belongs to a cluster that does.
+    pub maintains_blocks: bool,
+    /// How often ownership is checked and the heartbeat is written. Every other interval is a multiple of it.
+    pub period: Duration,
+}
+
+/// The place where a cluster keeps its journals and its control plane.
+#[derive(Debug, Clone)]
+pub struct ClusterLocation {
+    pub location: Location,
+    pub layout: Layout,
+}
+
+/// Why a process cannot start or go on.
+#[derive(Debug, thiserror::Error)]
+pub enum InstallationError {
+    #[error("cannot reach `{0}`: {1}")]
+    Store(String, #[source] object_store::Error),
+    #[error("`{0}` did not respond in time")]
+    Timeout(String),
+    #[error("`{path}` is damaged, or a newer version wrote it: {reason}")]
+    Damaged { path: String, reason: String },
+    #[error("cannot read the control log: {0}")]
+    Log(#[from] takt_log::ReadError),
+    #[error("cannot back up the control log: {0}")]
+    Backup(#[source] io::Error),
+    #[error(
+        "cannot restore the control log from `{0}` in the store: {1}. Replace it with a valid backup, or delete it to start with an empty control log"
+    )]
+    Restore(Path, #[source] RestoreError),
+    #[error(
+        "the cluster at `{}` keeps its blocks at `{}`, but this process is configured for `{}`. If this is a separate cluster, give it its own \
+         `cluster.prefix`. If not, correct `storage`. If you moved the blocks on purpose, run `takt store take-over`",
+        .ours.cluster, .theirs.blocks, .ours.blocks
+    )]
+    OtherStore { ours: Layout, theirs: Layout },
+    #[error(
+        "the blocks at `{}` belong to the cluster at `{}`, but this process is configured for the cluster at `{}`. If this is a separate \
+         cluster, give it its own prefix in `storage`. If not, correct `cluster.prefix`. If you moved the cluster on purpose, run `takt store take-over`",
+        .ours.blocks, .theirs.cluster, .ours.cluster
+    )]
+    OtherCluster { ours: Layout, theirs: Layout },
+    #[error(
+        "a cluster already exists at `{}`, but this process has no local state and there are no blocks at `{}`. If this is a separate cluster, \
+         give it its own `cluster.prefix`. If not, upgrade one of the cluster's running processes first, or run `takt store take-over`",
+        .0.cluster, .0.blocks
+    )]
+    UnknownCluster(Layout),
+}
+
+impl InstallationError {
+    /// Whether the storage settings of this process contradict those of its cluster.
+    #[must_use]
+    pub fn is_misconfiguration(&self) -> bool {
+        matches!(
+            self,
+            Self::OtherStore { .. } | Self::OtherCluster { .. } | Self::UnknownCluster(_)
+        )
+    }
+}
+
+/// This process's relation to its store.
+///
+/// Call [`check_layout`](Self::check_layout) in a cluster, or [`restore_log`](Self::restore_log) in a single process, before the
+/// control log is opened. Call [`start`](Self::start) afterwards.
+#[derive(Debug)]
+pub struct Installation {
+    settings: Settings,
+    local: LocalRecord,
+    access: StoreAccess,
+    problems: Problems,
+    clock: Arc<dyn Clock>,
+    is_layout_checked: bool,
+}
+
+impl Installation {
+    /// Reads the local record of the store. It makes no request and writes nothing.
+    #[must_use]
+    pub fn new(settings: Settings, problems: Problems, clock: Arc<dyn Clock>) -> Self {
+        let local = LocalRecord::load(&settings);
+        let has_moved = local.owner.is_some() && local.location != settings.blocks.name;
+        let why = "the owner of the store has not been checked yet".to_owned();
+        let access = StoreAccess::new(match has_moved && Safeguard::SameStore.is_enabled() {
+            true => AccessLevel::WrongStore(why),
+            false => AccessLevel::AppendOnly(why),
+        });
+        Self {
+            is_layout_checked: settings.cluster.is_none(),
+            settings,
+            local,
+            access,
+            problems,
+            clock,
+        }
+    }
+
+    /// Returns the access level that the store must enforce. It follows every check.
+    #[must_use]
+    pub fn access(&self) -> StoreAccess {
+        self.access.clone()
+    }
+
+    /// Identifies this process across restarts.
+    fn holder(&self) -> String {
+        format!("{}:{}", self.settings.node, self.settings.dir.display())
+    }
+
+    /// How long a heartbeat must stand still before its writer counts as stopped.
+    fn silence(&self) -> Duration {
+        self.settings.period * 5 / 2
+    }
+}

@@ -1,0 +1,64 @@
+//! What a process remembers on its own disk about the store that it used last.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::Settings;
+use super::records::{Owner, Restore, decode, encode};
+
+const FILE: &str = "store.json";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LocalRecord {
+    pub(super) location: String,
+    /// The store's owner as last seen.
+    pub(super) owner: Option<Owner>,
+    /// The last heartbeat that this process wrote.
+    pub(super) beat: u64,
+    /// Whether every block that Takt has written to the store comes from this installation.
+    pub(super) may_claim: bool,
+    /// A restore that no heartbeat has reported yet.
+    pub(super) restored: Option<Restore>,
+}
+
+impl LocalRecord {
+    pub(super) fn load(settings: &Settings) -> Self {
+        let path = settings.dir.join(FILE);
+        let new = |may_claim| Self {
+            location: settings.blocks.name.clone(),
+            may_claim,
+            ..Self::default()
+        };
+        let read = match std::fs::read(&path) {
+            // State without this file was written by a release that recorded no owner.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return new(settings.has_local_state && settings.maintains_blocks);
+            }
+            read => read.map_err(|error| error.to_string()),
+        };
+        match read.and_then(|bytes| decode::<Self>(&bytes)) {
+            Ok(record) if record.owner.is_none() && record.location != settings.blocks.name => {
+                new(false)
+            }
+            Ok(record) => record,
+            Err(error) => {
+                tracing::warn!(path = %path.display(), error, "cannot read which store this process used before; a change of `storage` since then goes unnoticed");
+                new(false)
+            }
+        }
+    }
+
+    /// A failure is logged, because a full disk must not stop the check of the store.
+    pub(super) async fn save(&self, dir: &Path) {
+        let (dir, bytes) = (dir.to_owned(), encode(self));
+        let save = move || {
+            std::fs::create_dir_all(&dir)?;
+            takt_kit::file::replace(&dir.join(FILE), |file| file.write_all(&bytes))
+        };
+        if let Err(error) = takt_kit::blocking(save).await {
+            tracing::warn!(%error, file = FILE, "cannot record which store this process uses");
+        }
+    }
+}

@@ -1,0 +1,508 @@
+//! The task that checks ownership, writes the heartbeat and backs up the control log, for as long as the process runs.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::path::Path;
+use takt_domain::SEEN_MAX;
+use takt_kit::{Problem, Safeguard, Tasks};
+use takt_log::{Handle, History, Leader};
+use takt_model::{Revision, UnixNano};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::records::{BACKUP, Heartbeat, Owner, Position, Restore};
+use super::verdict::Verdict;
+use super::{Installation, InstallationError, reports};
+use crate::backup;
+
+/// How long the start of the process waits for the first check.
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Routine changes are backed up, and problems are exchanged, once in this many periods.
+const SLOW_PERIODS: u32 = 3;
+/// A retried write can overwrite a later heartbeat. While the process runs, only a longer step back means a rollback.
+const MAX_LATE_BEATS: u64 = 6;
+/// How long Attention shows a restore.
+const RESTORE_SHOWN: Duration = Duration::from_hours(72);
+
+/// How this process learns the state of its control plane.
+pub enum Control {
+    /// It has a replica of the control log.
+    Replica {
+        log: Handle,
+        /// In a cluster, the backup's path in the cluster's bucket.
+        cluster_backup: Option<Path>,
+    },
+    /// It follows a control plane elsewhere. The function returns the installation id and the revision of the current view.
+    View(Box<dyn Fn() -> Option<(String, Revision)> + Send + Sync>),
+}
+
+impl fmt::Debug for Control {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Replica { .. } => "Replica",
+            Self::View(_) => "View",
+        })
+    }
+}
+
+struct Monitor {
+    installation: Installation,
+    control: Control,
+    /// `None` until the first check succeeds.
+    verdict: Option<Verdict>,
+    /// The heartbeat at the last check, if it was the owner's.
+    heartbeat: Option<Heartbeat>,
+    /// The heartbeat of another process with the same control log: its first and latest beat, and since when the latest has stood.
+    rival: Option<(u64, u64, Instant)>,
+    /// The revision of the last backup that this process made.
+    saved: Option<Revision>,
+    /// The revision up to which the log was searched for changes that need a backup at once.
+    scanned: Revision,
+    backup_due: Instant,
+    reports_due: Instant,
+    /// The problems in this process's report; `None` before the first.
+    reported: Option<Vec<Problem>>,
+}
+
+impl Installation {
+    /// Starts the monitor in `tasks`, and waits briefly for its first check.
+    pub async fn start(self, control: Control, tasks: &Tasks) {
+        self.local.save(&self.settings.dir).await;
+        if let Control::Replica { log, .. } = &control {
+            log.record_cluster_id().await;
+        }
+        let monitor = Monitor {
+            installation: self,
+            control,
+            verdict: None,
+            heartbeat: None,
+            rival: None,
+            saved: None,
+            scanned: Revision(0),
+            backup_due: Instant::now(),
+            reports_due: Instant::now(),
+            reported: None,
+        };
+        let (checked, first_check) = oneshot::channel();
+        let run = Box::pin(monitor.run(checked, tasks.clone()));
+        tasks.spawn("installation", run);
+        let _still_checking = timeout(FIRST_CHECK_TIMEOUT, first_check).await;
+    }
+}
+
+impl Monitor {
+    async fn run(
+        mut self,
+        checked: oneshot::Sender<()>,
+        tasks: Tasks,
+    ) -> Result<(), InstallationError> {
+        tokio::select! {
+            error = self.repeat(checked) => return Err(error),
+            () = tasks.stopped() => {}
+        }
+        match timeout(SHUTDOWN_TIMEOUT, self.finish()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "no final backup of the control log was made"),
+            Err(_) => tracing::warn!("the final backup of the control log timed out"),
+        }
+        Ok(())
+    }
+
+    /// Returns only with an error that the process cannot run with.
+    async fn repeat(&mut self, checked: oneshot::Sender<()>) -> InstallationError {
+        let (period, mut checked) = (self.installation.settings.period, Some(checked));
+        loop {
+            let result = self.cycle(true).await;
+            if let Some(checked) = checked.take() {
+                let _not_awaited = checked.send(());
+            }
+            let pause = match (&result, &self.verdict) {
+                (Err(_), _) => period / 5,
+                (Ok(()), Some(Verdict::Pending(_))) => period / 10,
+                (Ok(()), _) => period,
+            };
+            match result {
+                Err(error) if error.is_misconfiguration() => return error,
+                result => self.report_backup(result.err()),
+            }
+            if let Err(error) = self.exchange_problems().await {
+                tracing::debug!(%error, "cannot exchange problems with other processes");
+            }
+            let _elapsed = timeout(pause, self.until_backup_is_urgent()).await;
+        }
+    }
+
+    async fn finish(&mut self) -> Result<(), InstallationError> {
+        self.backup_due = Instant::now();
+        if self.log().is_some() {
+            self.cycle(false).await?;
+        }
+        self.publish(Vec::new()).await
+    }
+
+    fn log(&self) -> Option<&Handle> {
+        match &self.control {
+            Control::Replica { log, .. } => Some(log),
+            Control::View(_) => None,
+        }
+    }
+
+    /// Whether this process is the only one with a replica of the control log.
+    fn is_alone(&self) -> bool {
+        self.installation.settings.cluster.is_none()
+            && self.log().is_some_and(|log| log.others().is_empty())
+    }
+
+    /// Checks ownership, then writes the backup and the heartbeat if that is this process's task.
+    async fn cycle(&mut self, running: bool) -> Result<(), InstallationError> {
+        let before = self.installation.local.clone();
+        let mut result = self.check().await;
+        // A cluster's backup is in another place, which may be reachable when the block store is not.
+        let is_in_cluster = self.installation.settings.cluster.is_some();
+        if result.is_ok() || is_in_cluster {
+            let may_beat = result.is_ok() && self.verdict == Some(Verdict::Owner);
+            result = result.and(self.write(may_beat, running).await);
+        }
+        let Installation {
+            local, settings, ..
+        } = &self.installation;
+        if *local != before {
+            local.save(&settings.dir).await;
+        }
+        result
+    }
+
+    async fn check(&mut self) -> Result<(), InstallationError> {
+        if !self.installation.is_layout_checked {
+            self.installation.check_layout(false).await?;
+        }
+        let verdict = match self.judge().await {
+            Err(error @ InstallationError::Damaged { .. }) => Verdict::Damaged {
+                why: error.to_string(),
+            },
+            verdict => verdict?,
+        };
+        let installation = &self.installation;
+        installation.access.set(installation.level(&verdict));
+        let problems = &installation.problems;
+        problems.set("store_ownership", installation.problem(&verdict));
+        let known = self.heartbeat.as_ref().and_then(|it| it.restored);
+        let restored = installation.local.restored.or(known);
+        let now = installation.clock.now();
+        problems.set("restore", restored.and_then(|it| recent_restore(it, now)));
+        self.verdict = Some(verdict);
+        Ok(())
+    }
+
+    async fn judge(&mut self) -> Result<Verdict, InstallationError> {
+        let id = self.id().await;
+        let blocks = self.installation.settings.blocks.clone();
+        let (mut owner, heartbeat) =
+            tokio::try_join!(blocks.read::<Owner>(), blocks.read::<Heartbeat>())?;
+        let is_owners = |it: &Heartbeat| {
+            let owner = owner.as_ref();
+            owner.is_some_and(|owner| owner.installation == it.installation)
+        };
+        self.heartbeat = heartbeat.filter(is_owners);
+        let late_beats = match self.verdict {
+            Some(Verdict::Owner) => MAX_LATE_BEATS,
+            _ => 0,
+        };
+        let late_beats = self.is_alone().then_some(late_beats);
+        let (installation, heartbeat) = (&mut self.installation, self.heartbeat.as_ref());
+        let mut verdict =
+            installation.compare(id.as_deref(), owner.as_ref(), heartbeat, late_beats);
+        if verdict == Some(Verdict::Unclaimed) {
+            let local = &mut installation.local;
+            local.may_claim = local.may_claim
+                || !Safeguard::ClaimOnlyIfSafe.is_enabled()
+                || !blocks.has_takt_blocks().await?;
+            let Some(id) = &id else {
+                return Ok(Verdict::Pending(
+                    "the control plane has not been reached yet",
+                ));
+            };
+            if !local.may_claim {
+                return Ok(Verdict::Unclaimed);
+            }
+            let claim = Owner {
+                installation: id.clone(),
+                takeovers: 0,
+            };
+            owner = Some(blocks.create(claim).await?);
+            verdict = installation.compare(Some(id), owner.as_ref(), None, None);
+        }
+        if !matches!(verdict, Some(Verdict::Moved | Verdict::RolledBack)) {
+            let local = &mut installation.local;
+            if local.owner != owner {
+                local.beat = 0;
+            }
+            (local.location, local.owner) = (blocks.name, owner);
+        }
+        match verdict.or_else(|| self.rival()) {
+            Some(verdict) => Ok(verdict),
+            None => self.compare_with_backup().await,
+        }
+    }
+
+    async fn id(&self) -> Option<String> {
+        match &self.control {
+            Control::Replica { log, .. } => {
+                log.record_cluster_id().await;
+                log.state().cluster.id.map(|id| id.to_string())
+            }
+            Control::View(view) => view().map(|(id, _)| id),
+        }
+    }
+
+    /// Yields to another process that has a copy of this control log, until its heartbeat stops.
+    fn rival(&mut self) -> Option<Verdict> {
+        let is_rival = |it: &&Heartbeat| it.running && it.holder != self.installation.holder();
+        let heartbeat = self.heartbeat.as_ref().filter(is_rival);
+        // After a restore, this process has already waited for the previous owner.
+        let has_waited = self.installation.local.restored.is_some()
+            || !Safeguard::RestoreOnlyIfStopped.is_enabled();
+        let Some(heartbeat) = heartbeat
+            .filter(|_| self.is_alone() && !has_waited)
+            .cloned()
+        else {
+            self.rival = None;
+            return None;
+        };
+        let (beat, now) = (heartbeat.beat, Instant::now());
+        let (first, latest, since) = self.rival.get_or_insert((beat, beat, now));
+        if *latest != beat {
+            (*latest, *since) = (beat, now);
+        }
+        if since.elapsed() >= self.installation.silence() {
+            return None;
+        }
+        Some(match *first == beat {
+            true => Verdict::Pending("the store's previous owner may still be running"),
+            false => Verdict::InUse {
+                holder: heartbeat.holder,
+            },
+        })
+    }
+
+    /// Checks that the control state of this process contains everything that was backed up.
+    async fn compare_with_backup(&self) -> Result<Verdict, InstallationError> {
+        let backup = self.heartbeat.as_ref().and_then(|it| it.backup.as_ref());
+        let Some(backup) = backup.filter(|_| Safeguard::CurrentLog.is_enabled()) else {
+            return Ok(Verdict::Owner);
+        };
+        let log = match &self.control {
+            Control::Replica { log, .. } => log,
+            Control::View(view) => {
+                let is_current = || view().is_some_and(|(_, it)| it.0 >= backup.revision);
+                if !is_current() {
+                    sleep(self.installation.settings.period / 10).await;
+                }
+                return Ok(match is_current() {
+                    true => Verdict::Owner,
+                    false => Verdict::Pending(
+                        "this process's view is older than the control log's backup",
+                    ),
+                });
+            }
+        };
+        if backup.is_in(&log.state()) {
+            return Ok(Verdict::Owner);
+        }
+        // A replica may only be lagging.
+        let state = log.read().await?;
+        // A voter with a store of its own backs up only while it leads, and the log forgets old commands.
+        let is_forgotten = state.revision.0 > backup.revision + SEEN_MAX as u64 && !self.is_alone();
+        Ok(match backup.is_in(&state) || is_forgotten {
+            true => Verdict::Owner,
+            false => Verdict::StaleLog {
+                backup: backup.revision,
+            },
+        })
+    }
+
+    /// Writes the backup if one is due, then the heartbeat.
+    async fn write(&mut self, may_beat: bool, running: bool) -> Result<(), InstallationError> {
+        let Control::Replica {
+            log,
+            cluster_backup,
+        } = &self.control
+        else {
+            return Ok(());
+        };
+        let (settings, status) = (&self.installation.settings, log.status());
+        let leads = log.leader() == Leader::Here;
+        let in_cluster = settings.cluster.as_ref().zip(cluster_backup.clone());
+        let (location, path) = match in_cluster {
+            Some((cluster, path)) => {
+                // All may be stopping, and their disks going with them. The leader is about to hand over, so every voter backs up.
+                let is_last_chance =
+                    !running && status.voters.contains(&status.node) && status.leader.is_some();
+                let is_current = !matches!(self.verdict, None | Some(Verdict::StaleLog { .. }));
+                if !(is_current && (leads || is_last_chance)) {
+                    return Ok(());
+                }
+                (&cluster.location, path)
+            }
+            None if leads && may_beat => (&settings.blocks, settings.blocks.path(BACKUP)),
+            None => return Ok(()),
+        };
+        let (state, began) = (log.state(), Instant::now());
+        let mut heartbeat = self.heartbeat.clone().unwrap_or_default();
+        let is_missing = may_beat && heartbeat.backup.is_none();
+        if is_missing || self.saved != Some(state.revision) && self.backup_due <= began {
+            let uploaded = backup::upload(log, Arc::clone(&location.store), path).await;
+            uploaded.map_err(InstallationError::Backup)?;
+            (self.saved, self.scanned) = (Some(state.revision), state.revision);
+            self.backup_due = began + (settings.period * SLOW_PERIODS).max(began.elapsed() * 20);
+            // Voters that stop together overwrite each other's backups, so none can say what the last one contains.
+            if running || settings.cluster.is_none() {
+                heartbeat.backup = Position::of(&state);
+            }
+        }
+        let Some(id) = state.cluster.id.filter(|_| leads && may_beat) else {
+            return Ok(());
+        };
+        let local = &self.installation.local;
+        let heartbeat = Heartbeat {
+            installation: id.to_string(),
+            holder: self.installation.holder(),
+            beat: heartbeat.beat.max(local.beat) + 1,
+            running,
+            layout: settings.cluster.as_ref().map(|it| it.layout.clone()),
+            restored: local.restored.or(heartbeat.restored),
+            ..heartbeat
+        };
+        settings.blocks.write(&heartbeat).await?;
+        let local = &mut self.installation.local;
+        (local.beat, local.restored) = (heartbeat.beat, None);
+        Ok(())
+    }
+
+    /// Completes when this process becomes the leader, or when the log it leads has a change that is not routine.
+    async fn until_backup_is_urgent(&mut self) {
+        const BATCHES: usize = 1000;
+        let Some(log) = self.log().cloned() else {
+            return std::future::pending().await;
+        };
+        let led = log.leader() == Leader::Here;
+        loop {
+            sleep(self.installation.settings.period / 40).await;
+            if log.leader() != Leader::Here || !Safeguard::PromptBackup.is_enabled() {
+                continue;
+            }
+            if !led {
+                break;
+            }
+            let revision = log.state().revision;
+            if revision == self.scanned {
+                continue;
+            }
+            match log.history(self.scanned, BATCHES).await {
+                Ok(History::Batches(new)) if new.iter().all(|it| it.batch.is_routine()) => {
+                    self.scanned = new.last().map_or(self.scanned, |it| it.revision);
+                }
+                Ok(_) | Err(_) => {
+                    self.scanned = revision;
+                    break;
+                }
+            }
+        }
+        self.backup_due = Instant::now();
+    }
+
+    fn report_backup(&self, error: Option<InstallationError>) {
+        let lacks_backup =
+            |log: &Handle| log.leader() == Leader::Here && self.saved != Some(log.state().revision);
+        let error = error.filter(|_| self.log().is_some_and(lacks_backup));
+        let problem = error.map(|error| {
+            Problem::warning(
+                "The control log has no current backup",
+                format!("Recent changes would be lost with the disk. Takt keeps retrying. The last error: {error}."),
+            )
+        });
+        self.installation.problems.set("backup", problem);
+    }
+
+    async fn exchange_problems(&mut self) -> Result<(), InstallationError> {
+        let mut own = self.installation.problems.own();
+        // Every process reads the restore from the heartbeat.
+        own.retain(|it| it.summary != RESTORED);
+        let is_due = self.reports_due <= Instant::now();
+        if self.reported.as_ref() != Some(&own) || is_due && !own.is_empty() {
+            self.publish(own).await?;
+        }
+        if !is_due {
+            return Ok(());
+        }
+        let Installation {
+            settings,
+            clock,
+            problems,
+            ..
+        } = &self.installation;
+        self.reports_due = Instant::now() + settings.period * SLOW_PERIODS;
+        let is_owner = self.verdict == Some(Verdict::Owner);
+        let cluster = settings.cluster.as_ref().map(|it| &it.location);
+        let locations = [cluster, is_owner.then_some(&settings.blocks)];
+        let mut of_peers = Vec::new();
+        if self.log().is_some() {
+            for location in locations.into_iter().flatten() {
+                of_peers.extend(reports::collect(location, clock.now()).await?);
+            }
+        }
+        let own_report = format!("(reported by {})", self.reporter());
+        of_peers.retain(|it| !it.summary.ends_with(&own_report));
+        problems.set_of_peers(of_peers);
+        Ok(())
+    }
+
+    /// In a cluster the node name is unique. Single processes may share a host.
+    fn reporter(&self) -> String {
+        match self.installation.settings.cluster {
+            Some(_) => self.installation.settings.node.clone(),
+            None => self.installation.holder(),
+        }
+    }
+
+    /// Publishes this process's problems where a control plane reads them. A single process that owns its store needs no report.
+    async fn publish(&mut self, problems: Vec<Problem>) -> Result<(), InstallationError> {
+        let (settings, level) = (
+            &self.installation.settings,
+            self.installation.access.level(),
+        );
+        let location = match &settings.cluster {
+            Some(cluster) => &cluster.location,
+            None if level.why_not_writable().is_none() => &settings.blocks,
+            None => return Ok(()),
+        };
+        let is_only_reader = self.is_alone() && self.verdict == Some(Verdict::Owner);
+        let published = if is_only_reader { &[][..] } else { &problems };
+        // Nothing is published, and nothing is left to withdraw.
+        let is_empty = self.reported.as_ref().is_some_and(Vec::is_empty) && published.is_empty();
+        if !is_empty {
+            reports::publish(location, &self.reporter(), published).await?;
+        }
+        self.reported = Some(published.to_vec());
+        Ok(())
+    }
+}
+
+const RESTORED: &str = "The control log was restored from its backup";
+
+fn recent_restore(restore: Restore, now: UnixNano) -> Option<Problem> {
+    let age = now.apart(UnixNano::from_secs(restore.at));
+    (age < RESTORE_SHOWN).then(|| {
+        Problem::warning(
+            RESTORED,
+            format!(
+                "It was restored up to revision {}. Later changes are lost: check the last entries of `takt ctl audit list-entries`. \
+                 Spans that were only in a journal on the lost disk are lost too. This notice is shown for three days.",
+                restore.revision
+            ),
+        )
+    })
+}

@@ -1,0 +1,286 @@
+//! The JSON records in the store and under a cluster's prefix.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use takt_domain::{CommandId, State};
+use takt_model::{BlockId, UnixNano};
+use uuid::Uuid;
+
+use super::InstallationError;
+
+pub(super) const BACKUP: &str = "@control.backup";
+const VERSION: u32 = 1;
+/// Limit for one request, retries included.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A prefix in an object store, or a directory.
+#[derive(Debug, Clone)]
+pub struct Location {
+    pub store: Arc<dyn ObjectStore>,
+    pub prefix: Path,
+    /// The location as an operator would write it.
+    pub name: String,
+}
+
+/// An object with a fixed name.
+pub(super) trait Record: Serialize + DeserializeOwned {
+    const NAME: &'static str;
+}
+
+/// Which installation owns the store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Owner {
+    pub(super) installation: String,
+    /// How often the store was taken over.
+    pub(super) takeovers: u64,
+}
+
+/// The heartbeat of the owner's control plane.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Heartbeat {
+    pub(super) installation: String,
+    /// The process that wrote it.
+    pub(super) holder: String,
+    /// Rises with every write.
+    pub(super) beat: u64,
+    /// False after a clean shutdown.
+    pub(super) running: bool,
+    /// A command that the newest backup contains.
+    pub(super) backup: Option<Position>,
+    /// `None` for a single process.
+    pub(super) layout: Option<Layout>,
+    pub(super) restored: Option<Restore>,
+}
+
+/// Which blocks belong to the cluster under whose prefix this record is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Binding {
+    pub(super) layout: Layout,
+    /// Whether the cluster is older than this record, and so has written the blocks that its store had without an owner.
+    pub(super) is_upgraded: bool,
+}
+
+impl Record for Owner {
+    const NAME: &'static str = "@owner.json";
+}
+
+impl Record for Heartbeat {
+    const NAME: &'static str = "@control.json";
+}
+
+impl Record for Binding {
+    const NAME: &'static str = "blocks.json";
+}
+
+/// The paths of a cluster's blocks and journals, without the leading parts that they share. It stays the same when a bucket is
+/// renamed or a directory is mounted elsewhere.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    pub blocks: String,
+    pub cluster: String,
+}
+
+impl Layout {
+    #[must_use]
+    pub fn new(blocks: &std::path::Path, cluster: &std::path::Path) -> Self {
+        let pairs = blocks.iter().zip(cluster);
+        let shared = pairs.take_while(|(one, other)| one == other).count();
+        let rest = |path: &std::path::Path| {
+            let rest: std::path::PathBuf = path.iter().skip(shared).collect();
+            rest.display().to_string()
+        };
+        Self {
+            blocks: rest(blocks),
+            cluster: rest(cluster),
+        }
+    }
+}
+
+/// A command in the control log, and the revision after it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Position {
+    pub(super) revision: u64,
+    command: String,
+}
+
+impl Position {
+    /// Prefers a recent command with a random id. The ids of internal commands repeat in logs that have diverged.
+    pub(super) fn of(state: &State) -> Option<Self> {
+        const RECENT: u64 = 1024;
+        let recent = state.seen.iter().map(|(id, revision, _)| (id, revision));
+        let recent = recent.filter(|(_, revision)| revision.0 + RECENT > state.revision.0);
+        let random = recent.filter(|(id, _)| !id.is_internal()).last();
+        let (id, revision) = random.or_else(|| state.seen.newest())?;
+        Some(Self {
+            revision: revision.0,
+            command: id.0.to_string(),
+        })
+    }
+
+    pub(super) fn is_in(&self, state: &State) -> bool {
+        let id = Uuid::parse_str(&self.command).ok().map(CommandId);
+        id.and_then(|id| state.seen(id))
+            .is_some_and(|revision| revision.0 == self.revision)
+    }
+}
+
+/// A restore of the control log from its backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Restore {
+    /// Unix seconds.
+    pub(super) at: u64,
+    pub(super) revision: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Versioned<T> {
+    version: u32,
+    #[serde(flatten)]
+    record: T,
+}
+
+pub(super) fn encode(record: &impl Serialize) -> Vec<u8> {
+    let version = VERSION;
+    serde_json::to_vec(&Versioned { version, record }).expect("text and numbers serialise")
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let read: Versioned<T> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    match read.version {
+        VERSION => Ok(read.record),
+        other => Err(format!(
+            "its version is {other}, and this build reads {VERSION}"
+        )),
+    }
+}
+
+impl Location {
+    pub(super) fn path(&self, name: &str) -> Path {
+        self.prefix.clone().join(name)
+    }
+
+    /// Runs a request with a time limit.
+    pub(super) async fn request<T>(
+        &self,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, InstallationError> {
+        match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
+            Ok(done) => done.map_err(|error| InstallationError::Store(self.name.clone(), error)),
+            Err(_) => Err(InstallationError::Timeout(self.name.clone())),
+        }
+    }
+
+    pub(super) async fn read<T: Record>(&self) -> Result<Option<T>, InstallationError> {
+        let found = self.read_at(&self.path(T::NAME)).await?;
+        Ok(found.map(|(record, _)| record))
+    }
+
+    /// Returns a record with the store's timestamp of it.
+    pub(super) async fn read_at<T: DeserializeOwned>(
+        &self,
+        path: &Path,
+    ) -> Result<Option<(T, UnixNano)>, InstallationError> {
+        let get = async {
+            let found = match self.store.get(path).await {
+                Err(object_store::Error::NotFound { .. }) => return Ok(None),
+                found => found?,
+            };
+            let seconds = found.meta.last_modified.timestamp();
+            let written = UnixNano::from_secs(u64::try_from(seconds).unwrap_or(0));
+            Ok(Some((found.bytes().await?, written)))
+        };
+        let Some((bytes, written)) = self.request(get).await? else {
+            return Ok(None);
+        };
+        let record = decode(&bytes).map_err(|reason| InstallationError::Damaged {
+            path: format!("{}/{}", self.name, path.filename().unwrap_or_default()),
+            reason,
+        })?;
+        Ok(Some((record, written)))
+    }
+
+    pub(super) async fn write<T: Record>(&self, record: &T) -> Result<(), InstallationError> {
+        let path = self.path(T::NAME);
+        let put = self.store.put(&path, encode(record).into());
+        self.request(put).await.map(drop)
+    }
+
+    /// Writes a record unless there is one, and returns the one that is there afterwards.
+    pub(super) async fn create<T: Record>(&self, record: T) -> Result<T, InstallationError> {
+        let (path, bytes) = (self.path(T::NAME), encode(&record));
+        let create = async {
+            let put = self
+                .store
+                .put_opts(&path, bytes.into(), PutMode::Create.into());
+            match put.await {
+                Ok(_) => Ok(true),
+                Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+                Err(error) => Err(error),
+            }
+        };
+        if self.request(create).await? {
+            return Ok(record);
+        }
+        // S3 also reports a conflict between two writers of which neither has succeeded yet.
+        let found = self.read().await?;
+        found.ok_or_else(|| InstallationError::Timeout(self.name.clone()))
+    }
+
+    pub(super) async fn delete(&self, path: &Path) -> Result<(), InstallationError> {
+        let delete = async {
+            match self.store.delete(path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(()),
+                deleted => deleted,
+            }
+        };
+        self.request(delete).await
+    }
+
+    pub(super) async fn directories(&self, below: &Path) -> Result<Vec<Path>, InstallationError> {
+        let list = self.store.list_with_delimiter(Some(below));
+        Ok(self.request(list).await?.common_prefixes)
+    }
+
+    /// Whether any tenant has a block that Takt wrote. Tempo's blocks are protected by `storage.adopt_tempo_blocks` instead.
+    pub(super) async fn has_takt_blocks(&self) -> Result<bool, InstallationError> {
+        for tenant in self.directories(&self.prefix).await? {
+            let names = self.directories(&tenant).await?;
+            let mut blocks = names.iter().filter_map(|it| it.filename()?.parse().ok());
+            if blocks.any(|block: BlockId| !block.is_foreign()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_layout_does_not_depend_on_the_bucket_or_the_mount_point() {
+        let layout = |blocks: &str, cluster: &str| Layout::new(blocks.as_ref(), cluster.as_ref());
+        let prod = layout("traces/prod", "traces/takt-cluster");
+        assert_eq!((&*prod.blocks, &*prod.cluster), ("prod", "takt-cluster"));
+        assert_eq!(prod, layout("/mnt/a/prod/", "/mnt/a/takt-cluster"));
+        assert_ne!(prod, layout("traces/staging", "traces/takt-cluster"));
+        assert_ne!(prod, layout("other/prod", "traces/takt-cluster"));
+    }
+
+    #[test]
+    fn a_record_of_a_later_version_is_not_read() {
+        let owner = Owner {
+            installation: "a".to_owned(),
+            takeovers: 1,
+        };
+        assert_eq!(decode(&encode(&owner)), Ok(owner));
+        let later = decode::<Owner>(br#"{"version":2,"installation":"a","takeovers":1}"#);
+        assert!(later.unwrap_err().contains("version is 2"));
+    }
+}

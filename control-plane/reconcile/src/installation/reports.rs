@@ -1,0 +1,80 @@
+//! Passes problems between processes through the store, so that Attention shows them on any process.
+
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::{ObjectMeta, ObjectStoreExt as _};
+use serde::{Deserialize, Serialize};
+use takt_kit::Problem;
+use takt_model::UnixNano;
+
+use super::records::encode;
+use super::{InstallationError, Location};
+
+const DIR: &str = "@problems";
+/// A running process repeats its report, so an older one comes from a process that has stopped.
+const EXPIRY: Duration = Duration::from_mins(10);
+const MAX_REPORTS: usize = 100;
+
+#[derive(Serialize, Deserialize)]
+struct Report {
+    node: String,
+    problems: Vec<Reported>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Reported {
+    summary: String,
+    detail: String,
+    is_critical: bool,
+}
+
+/// Replaces the report of a node, or deletes it if there are no problems.
+pub(super) async fn publish(
+    location: &Location,
+    node: &str,
+    problems: &[Problem],
+) -> Result<(), InstallationError> {
+    let path = location.path(DIR).join(node);
+    if problems.is_empty() {
+        return location.delete(&path).await;
+    }
+    let reported = |problem: &Problem| Reported {
+        summary: problem.summary.clone(),
+        detail: problem.detail.clone(),
+        is_critical: problem.is_critical,
+    };
+    let report = Report {
+        node: node.to_owned(),
+        problems: problems.iter().map(reported).collect(),
+    };
+    let put = location.store.put(&path, encode(&report).into());
+    location.request(put).await.map(drop)
+}
+
+/// Returns the problems in all current reports, and deletes the expired reports.
+pub(super) async fn collect(
+    location: &Location,
+    now: UnixNano,
+) -> Result<Vec<Problem>, InstallationError> {
+    let listing = location.store.list(Some(&location.path(DIR))).try_collect();
+    let objects: Vec<ObjectMeta> = location.request(listing).await?;
+    let mut problems = Vec::new();
+    for object in objects.iter().take(MAX_REPORTS) {
+        match location.read_at::<Report>(&object.location).await {
+            Ok(Some((report, written))) if now.since(written) < EXPIRY => {
+                problems.extend(report.problems.into_iter().map(|it| Problem {
+                    summary: format!("{} (reported by {})", it.summary, report.node),
+                    detail: it.detail,
+                    is_critical: it.is_critical,
+                }));
+            }
+            Ok(None) => {}
+            Ok(Some(_)) | Err(InstallationError::Damaged { .. }) => {
+                location.delete(&object.location).await?;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(problems)
+}

@@ -1,0 +1,168 @@
+//! What a process checks before it opens its control log.
+
+use takt_kit::{Problem, Safeguard};
+use takt_log::Start;
+use takt_model::Revision;
+use tokio::time::{Instant, sleep};
+
+use super::records::{BACKUP, Binding, Heartbeat, Owner, Restore};
+use super::{Installation, InstallationError, reports};
+use crate::backup;
+
+/// A process with an empty disk waits for this many periods for an unreachable store.
+const STORE_WAIT_PERIODS: u32 = 3;
+
+impl Installation {
+    /// Checks that the cluster's prefix and the block store belong together, and records that they do if nothing says otherwise.
+    /// `is_member` is whether this process would join or found the cluster's control plane.
+    ///
+    /// # Errors
+    /// When they do not belong together, or the cluster's bucket is unreachable.
+    pub async fn check_layout(&mut self, is_member: bool) -> Result<(), InstallationError> {
+        self.local.save(&self.settings.dir).await;
+        let checked = self.bind(is_member).await;
+        if let (Err(error), Some(cluster)) = (&checked, &self.settings.cluster)
+            && error.is_misconfiguration()
+        {
+            // The cluster whose data is at risk reads only one of the two places.
+            let place = match error {
+                InstallationError::OtherCluster { .. } => &self.settings.blocks,
+                _ => &cluster.location,
+            };
+            let problem = Problem::critical(
+                "A process with different storage settings was not allowed to start",
+                format!("Its error: {error}."),
+            );
+            if let Err(error) = reports::publish(place, &self.settings.node, &[problem]).await {
+                tracing::warn!(%error, "cannot report the storage settings of this process to the cluster");
+            }
+        }
+        checked
+    }
+
+    async fn bind(&mut self, is_member: bool) -> Result<(), InstallationError> {
+        let Some(cluster) = self.settings.cluster.clone() else {
+            return Ok(());
+        };
+        let (root, blocks) = (&cluster.location, &self.settings.blocks);
+        let (binding, heartbeat) = tokio::join!(root.read::<Binding>(), blocks.read::<Heartbeat>());
+        let binding = binding?;
+        self.compare_layouts(
+            binding.as_ref(),
+            heartbeat.as_ref().ok().and_then(Option::as_ref),
+        )?;
+        if heartbeat.is_err() {
+            // The monitor repeats the check, and reports a store that stays unreadable.
+            return Ok(());
+        }
+        let binding = match binding {
+            Some(binding) => binding,
+            None => {
+                let is_upgraded = !root.directories(&root.path("control")).await?.is_empty();
+                let is_new = is_member && !self.settings.has_local_state;
+                // The second read is for a cluster that was founded since the first.
+                if is_upgraded
+                    && is_new
+                    && blocks.directories(&blocks.prefix).await?.is_empty()
+                    && root.read::<Binding>().await?.is_none()
+                {
+                    return Err(InstallationError::UnknownCluster(cluster.layout));
+                }
+                let layout = cluster.layout.clone();
+                root.create(Binding {
+                    layout,
+                    is_upgraded,
+                })
+                .await?
+            }
+        };
+        self.compare_layouts(Some(&binding), None)?;
+        self.local.may_claim |= binding.is_upgraded;
+        self.is_layout_checked = true;
+        Ok(())
+    }
+
+    pub(super) fn compare_layouts(
+        &self,
+        binding: Option<&Binding>,
+        heartbeat: Option<&Heartbeat>,
+    ) -> Result<(), InstallationError> {
+        let Some(ours) = self.settings.cluster.as_ref().map(|it| it.layout.clone()) else {
+            return Ok(());
+        };
+        if let Some(theirs) = binding.map(|it| it.layout.clone()).filter(|it| *it != ours) {
+            return Err(InstallationError::OtherStore { ours, theirs });
+        }
+        match heartbeat.and_then(|it| it.layout.clone()) {
+            Some(theirs) if theirs != ours => Err(InstallationError::OtherCluster { ours, theirs }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Restores the control log of a single process from the store, if the process has none and the store's owner has stopped.
+    ///
+    /// # Errors
+    /// When there is a backup and it cannot be restored.
+    pub async fn restore_log(&mut self, log: &takt_log::Settings) -> Result<(), InstallationError> {
+        // Before a log exists: from then on, a missing record would be taken for an upgrade.
+        self.local.save(&self.settings.dir).await;
+        if log.start != Start::Alone || log.file().exists() || !Safeguard::Restore.is_enabled() {
+            return Ok(());
+        }
+        let Some(first) = self.heartbeat_to_restore().await else {
+            return Ok(());
+        };
+        if first.running && Safeguard::RestoreOnlyIfStopped.is_enabled() {
+            tracing::warn!(owner = first.holder, wait = ?self.silence(), "this process has no control log, and the store has a backup of one; it is restored unless the store's owner is still running");
+            let deadline = Instant::now() + self.silence();
+            while Instant::now() < deadline {
+                sleep(self.settings.period / 10).await;
+                let now = self.heartbeat_to_restore().await;
+                if now.is_none_or(|now| now.beat != first.beat) {
+                    return Ok(());
+                }
+            }
+        }
+        let blocks = &self.settings.blocks;
+        let path = blocks.path(BACKUP);
+        match backup::restore(&*blocks.store, &path, log.clone()).await {
+            Ok(Some(revision)) => self.note_restore(revision).await,
+            Ok(None) => {}
+            Err(error) => return Err(InstallationError::Restore(path, error)),
+        }
+        Ok(())
+    }
+
+    /// Records that the control log was restored up to `revision`, so that Attention shows it.
+    pub async fn note_restore(&mut self, revision: Revision) {
+        self.local.restored = Some(Restore {
+            at: self.clock.now().as_secs(),
+            revision: revision.0,
+        });
+        self.local.save(&self.settings.dir).await;
+    }
+
+    /// Returns the owner's heartbeat, if the owner is a single process whose backup this process may restore.
+    async fn heartbeat_to_restore(&self) -> Option<Heartbeat> {
+        let blocks = &self.settings.blocks;
+        let deadline = Instant::now() + self.settings.period * STORE_WAIT_PERIODS;
+        let (owner, heartbeat) = loop {
+            match tokio::try_join!(blocks.read::<Owner>(), blocks.read::<Heartbeat>()) {
+                Ok((owner, heartbeat)) => break owner.zip(heartbeat)?,
+                Err(InstallationError::Damaged { .. }) => return None,
+                Err(error) if Instant::now() >= deadline => {
+                    tracing::warn!(%error, "cannot look for a backup of the control log; starting as a new installation, which deletes no existing blocks");
+                    return None;
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot look for a backup of the control log; retrying");
+                    sleep(self.settings.period / 2).await;
+                }
+            }
+        };
+        let known = self.local.owner.as_ref();
+        let is_known = known.is_none_or(|known| known.installation == owner.installation);
+        let is_single = heartbeat.layout.is_none() && heartbeat.installation == owner.installation;
+        (is_known && is_single).then_some(heartbeat)
+    }
+}

@@ -1,0 +1,139 @@
+//! Looks at a store from outside a server, and changes its owner.
+
+use object_store::ObjectStoreExt as _;
+use takt_kit::Problem;
+use takt_model::UnixNano;
+
+use super::records::{BACKUP, Binding, Heartbeat, Owner, Record};
+use super::verdict::Verdict;
+use super::{Installation, InstallationError, Location};
+
+/// What a store says about its owner.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StoreStatus {
+    /// The id of the installation that owns it.
+    pub owner: Option<String>,
+    /// The process that wrote the last heartbeat, and when.
+    pub last_heartbeat: Option<(String, UnixNano)>,
+    /// Whether that process seems to be running, and is not the one that this configuration describes.
+    pub is_in_use_elsewhere: bool,
+    /// A revision that the newest backup of the control log contains.
+    pub backup_revision: Option<u64>,
+    /// Why a process with this configuration would not be the owner.
+    pub problem: Option<Problem>,
+}
+
+impl Installation {
+    /// Reads the store's records and writes nothing. `id` is this installation's id, if it has one yet.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn status(&self, id: Option<&str>) -> Result<StoreStatus, InstallationError> {
+        let blocks = &self.settings.blocks;
+        let path = blocks.path(Heartbeat::NAME);
+        let records = tokio::try_join!(blocks.read::<Owner>(), blocks.read_at::<Heartbeat>(&path));
+        let (owner, heartbeat) = match records {
+            Err(error @ InstallationError::Damaged { .. }) => {
+                let why = error.to_string();
+                return Ok(StoreStatus {
+                    problem: self.problem(&Verdict::Damaged { why }),
+                    ..StoreStatus::default()
+                });
+            }
+            records => records?,
+        };
+        let (heartbeat, written) = heartbeat.unzip();
+        let binding = match &self.settings.cluster {
+            Some(cluster) => cluster.location.read::<Binding>().await?,
+            None => None,
+        };
+        let lost_beats = self.settings.cluster.is_none().then_some(0);
+        let verdict = match self.compare(id, owner.as_ref(), heartbeat.as_ref(), lost_beats) {
+            Some(Verdict::Unclaimed)
+                if self.local.may_claim || !blocks.has_takt_blocks().await? =>
+            {
+                None
+            }
+            verdict => verdict,
+        };
+        let problem = match self.compare_layouts(binding.as_ref(), heartbeat.as_ref()) {
+            Err(error) => Some(Problem::critical(
+                "The storage settings differ from the cluster's",
+                format!("Takt does not start, because {error}."),
+            )),
+            Ok(()) => verdict.and_then(|verdict| self.problem(&verdict)),
+        };
+        let layout = self.settings.cluster.as_ref().map(|it| &it.layout);
+        let is_other = |it: &Heartbeat| {
+            let is_same_cluster = layout.is_some() && it.layout.as_ref() == layout;
+            Some(&*it.installation) != id || !is_same_cluster && it.holder != self.holder()
+        };
+        let is_recent = written.is_some_and(|at| self.clock.now().since(at) < self.silence());
+        Ok(StoreStatus {
+            owner: owner.map(|it| it.installation),
+            is_in_use_elsewhere: is_recent
+                && heartbeat
+                    .as_ref()
+                    .is_some_and(|it| it.running && is_other(it)),
+            backup_revision: heartbeat
+                .as_ref()
+                .and_then(|it| Some(it.backup.as_ref()?.revision)),
+            last_heartbeat: heartbeat.map(|it| it.holder).zip(written),
+            problem,
+        })
+    }
+
+    /// Makes installation `id` the owner of the store. A running process notices within one period.
+    /// Returns the name under which the previous owner's backup is kept, if there was one.
+    ///
+    /// # Errors
+    /// When the store is unreachable. Calling it again completes the change.
+    pub async fn take_over(&self, id: &str) -> Result<Option<String>, InstallationError> {
+        let blocks = &self.settings.blocks;
+        let before = match blocks.read::<Owner>().await {
+            Err(InstallationError::Damaged { .. }) => None,
+            before => before?,
+        };
+        let counts = before.iter().chain(&self.local.owner);
+        let takeovers = counts.map(|it| it.takeovers).max().unwrap_or(0) + 1;
+        let kept = keep_backup(blocks, takeovers).await?;
+        let layout = self.settings.cluster.as_ref().map(|it| it.layout.clone());
+        let installation = id.to_owned();
+        let owner = Owner {
+            installation: installation.clone(),
+            takeovers,
+        };
+        let heartbeat = Heartbeat {
+            installation,
+            holder: self.holder(),
+            running: true,
+            layout,
+            ..Heartbeat::default()
+        };
+        // First, so that a process which sees the new owner also sees the new heartbeat.
+        blocks.write(&heartbeat).await?;
+        blocks.write(&owner).await?;
+        if let Some(cluster) = &self.settings.cluster {
+            let binding = Binding {
+                layout: cluster.layout.clone(),
+                is_upgraded: false,
+            };
+            cluster.location.write(&binding).await?;
+        }
+        Ok(kept)
+    }
+}
+
+/// Renames the backup, so that the new owner neither overwrites nor restores it.
+async fn keep_backup(
+    blocks: &Location,
+    takeovers: u64,
+) -> Result<Option<String>, InstallationError> {
+    let name = format!("{BACKUP}.before-takeover-{takeovers}");
+    let (from, to) = (blocks.path(BACKUP), blocks.path(&name));
+    match blocks.store.rename(&from, &to).await {
+        Ok(()) => Ok(Some(name)),
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        Err(error) => Err(InstallationError::Store(blocks.name.clone(), error)),
+    }
+}

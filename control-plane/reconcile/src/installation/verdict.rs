@@ -1,0 +1,151 @@
+//! The outcomes of an ownership check: what each allows, and what it tells the operator.
+
+use takt_kit::{AccessLevel, Problem, Safeguard};
+
+use super::Installation;
+use super::records::{Heartbeat, Owner};
+
+const TAKE_OVER: &str = "run `takt store take-over --dry-run` with this process's configuration";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Owner,
+    /// The check needs something that usually arrives within seconds, such as the first view.
+    Pending(&'static str),
+    /// The store has blocks and no owner, and nothing shows that they are this installation's.
+    Unclaimed,
+    Foreign {
+        owner: String,
+    },
+    /// Another process with a copy of this control log is running.
+    InUse {
+        holder: String,
+    },
+    /// The store's backup has decisions that this control log lacks.
+    StaleLog {
+        backup: u64,
+    },
+    /// This is not the store that the process used before.
+    Moved,
+    /// The store is an older copy of the one that the process used before.
+    RolledBack,
+    Damaged {
+        why: String,
+    },
+}
+
+impl Installation {
+    /// Compares the store's records with the local one. Returns `None` if the store is this installation's, as far as they tell.
+    pub(super) fn compare(
+        &self,
+        id: Option<&str>,
+        owner: Option<&Owner>,
+        heartbeat: Option<&Heartbeat>,
+        lost_beats: Option<u64>,
+    ) -> Option<Verdict> {
+        let known = self.local.owner.as_ref();
+        let checks_store = Safeguard::SameStore.is_enabled();
+        let Some(owner) = owner else {
+            return Some(match known {
+                Some(_) if checks_store => Verdict::Moved,
+                _ => Verdict::Unclaimed,
+            });
+        };
+        let is_own = id == Some(&*owner.installation);
+        let is_taken_over = known.is_some_and(|known| owner.takeovers > known.takeovers);
+        let has_other_owner = known.is_some_and(|it| it.installation != owner.installation);
+        let is_elsewhere = self.local.location != self.settings.blocks.name;
+        if checks_store && has_other_owner && !(is_taken_over && (is_own || !is_elsewhere)) {
+            return Some(Verdict::Moved);
+        }
+        let beat = heartbeat.map_or(0, |it| it.beat);
+        let is_older = known.is_some_and(|known| owner.takeovers < known.takeovers)
+            || known == Some(owner) && lost_beats.is_some_and(|it| beat + it < self.local.beat);
+        if is_older && !has_other_owner && Safeguard::NoRollback.is_enabled() {
+            return Some(Verdict::RolledBack);
+        }
+        match id {
+            None => Some(Verdict::Pending(
+                "the control plane has not been reached yet",
+            )),
+            Some(_) if is_own => None,
+            Some(_) => Some(Verdict::Foreign {
+                owner: owner.installation.clone(),
+            }),
+        }
+    }
+
+    pub(super) fn level(&self, verdict: &Verdict) -> AccessLevel {
+        let why = || match (verdict, self.problem(verdict)) {
+            (Verdict::Pending(why), _) => (*why).to_owned(),
+            (_, problem) => problem.map_or_else(String::new, |it| {
+                let (first, rest) = it.summary.split_at(1);
+                format!("{}{rest}; see `takt doctor`", first.to_lowercase())
+            }),
+        };
+        match verdict {
+            Verdict::Owner => AccessLevel::Owner,
+            Verdict::Moved | Verdict::RolledBack => AccessLevel::WrongStore(why()),
+            _ if !Safeguard::Ownership.is_enabled() => AccessLevel::Owner,
+            _ => AccessLevel::AppendOnly(why()),
+        }
+    }
+
+    pub(super) fn problem(&self, verdict: &Verdict) -> Option<Problem> {
+        const PAUSED: &str = "This process adds new blocks, but runs no compaction, retention or redaction, and does not back up its control log to this store.";
+        const HELD: &str =
+            "Query results are marked as partial, and new spans stay in the journal.";
+        let (store, before) = (&self.settings.blocks.name, &self.local.location);
+        let (summary, detail) = match verdict {
+            Verdict::Owner | Verdict::Pending(_) => return None,
+            Verdict::Unclaimed => (
+                "The store has blocks that this installation did not write",
+                format!(
+                    "`{store}` has no owner, and the retention of its blocks is unknown. {PAUSED} Set the retention of its tenants, then {TAKE_OVER}."
+                ),
+            ),
+            Verdict::Foreign { owner } => (
+                "The store belongs to another installation",
+                format!(
+                    "`{store}` belongs to installation {owner}. {PAUSED} Give this process its own bucket or prefix, or set `storage.read_only`. To make it the owner, {TAKE_OVER}."
+                ),
+            ),
+            Verdict::InUse { holder } => (
+                "Another process is using the store with a copy of this control log",
+                format!(
+                    "`{holder}` is the active owner of `{store}`. {PAUSED} Stop one of the two processes, or give it its own store."
+                ),
+            ),
+            Verdict::StaleLog { backup } => (
+                "The control log lacks changes that its backup has",
+                format!(
+                    "`{store}` records a backup at revision {backup} that this control log does not contain, so retention settings and revoked tokens may be out of date. {PAUSED} \
+                     To restore the backup, stop Takt, move `control.redb` out of `control.dir` and start again. To keep this control log, {TAKE_OVER}."
+                ),
+            ),
+            Verdict::Moved => (
+                "The store is not the one that this process used before",
+                format!(
+                    "The blocks of this process were at `{before}`, and `{store}` is now empty or a different store. {HELD} \
+                     Correct `storage` or mount the disk. If the change is intended, {TAKE_OVER}."
+                ),
+            ),
+            Verdict::RolledBack => (
+                "The store is an older copy of the one that this process used before",
+                format!(
+                    "`{store}` lacks what was written after the copy was made. {HELD} Use the current store, or copy it again while Takt is stopped. To accept the loss, {TAKE_OVER}."
+                ),
+            ),
+            Verdict::Damaged { why } => (
+                "The store's ownership record is unreadable",
+                format!("{why}. {PAUSED} To write the record again, {TAKE_OVER}."),
+            ),
+        };
+        let is_harmless = !self.settings.maintains_blocks
+            && matches!(verdict, Verdict::Unclaimed | Verdict::Foreign { .. });
+        Some(match is_harmless {
+            true => Problem::warning(summary, detail),
+            false => Problem::critical(summary, detail),
+        })
+    }
+}

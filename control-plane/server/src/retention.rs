@@ -1,0 +1,84 @@
+//! Lets a dry run say how much a change of retention would delete. The control plane knows no blocks, so the binary supplies that.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use takt_domain::{Layer, State, overrides};
+use takt_model::{Limits, TenantId};
+
+/// The overrides that decide when blocks are deleted.
+const FIELDS: [&str; 2] = ["compaction.block_retention", "compaction.keep"];
+
+/// A change of one layer of overrides.
+#[derive(Debug, Clone)]
+pub struct RetentionChange {
+    pub(crate) layer: Layer,
+    pub(crate) before: Arc<State>,
+    pub(crate) after: Arc<State>,
+    pub(crate) base: Arc<Limits>,
+}
+
+impl RetentionChange {
+    /// Returns the tenant whose overrides change, or `None` for the defaults of all tenants.
+    #[must_use]
+    pub fn tenant(&self) -> Option<&TenantId> {
+        self.layer.tenant()
+    }
+
+    /// Returns a tenant's limits after the change, if its retention is different then.
+    #[must_use]
+    pub fn new_limits(&self, tenant: &TenantId) -> Option<Limits> {
+        let [old, new] =
+            [&self.before, &self.after].map(|it| overrides::limits(it, &self.base, tenant));
+        (old.block_retention != new.block_retention || old.keeps != new.keeps).then_some(new)
+    }
+
+    /// Returns the limits of the changed layer itself after the change.
+    #[must_use]
+    pub fn limits_of_layer(&self) -> Limits {
+        if let Some(tenant) = self.tenant() {
+            return overrides::limits(&self.after, &self.base, tenant);
+        }
+        let defaults = self.after.overrides.get(&Layer::Defaults);
+        let patch = defaults.map(|values| values.patch().0);
+        patch.unwrap_or_default().over(&self.base)
+    }
+
+    fn affects_retention(&self) -> bool {
+        let [old, new] = [&self.before, &self.after].map(|state| {
+            let values = state.overrides.get(&self.layer);
+            let mut fields = values.map(|it| it.fields.to_map()).unwrap_or_default();
+            FIELDS.map(|name| fields.remove(name))
+        });
+        old != new
+    }
+}
+
+type Describe = dyn Fn(RetentionChange) -> BoxFuture<'static, Vec<String>> + Send + Sync;
+
+/// Describes what a [`RetentionChange`] would delete, in sentences.
+#[derive(Clone)]
+pub struct RetentionPreview(Arc<Describe>);
+
+impl RetentionPreview {
+    pub fn new<F: Future<Output = Vec<String>> + Send + 'static>(
+        describe: impl Fn(RetentionChange) -> F + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(move |change| describe(change).boxed()))
+    }
+
+    pub(crate) async fn warnings(&self, change: RetentionChange) -> Vec<String> {
+        match change.affects_retention() {
+            true => (self.0)(change).await,
+            false => Vec::new(),
+        }
+    }
+}
+
+impl fmt::Debug for RetentionPreview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RetentionPreview")
+    }
+}

@@ -1,0 +1,112 @@
+//! Shows how much a retention setting would delete, for dry runs.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use takt_block::Meta;
+use takt_model::{Limits, TenantId, UnixNano};
+use takt_store::Catalogue;
+
+use crate::plan::expires;
+use crate::rewrite::stored;
+
+/// Number of tenants whose blocks are listed concurrently.
+const CONCURRENT_TENANTS: usize = 16;
+
+/// The blocks of one tenant that are past a retention period.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RetentionImpact {
+    pub tenant: TenantId,
+    pub retention: Duration,
+    /// Whether `compaction.keep` saves some traces of these blocks.
+    pub keeps_some: bool,
+    pub blocks: usize,
+    pub all_blocks: usize,
+    pub traces: u64,
+    pub bytes: u64,
+}
+
+/// Returns what the given limits would delete now, the largest first. Tenants that lose nothing are left out.
+///
+/// # Errors
+/// When the store is unreachable.
+pub async fn retention_impact(
+    catalogue: &Catalogue,
+    tenants: Vec<(TenantId, Limits)>,
+    now: UnixNano,
+) -> Result<Vec<RetentionImpact>, takt_store::Error> {
+    let of_tenant = |(tenant, limits): (TenantId, Limits)| async move {
+        let listed = catalogue.refresh(&tenant).await?;
+        let is_due =
+            |meta: &&Arc<Meta>| catalogue.store().owns(meta) && expires(meta, &limits) <= now;
+        let due: Vec<&Arc<Meta>> = listed.metas.iter().filter(is_due).collect();
+        Ok::<_, takt_store::Error>(RetentionImpact {
+            retention: limits.block_retention,
+            keeps_some: !limits.keeps.is_empty(),
+            blocks: due.len(),
+            all_blocks: listed.metas.len(),
+            traces: due.iter().map(|meta| meta.traces).sum(),
+            bytes: due.iter().map(|meta| stored(meta)).sum(),
+            tenant,
+        })
+    };
+    let listings: Vec<_> = tenants.into_iter().map(of_tenant).collect();
+    let listings = stream::iter(listings).buffered(CONCURRENT_TENANTS);
+    let mut impacts: Vec<RetentionImpact> = listings.try_collect().await?;
+    impacts.retain(|impact| impact.blocks > 0);
+    impacts.sort_by_key(|impact| std::cmp::Reverse(impact.bytes));
+    Ok(impacts)
+}
+
+impl fmt::Display for RetentionImpact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "A retention of {} deletes {} of the {} blocks of tenant `{}` now (traces: {}, size: {})",
+            in_words(self.retention),
+            self.blocks,
+            self.all_blocks,
+            self.tenant,
+            self.traces,
+            approximate_size(self.bytes),
+        )?;
+        match self.keeps_some {
+            true => f.write_str(", except for traces that `compaction.keep` retains."),
+            false => f.write_str("."),
+        }
+    }
+}
+
+/// Rounds to the largest unit that leaves at least two digits.
+fn approximate_size(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    let unit = units.into_iter().find(|(shift, _)| bytes >> shift >= 10);
+    let (shift, unit) = unit.unwrap_or((0, "bytes"));
+    format!("{} {unit}", bytes >> shift)
+}
+
+/// Spells out a duration in the largest unit that divides it, so that `6m` cannot be read as six months.
+#[must_use]
+pub fn in_words(duration: Duration) -> String {
+    let seconds = duration.as_secs();
+    let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
+    let fits = |(size, _): &(u64, &str)| seconds >= *size && seconds.is_multiple_of(*size);
+    let (size, unit) = units.into_iter().find(fits).unwrap_or((1, "second"));
+    match seconds / size {
+        1 => format!("1 {unit}"),
+        count => format!("{count} {unit}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_spelled_out() {
+        let words = [360, 90, 3600, 14 * 86_400].map(|it| in_words(Duration::from_secs(it)));
+        assert_eq!(words, ["6 minutes", "90 seconds", "1 hour", "14 days"]);
+    }
+}

@@ -1,0 +1,97 @@
+//! The retention job: removes blocks that are past their tenant's retention. They can be restored until the planner purges them.
+
+use std::sync::Arc;
+
+use takt_block::Meta;
+use takt_follower::Source;
+use takt_model::{TenantId, TimeRange};
+use takt_store::Disposal;
+use takt_trace::{SpanColumns, reorder};
+use takt_wire::takt::control::log::v1 as log;
+
+use super::{Failure, Progress, Worker};
+use crate::plan::{expires, kept_from, unreadable_due};
+use crate::retention::in_words;
+use crate::rewrite::RewriteError;
+use crate::select::Selector;
+
+impl<S: Source> Worker<S> {
+    /// Removes the blocks that are too old, except for traces that are kept longer.
+    pub(super) async fn expire(
+        &self,
+        tenant: &TenantId,
+        progress: &Progress,
+    ) -> Result<log::JobResult, Failure> {
+        let mut result = log::JobResult::default();
+        // The planner plans the job again once the clock is confirmed.
+        let Some(now) = self.parts.confirmed_time().await? else {
+            return Ok(result);
+        };
+        let catalogue = &self.parts.catalogue;
+        let listed = catalogue.refresh(tenant).await?;
+        let limits = Arc::clone(self.parts.view.load().limits(tenant));
+        let due = listed.metas.iter();
+        let due = due.filter(|meta| catalogue.store().owns(meta) && expires(meta, &limits) <= now);
+        let due: Vec<Arc<Meta>> = due.cloned().collect();
+        progress.of(due.len());
+        let mut gone = unreadable_due(&listed.unreadable, &limits, now);
+        for meta in due {
+            let came = kept_from(&meta);
+            let longer = limits
+                .keeps
+                .iter()
+                .filter(|rule| came.plus(rule.keep) > now);
+            let longer: Vec<_> = longer.collect();
+            let Some(next) = longer.iter().map(|rule| came.plus(rule.keep)).min() else {
+                gone.push(meta.block);
+                progress.one();
+                continue;
+            };
+            let selectors = longer
+                .iter()
+                .map(|rule| Selector::new(&rule.query, TimeRange::ALL));
+            let selectors: Vec<Selector> =
+                selectors.collect::<Result<_, _>>().map_err(|error| {
+                    // Nothing is deleted because of a typing error.
+                    Failure::Wrong(format!(
+                        "the tenant's `compaction.keep` is invalid: {error}"
+                    ))
+                })?;
+            let selectors = Arc::new(selectors);
+            let keep = move |columns: SpanColumns| matching(&columns, &selectors);
+            let wanted = self.wanted(tenant, Some(next), Disposal::Expire);
+            match self
+                .replace(tenant, &[meta], wanted, keep, &mut result)
+                .await
+            {
+                // Somebody merged it; the next one has it.
+                Ok(()) | Err(RewriteError::Gone(_) | RewriteError::LeftOut(_)) => progress.one(),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        if !gone.is_empty() {
+            result.objects_deleted = gone.len() as u64;
+            let expired = catalogue.commit(tenant, Vec::new(), gone, Disposal::Expire);
+            expired.await.map_err(RewriteError::from)?;
+            tracing::info!(
+                %tenant,
+                blocks = result.objects_deleted,
+                retention = in_words(limits.block_retention),
+                grace_period = in_words(self.settings.retention_grace),
+                "retention removed blocks; `takt block restore` brings them back within the grace period"
+            );
+        }
+        Ok(result)
+    }
+}
+
+/// Returns the traces that at least one selector matches.
+fn matching(columns: &SpanColumns, selectors: &[Selector]) -> SpanColumns {
+    let kept = selectors
+        .iter()
+        .flat_map(|selector| selector.traces(columns));
+    let kept: Vec<u32> = kept
+        .filter_map(|trace| columns.traces.find(trace))
+        .collect();
+    reorder::select(columns, &kept)
+}

@@ -1,0 +1,36 @@
+//! The installation that a view belongs to, and the view on disk for commands that run without a server.
+
+use std::path::Path;
+
+use takt_model::Limits;
+use takt_wire::takt::admin::v1::Resource;
+use takt_wire::takt::admin::v1::row::Row;
+
+use crate::access::shown;
+use crate::disk::{self, DiskError, Found};
+use crate::held::Held;
+use crate::{UnknownTenants, View};
+
+impl View {
+    /// Returns the id of the control plane that this view comes from, once that has one.
+    #[must_use]
+    pub fn installation(&self) -> Option<String> {
+        match shown(self.rows.get(Resource::Cluster, "", "")?) {
+            Ok(Some(Row::Cluster(founding))) => Some(founding.cluster),
+            _ => None,
+        }
+    }
+}
+
+/// Reads the view that a server last saved in `dir`. `base` holds the default limits of its configuration.
+///
+/// # Errors
+/// When the file cannot be read.
+pub fn saved_view(dir: &Path, base: Limits) -> Result<Option<View>, DiskError> {
+    Ok(
+        match disk::load(dir, Held::new(base, UnknownTenants::Accept))? {
+            Found::View(held, _) => Some(held.view),
+            Found::Nothing | Found::Damaged { .. } => None,
+        },
+    )
+}

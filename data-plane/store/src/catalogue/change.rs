@@ -1,0 +1,264 @@
+//! Commits changes to a tenant's set of blocks. Creating the next numbered change object is the commit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use takt_block::{Encoded, Meta};
+use takt_kit::Safeguard;
+use takt_model::{BlockId, TenantId};
+use tokio::time::Instant;
+
+use super::tenant::MARGIN;
+use super::{Catalogue, Change, cut};
+use crate::{Error, META, StoredMeta};
+
+/// Why a change was not made.
+#[derive(Debug, thiserror::Error)]
+pub enum CommitError {
+    #[error("block `{0}` was replaced or deleted by another operation")]
+    Gone(BlockId),
+    #[error(transparent)]
+    Store(#[from] Error),
+}
+
+/// What happens to the blocks that a commit removes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Disposal {
+    /// They are deleted once no reader needs them.
+    #[default]
+    Delete,
+    /// They can be [restored](Catalogue::restore) until they are [purged](Catalogue::purge).
+    Expire,
+    /// They are expired already, and are deleted. Their replacements become expired blocks.
+    ReplaceExpired,
+}
+
+/// The state that blocks must be in for a change to be committed.
+#[derive(Debug, Default)]
+pub(super) struct Precondition {
+    pub(super) active: Vec<BlockId>,
+    pub(super) expired: Vec<BlockId>,
+}
+
+impl Precondition {
+    fn active(active: Vec<BlockId>) -> Self {
+        Self {
+            active,
+            expired: Vec::new(),
+        }
+    }
+
+    pub(super) fn expired(expired: Vec<BlockId>) -> Self {
+        Self {
+            active: Vec::new(),
+            expired,
+        }
+    }
+}
+
+impl Catalogue {
+    /// Announces a stored block that readers would miss. Readers list only the ids that are newer than the index, so they miss a
+    /// block that was stored long after its id was made, or whose id comes from a clock that is behind.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn announce_if_late(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
+        let store = &self.store;
+        let (meta, index) = (store.path(tenant, block, META), store.index_path(tenant));
+        let (meta, index) = tokio::try_join!(store.stored_at(&meta), store.stored_at(&index))?;
+        let now = self.clock.now();
+        let by_store = meta.max(index);
+        let by_store = by_store.filter(|_| Safeguard::AnnounceBlocks.is_enabled());
+        if now.max(by_store.unwrap_or_default()).since(cut(block)) < MARGIN / 2 {
+            return Ok(());
+        }
+        let StoredMeta::Block(meta) = store.meta(tenant, block).await? else {
+            return Ok(());
+        };
+        let change = Change {
+            at: now,
+            adds: vec![Meta::clone(&meta)],
+            ..Change::default()
+        };
+        match self.make(tenant, change, Precondition::default()).await {
+            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
+            Err(CommitError::Store(error)) => Err(error),
+        }
+    }
+
+    /// Puts a block, or nothing, in the place of others: for every reader at once, or not at all.
+    ///
+    /// # Errors
+    /// When one of `removes` is not there any more, or the store cannot be asked. In the second case it may have happened all the
+    /// same; to look at the blocks again tells.
+    pub async fn replace(
+        &self,
+        tenant: &TenantId,
+        block: Option<&Encoded>,
+        removes: Vec<BlockId>,
+    ) -> Result<(), CommitError> {
+        self.removable(tenant, &removes)?;
+        if let Some(block) = block {
+            self.stage(block).await?;
+        }
+        let adds = block.iter().map(|block| block.meta.clone()).collect();
+        self.commit(tenant, adds, removes, Disposal::Delete).await
+    }
+
+    /// Removes a block that this process has just written. Unlike other removals, this does not require owning the store.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn withdraw(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
+        let change = Change {
+            at: self.clock.now(),
+            removes: vec![block],
+            ..Change::default()
+        };
+        let precondition = Precondition::active(vec![block]);
+        match self.make(tenant, change, precondition).await {
+            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
+            Err(CommitError::Store(error)) => Err(error),
+        }
+    }
+
+    /// Stores a block that replaces others. It counts once it is [committed](Self::commit).
+    ///
+    /// # Errors
+    /// When what it replaces is Tempo's, or the store cannot be asked.
+    pub async fn stage(&self, block: &Encoded) -> Result<(), Error> {
+        self.removable(&block.meta.tenant, &block.meta.takt.replaces)?;
+        self.ensure_index(&block.meta.tenant).await?;
+        self.store.put_block(block).await
+    }
+
+    /// The metas of some blocks, as far as they are known.
+    ///
+    /// # Errors
+    /// When this process does not own the store, or a block is Tempo's and not adopted.
+    pub fn removable(
+        &self,
+        tenant: &TenantId,
+        blocks: &[BlockId],
+    ) -> Result<Vec<Arc<Meta>>, Error> {
+        self.store.ensure_owner()?;
+        if let Some(foreign) = blocks.iter().find(|block| !self.store.owns_id(**block)) {
+            return Err(Error::Foreign(*foreign));
+        }
+        let (known, blocks) = (self.entry(tenant).blocks(), BTreeSet::from_iter(blocks));
+        let metas = known
+            .metas
+            .iter()
+            .filter(|meta| blocks.contains(&meta.block));
+        self.store.ensure_owns(metas.clone())?;
+        Ok(metas.cloned().collect())
+    }
+
+    /// Without an index a block would count as soon as it is stored, whatever comes of the change.
+    async fn ensure_index(&self, tenant: &TenantId) -> Result<(), Error> {
+        if !self.entry(tenant).has_index() {
+            self.write_index(tenant).await?;
+        }
+        Ok(())
+    }
+
+    /// Puts [staged](Self::stage) blocks in the place of others.
+    ///
+    /// # Errors
+    /// As [`replace`](Self::replace).
+    pub async fn commit(
+        &self,
+        tenant: &TenantId,
+        staged: Vec<Meta>,
+        removes: Vec<BlockId>,
+        disposal: Disposal,
+    ) -> Result<(), CommitError> {
+        let mut hidden = self.removable(tenant, &removes)?;
+        self.ensure_index(tenant).await?;
+        let mut change = Change {
+            at: self.clock.now(),
+            adds: staged.clone(),
+            removes: removes.clone(),
+            ..Change::default()
+        };
+        let precondition = match disposal {
+            Disposal::Delete => Precondition::active(removes),
+            Disposal::Expire => {
+                change.expires.clone_from(&removes);
+                Precondition::active(removes)
+            }
+            Disposal::ReplaceExpired => {
+                change.expires = staged.iter().map(|meta| meta.block).collect();
+                change.removes.extend(&change.expires);
+                hidden.extend(change.adds.drain(..).map(Arc::new));
+                Precondition::expired(removes)
+            }
+        };
+        let shown = change.adds.clone();
+        let made = self.make(tenant, change, precondition).await;
+        match &made {
+            Ok(()) => {
+                if let Err(error) = self.store.tell_tempo(&shown, &hidden).await {
+                    tracing::warn!(%tenant, %error, "cannot mark replaced blocks as compacted for Tempo; a Tempo that uses this bucket still sees them until they are deleted");
+                }
+            }
+            // Nobody will ever count them; what cannot be deleted now is swept up later.
+            Err(CommitError::Gone(_)) => {
+                for meta in &staged {
+                    let _swept = self.store.delete_block(tenant, meta.block).await;
+                }
+            }
+            Err(CommitError::Store(_)) => {}
+        }
+        made
+    }
+
+    /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
+    ///
+    /// # Errors
+    /// When it is not there any more, or the store cannot be asked.
+    pub async fn quarantine(
+        &self,
+        tenant: &TenantId,
+        block: BlockId,
+        reason: String,
+    ) -> Result<(), CommitError> {
+        self.store.ensure_owner()?;
+        let change = Change {
+            at: self.clock.now(),
+            damaged: BTreeMap::from([(block, reason)]),
+            ..Change::default()
+        };
+        let precondition = Precondition::active(vec![block]);
+        self.make(tenant, change, precondition).await
+    }
+
+    pub(super) async fn make(
+        &self,
+        tenant: &TenantId,
+        change: Change,
+        precondition: Precondition,
+    ) -> Result<(), CommitError> {
+        let entry = self.entry(tenant);
+        let mut looks = entry.looks.lock().await;
+        loop {
+            self.look(tenant, &entry).await?;
+            looks.succeeded = Some(Instant::now());
+            if entry.has_made(&change) {
+                return Ok(());
+            }
+            let Precondition { active, expired } = &precondition;
+            let inactive = active.iter().find(|block| !entry.has(**block));
+            let purged = expired.iter().find(|block| !entry.is_expired(**block));
+            if let Some(gone) = inactive.or(purged) {
+                return Err(CommitError::Gone(*gone));
+            }
+            let number = entry.next_change();
+            if self.store.put_change(tenant, number, &change).await? {
+                entry.apply(number, change);
+                return Ok(());
+            }
+            // Somebody else was first; what they changed is known after another look.
+        }
+    }
+}

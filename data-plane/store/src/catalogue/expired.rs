@@ -1,0 +1,130 @@
+//! Expired blocks: retention has removed them from all results, but their objects stay until they are purged (ADR 78).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use takt_block::Meta;
+use takt_model::{BlockId, TenantId};
+
+use super::change::Precondition;
+use super::{Blocks, Catalogue, Change, CommitError, Unreadable, cut};
+use crate::tempo::{COMPACTED, NO_COMPACT};
+use crate::{Error, META, StoredMeta};
+
+/// Number of metadata objects that are read concurrently.
+const CONCURRENT_READS: usize = 32;
+
+impl Catalogue {
+    /// Reads the metadata of the expired blocks in `listed`, and returns them as if they were the tenant's blocks.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn read_expired(&self, tenant: &TenantId, listed: &Blocks) -> Result<Blocks, Error> {
+        let read = |block: BlockId| async move {
+            let meta = match self.store.meta(tenant, block).await? {
+                StoredMeta::Absent => self.store.meta_in(tenant, block, COMPACTED).await?,
+                found => found,
+            };
+            Ok::<_, Error>((block, meta))
+        };
+        let reads: Vec<_> = listed.expired.keys().copied().map(read).collect();
+        let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+        let mut expired = Blocks::default();
+        while let Some((block, meta)) = reads.try_next().await? {
+            let reason = match meta {
+                StoredMeta::Block(meta) => {
+                    expired.metas.push(meta);
+                    continue;
+                }
+                StoredMeta::Unreadable(reason) => reason,
+                StoredMeta::Absent | StoredMeta::Void => "its metadata is missing".to_owned(),
+            };
+            let cut = cut(block);
+            expired.unreadable.push(Unreadable { block, cut, reason });
+        }
+        Ok(expired)
+    }
+
+    /// Makes expired blocks visible again. Blocks that hold only a subset of their traces, because of `compaction.keep`, are removed.
+    ///
+    /// # Errors
+    /// When one of the blocks was purged in the meantime, or the store is unreachable.
+    pub async fn restore(&self, tenant: &TenantId, metas: &[Arc<Meta>]) -> Result<(), CommitError> {
+        self.store.ensure_owner()?;
+        let listed = self.refresh(tenant).await?;
+        let subsets = subsets(metas, &listed.metas);
+        let is_whole = |meta: &&Arc<Meta>| !subsets.contains(&meta.block);
+        let adds: Vec<Meta> = metas
+            .iter()
+            .filter(is_whole)
+            .map(|it| Meta::clone(it))
+            .collect();
+        for meta in &adds {
+            self.store.copy_meta(meta, COMPACTED, META).await?;
+        }
+        let expired: BTreeSet<BlockId> = metas.iter().map(|meta| meta.block).collect();
+        let precondition = Precondition {
+            active: subsets.difference(&expired).copied().collect(),
+            expired: expired.into_iter().collect(),
+        };
+        let hidden = self.removable(tenant, &precondition.active)?;
+        let change = Change {
+            at: self.clock.now(),
+            restores: adds.iter().map(|meta| meta.block).collect(),
+            adds: adds.clone(),
+            removes: subsets.into_iter().collect(),
+            ..Change::default()
+        };
+        self.make(tenant, change, precondition).await?;
+        for meta in &adds {
+            for marker in [COMPACTED, NO_COMPACT] {
+                let path = self.store.path(tenant, meta.block, marker);
+                self.store.delete(&path).await?;
+            }
+        }
+        self.store.tell_tempo(&[], &hidden).await?;
+        // Tempo's list of blocks is written with the index.
+        self.write_index(tenant).await?;
+        Ok(())
+    }
+
+    /// Ends the grace period of expired blocks. [`Catalogue::tidy`] then deletes their objects.
+    ///
+    /// # Errors
+    /// When one of the blocks was restored in the meantime, or the store is unreachable.
+    pub async fn purge(&self, tenant: &TenantId, blocks: Vec<BlockId>) -> Result<(), CommitError> {
+        self.store.ensure_owner()?;
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let change = Change {
+            at: self.clock.now(),
+            removes: blocks.clone(),
+            ..Change::default()
+        };
+        self.make(tenant, change, Precondition::expired(blocks))
+            .await
+    }
+}
+
+/// Returns the blocks, among `restored` and `active`, that were made only from restored blocks, directly or in several steps.
+fn subsets(restored: &[Arc<Meta>], active: &[Arc<Meta>]) -> BTreeSet<BlockId> {
+    let mut covered: BTreeSet<BlockId> = restored.iter().map(|meta| meta.block).collect();
+    let mut subsets = BTreeSet::new();
+    loop {
+        let is_new_subset = |meta: &&Arc<Meta>| {
+            let sources = &meta.takt.replaces;
+            !sources.is_empty()
+                && sources.iter().all(|source| covered.contains(source))
+                && !subsets.contains(&meta.block)
+        };
+        let found = restored.iter().chain(active).filter(is_new_subset);
+        let found: Vec<BlockId> = found.map(|meta| meta.block).collect();
+        if found.is_empty() {
+            return subsets;
+        }
+        covered.extend(&found);
+        subsets.extend(found);
+    }
+}

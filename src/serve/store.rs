@@ -1,0 +1,215 @@
+//! The object store of this process, and the check that the process owns it.
+
+use std::path::{PathBuf, absolute};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use prometheus_client::registry::Registry;
+use takt_compact::retention::{RetentionImpact, in_words, retention_impact};
+use takt_kit::{Clock, Problems, Tasks};
+use takt_model::{Revision, UnixNano};
+use takt_reconcile::installation::{
+    self, CHECK_EVERY, ClusterLocation, Control, Installation, Layout, Location,
+};
+use takt_server::{RetentionChange, RetentionPreview};
+use takt_store::shared::{self, SharedCaches};
+use takt_store::{Catalogue, Store};
+
+use super::{Server, wire};
+use crate::config::{self, Backend, Settings};
+
+/// A dry run must answer before its caller gives up.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(4);
+/// Maximum number of tenants that a dry run names.
+const TENANTS_SHOWN: usize = 10;
+
+pub(super) struct Stores {
+    pub(super) kept: Catalogue,
+    /// Traces that sampling has dropped.
+    pub(super) dropped: Catalogue,
+    /// `None` once it is monitored, and in read-only mode.
+    installation: Option<Installation>,
+}
+
+impl Stores {
+    /// Makes no request yet.
+    pub(super) fn open(
+        settings: &Settings,
+        clock: &Arc<dyn Clock>,
+        problems: &Problems,
+        tasks: &Tasks,
+        registry: &mut Registry,
+    ) -> Result<Self> {
+        let metrics = takt_store::Metrics::register(registry);
+        let of_caches = shared::Metrics::register(registry);
+        let caches = SharedCaches::start(settings.caches.clone(), &of_caches, tasks);
+        let mut store = Store::open(&wire::store(settings), metrics.clone())?.sharing(caches);
+        let mut installation = None;
+        if !settings.storage.read_only {
+            let own = installation_settings(settings)?;
+            let own = Installation::new(own, problems.clone(), Arc::clone(clock));
+            store = store.with_access(own.access());
+            installation = Some(own);
+        }
+        let of_catalogues = wire::catalogue(settings);
+        let catalogue =
+            |store, metrics| Catalogue::new(store, of_catalogues, Arc::clone(clock), metrics);
+        Ok(Self {
+            dropped: catalogue(store.beside("dropped"), takt_store::Metrics::default()),
+            kept: catalogue(store, metrics),
+            installation,
+        })
+    }
+
+    /// A process without the control plane starts while the bucket is unreachable, and is checked later.
+    pub(super) async fn check_layout(&mut self, is_member: bool) -> Result<()> {
+        let Some(installation) = &mut self.installation else {
+            return Ok(());
+        };
+        match installation.check_layout(is_member).await {
+            Err(error) if !is_member && !error.is_misconfiguration() => {
+                tracing::warn!(%error, "cannot compare the storage settings with the cluster's yet");
+                Ok(())
+            }
+            // Its text already includes its cause.
+            checked => checked.map_err(|error| anyhow::anyhow!("{error}")),
+        }
+    }
+
+    pub(super) async fn note_restore(&mut self, revision: Option<Revision>) {
+        if let Some((installation, revision)) = self.installation.as_mut().zip(revision) {
+            installation.note_restore(revision).await;
+        }
+    }
+
+    pub(super) async fn monitor(&mut self, control: Control, tasks: &Tasks) {
+        if let Some(installation) = self.installation.take() {
+            installation.start(control, tasks).await;
+        }
+    }
+
+    pub(super) fn retention_preview(
+        &self,
+        settings: &Settings,
+        clock: Arc<dyn Clock>,
+    ) -> RetentionPreview {
+        let grace = settings.compaction.unwrap_or_default().retention_grace;
+        let catalogue = self.kept.clone();
+        RetentionPreview::new(move |change| preview(catalogue.clone(), change, clock.now(), grace))
+    }
+}
+
+impl Server<'_> {
+    /// For a single process. It may wait for the store, or for the heartbeat of the store's owner to stop.
+    pub(super) async fn restore_control_log(&mut self) -> Result<()> {
+        let control = &self.settings.control;
+        let installation = self.stores.installation.as_mut();
+        if let Some(installation) = installation.filter(|_| control.addresses.is_empty()) {
+            let restored = installation.restore_log(&control.log).await;
+            restored.map_err(|error| anyhow::anyhow!("{error}"))?;
+        }
+        Ok(())
+    }
+}
+
+/// # Errors
+/// When the settings do not make a client of the store.
+pub(crate) fn installation_settings(settings: &Settings) -> Result<installation::Settings> {
+    let (backend, control) = (&settings.storage.backend, &settings.control);
+    let location = |of_client: takt_store::Settings, path: &PathBuf| -> Result<Location> {
+        let (store, prefix) = takt_store::client(&of_client)?;
+        let name = path.components().as_path().display().to_string();
+        Ok(Location {
+            store,
+            prefix,
+            name,
+        })
+    };
+    let blocks = path_of(backend)?;
+    let cluster = settings.cluster.as_ref().map(|cluster| -> Result<_> {
+        let path = path_of(&cluster.backend(backend))?;
+        Ok(ClusterLocation {
+            location: location(wire::journal_store(settings, cluster), &path)?,
+            layout: Layout::new(&blocks, &path),
+        })
+    });
+    let node = control.node.clone().or_else(config::host);
+    Ok(installation::Settings {
+        blocks: location(wire::store(settings), &blocks)?,
+        cluster: cluster.transpose()?,
+        dir: absolute(&control.log.dir)?,
+        has_local_state: control.log.file().exists() || control.view_dir.exists(),
+        node: node.unwrap_or_else(|| "localhost".to_owned()),
+        maintains_blocks: settings.compaction.is_some() || settings.cluster.is_some(),
+        period: CHECK_EVERY,
+    })
+}
+
+fn path_of(backend: &Backend) -> std::io::Result<PathBuf> {
+    match backend {
+        Backend::Local { path } => absolute(path),
+        bucket => Ok(bucket.path()),
+    }
+}
+
+async fn preview(
+    catalogue: Catalogue,
+    change: RetentionChange,
+    now: UnixNano,
+    grace: Duration,
+) -> Vec<String> {
+    let impacts = async {
+        let tenants = match change.tenant() {
+            Some(tenant) => vec![tenant.clone()],
+            None => catalogue.store().list_tenants().await?,
+        };
+        let changed = tenants.into_iter().filter_map(|tenant| {
+            let limits = change.new_limits(&tenant)?;
+            Some((tenant, limits))
+        });
+        retention_impact(&catalogue, changed.collect(), now).await
+    };
+    let retention = match change.limits_of_layer().block_retention {
+        Duration::ZERO => "Blocks will be kept forever.".to_owned(),
+        retention => format!("Blocks will be kept for {}.", in_words(retention)),
+    };
+    let unknown = |why: String| {
+        vec![format!(
+            "{retention} How much this deletes is unknown: {why}."
+        )]
+    };
+    match tokio::time::timeout(PREVIEW_TIMEOUT, impacts).await {
+        Ok(Ok(impacts)) if impacts.is_empty() => {
+            vec![format!("{retention} No stored block is deleted now.")]
+        }
+        Ok(Ok(impacts)) => describe_impacts(&impacts, grace),
+        Ok(Err(error)) => unknown(error.to_string()),
+        Err(_) => {
+            unknown("listing the blocks took too long; try again, or for one tenant".to_owned())
+        }
+    }
+}
+
+/// Returns one sentence for each of the largest tenants, and one on how to undo the deletion.
+pub(crate) fn describe_impacts(impacts: &[RetentionImpact], grace: Duration) -> Vec<String> {
+    let (shown, rest) = impacts.split_at(impacts.len().min(TENANTS_SHOWN));
+    let mut sentences: Vec<String> = shown.iter().map(ToString::to_string).collect();
+    if !rest.is_empty() {
+        let blocks: usize = rest.iter().map(|it| it.blocks).sum();
+        let tenants = rest.len();
+        sentences.push(format!(
+            "It also deletes {blocks} blocks of {tenants} more tenants."
+        ));
+    }
+    sentences.push(match grace {
+        Duration::ZERO => {
+            "This cannot be undone, because `compaction.retention_grace` is 0.".to_owned()
+        }
+        grace => format!(
+            "`takt block restore` can bring the blocks back for {}.",
+            in_words(grace)
+        ),
+    });
+    sentences
+}

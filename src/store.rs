@@ -1,0 +1,169 @@
+//! `takt store`: which installation owns the store, and how to change that. It needs no server, and works while one runs.
+
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::Subcommand;
+use takt_compact::retention::retention_impact;
+use takt_follower::{TenantState, View};
+use takt_kit::{Clock as _, Problems, SystemClock};
+use takt_reconcile::installation::{Installation, StoreStatus};
+use takt_store::{Catalogue, Store, catalogue};
+
+use crate::FileArgs;
+use crate::config::{self, Settings};
+use crate::ctl::harmless;
+use crate::query::units::moment;
+use crate::serve::store::{describe_impacts, installation_settings};
+use crate::serve::wire;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Show the owner of the store and the state of its backup. Run it on the server's machine.
+    Status(FileArgs),
+    /// Make this installation the owner of the store, so that its retention applies to all blocks there. Run it on the server's machine.
+    TakeOver {
+        #[command(flatten)]
+        file: FileArgs,
+        /// Show what would change and how much retention would delete, and change nothing.
+        #[arg(long)]
+        dry_run: bool,
+        /// Take the store over even if its current owner is running.
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+/// # Errors
+/// When the store is unreachable, or cannot be taken over.
+pub(crate) async fn run(args: Args) -> Result<()> {
+    let (Command::Status(file) | Command::TakeOver { file, .. }) = &args.command;
+    let settings = config::load(file.config.as_deref(), file.target.clone())?.settings;
+    let (status, view) = status(&settings).await?;
+    let id = view.as_ref().and_then(View::installation);
+    print_status(&settings, &status, id.as_deref());
+    let Command::TakeOver { dry_run, force, .. } = args.command else {
+        return Ok(());
+    };
+    ensure!(
+        !settings.storage.read_only,
+        "cannot take over the store, because `storage.read_only` is set"
+    );
+    // A process of a cluster that was not allowed to start has no view. It changes only where the cluster's data is.
+    let keeps_owner = status.owner.clone().filter(|_| settings.cluster.is_some());
+    let id = id.or(keeps_owner).with_context(|| {
+        format!(
+            "`{}` has no installation id yet; start the server with this configuration first, and run this command in the same working directory",
+            settings.control.log.dir.display()
+        )
+    })?;
+    println!();
+    for line in consequences(&settings, view.as_ref()).await? {
+        println!("{line}");
+    }
+    if dry_run {
+        println!(
+            "Dry run: nothing was changed. Without `--dry-run`, installation {id} becomes the owner."
+        );
+        return Ok(());
+    }
+    ensure!(
+        force || !status.is_in_use_elsewhere,
+        "the store's current owner is running; stop it first, or add `--force`"
+    );
+    let kept = installation(&settings)?.take_over(&id).await;
+    if let Some(kept) = kept.map_err(|error| anyhow!("{error}"))? {
+        println!("The previous backup of the control log is kept in the store as `{kept}`.");
+    }
+    println!("Installation {id} now owns the store. A running server notices within 10 seconds.");
+    Ok(())
+}
+
+/// Returns what the store says about its owner, and the view that the server last saved.
+///
+/// # Errors
+/// When the store or the view cannot be read.
+pub(crate) async fn status(settings: &Settings) -> Result<(StoreStatus, Option<View>)> {
+    let view = takt_follower::saved_view(&settings.control.view_dir, settings.overrides.clone())?;
+    let id = view.as_ref().and_then(View::installation);
+    let status = installation(settings)?.status(id.as_deref()).await;
+    Ok((status.map_err(|error| anyhow!("{error}"))?, view))
+}
+
+fn installation(settings: &Settings) -> Result<Installation> {
+    let (settings, clock) = (installation_settings(settings)?, Arc::new(SystemClock));
+    Ok(Installation::new(settings, Problems::default(), clock))
+}
+
+fn print_status(settings: &Settings, status: &StoreStatus, id: Option<&str>) {
+    let heartbeat = status.last_heartbeat.as_ref();
+    let heartbeat = heartbeat.map(|(holder, at)| format!("{} from {holder}", moment(at.0)));
+    let backup = status
+        .backup_revision
+        .map(|it| format!("includes revision {it}"));
+    let rows = [
+        (
+            "Store",
+            Some(settings.storage.backend.path().display().to_string()),
+        ),
+        ("Owner", status.owner.clone()),
+        ("This installation", id.map(str::to_owned)),
+        ("Last heartbeat", heartbeat),
+        ("Control log backup", backup),
+    ];
+    for (name, value) in rows {
+        println!(
+            "{name:20}{}",
+            harmless(value.as_deref().unwrap_or("none"), "")
+        );
+    }
+    if let Some(problem) = &status.problem {
+        let text = format!("{}. {}", problem.summary, problem.detail);
+        println!("\n{}", harmless(&text, ""));
+    }
+}
+
+/// Describes what this installation deletes once it owns the store.
+async fn consequences(settings: &Settings, view: Option<&View>) -> Result<Vec<String>> {
+    let Some(view) = view else {
+        let text = "This process has no saved view, so the effect of the cluster's retention settings is not shown.";
+        return Ok(vec![text.to_owned()]);
+    };
+    let metrics = takt_store::Metrics::default();
+    let store = Store::open(&wire::store(settings), metrics.clone())?;
+    let tenants = store.list_tenants().await?;
+    let mut lines = vec![format!("Tenants in the store: {}.", tenants.len())];
+    let is_deleted = |it: &takt_follower::Tenant| {
+        matches!(it.state, TenantState::Deleting | TenantState::Deleted)
+    };
+    let deleted = tenants
+        .iter()
+        .filter(|it| view.tenants.get(*it).is_some_and(is_deleted));
+    lines.extend(deleted.map(|tenant| {
+        format!("Tenant `{tenant}` is deleted in this installation, so all of its blocks are deleted. This cannot be undone.")
+    }));
+    let limits = tenants
+        .iter()
+        .map(|it| (it.clone(), (**view.limits(it)).clone()));
+    let catalogue = Catalogue::new(
+        store,
+        catalogue::Settings::default(),
+        Arc::new(SystemClock),
+        metrics,
+    );
+    let impacts = retention_impact(&catalogue, limits.collect(), SystemClock.now()).await?;
+    match impacts.is_empty() {
+        true => lines.push("This installation's retention deletes no block now.".to_owned()),
+        false => {
+            let grace = settings.compaction.unwrap_or_default().retention_grace;
+            lines.extend(describe_impacts(&impacts, grace));
+        }
+    }
+    Ok(lines)
+}

@@ -1,0 +1,74 @@
+//! Runs one installation through random accidents, each followed by its runbook.
+//!
+//! The control log, the ownership check, the catalogue, the planner and the worker are the product's. The store is in memory, and
+//! the clocks are set by hand. After every step, two things must hold:
+//!
+//! - Every span within its retention is in a block that is visible or can be restored.
+//! - A result that lacks such a span is marked as partial.
+//!
+//! Start reading at `accidents`, then `world`.
+
+#![expect(clippy::print_stdout, reason = "a program for people")]
+
+mod accidents;
+mod process;
+mod world;
+
+use anyhow::{Context as _, Result, bail};
+use clap::Parser;
+use takt_kit::Safeguard;
+
+use accidents::Counts;
+
+#[derive(Debug, Parser)]
+struct Args {
+    /// Number of seeds to run.
+    #[arg(long, default_value_t = 10)]
+    seeds: u64,
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    first: u64,
+    /// Disable each safeguard in turn, and fail unless one of the seeds notices.
+    #[arg(long)]
+    without_safeguards: bool,
+}
+
+fn main() -> Result<()> {
+    let args = Args::parse();
+    let seeds = args.first..args.first + args.seeds;
+    if args.without_safeguards {
+        for safeguard in Safeguard::ALL {
+            let failed = |seed| Some((seed, run(seed, Some(safeguard)).err()?));
+            let Some((seed, error)) = seeds.clone().find_map(failed) else {
+                bail!("no seed noticed that {safeguard:?} is disabled");
+            };
+            println!("without {safeguard:?}, seed {seed} fails: {error:#}");
+        }
+        return Ok(());
+    }
+    let mut total = Counts::default();
+    for seed in seeds {
+        let again = || format!("to repeat: make accident-test FIRST={seed} SEEDS=1");
+        for (what, count) in run(seed, None).with_context(again)? {
+            *total.entry(what).or_default() += count;
+        }
+    }
+    println!("{} seeds passed: {total:?}", args.seeds);
+    Ok(())
+}
+
+/// Runs one seed on this thread, with time that passes only when every task waits.
+fn run(seed: u64, disabled: Option<Safeguard>) -> Result<Counts> {
+    #[cfg(debug_assertions)]
+    {
+        takt_kit::simulation::begin(seed);
+        takt_kit::safeguard::disable(disabled);
+    }
+    anyhow::ensure!(
+        cfg!(debug_assertions) || disabled.is_none(),
+        "only a build with debug assertions can disable a safeguard"
+    );
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(true).build()?;
+    runtime.block_on(Box::pin(accidents::run(seed)))
+}

@@ -1,0 +1,226 @@
+//! One Takt process without its receivers and its query API, wired as `takt serve` wires it.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use object_store::ObjectStore;
+use prometheus_client::registry::Registry;
+use takt_domain::overrides::{Command, Wish};
+use takt_domain::{CommandId, Layer};
+use takt_follower::{Following, Replicas, UnknownTenants};
+use takt_ingest::Lanes;
+use takt_ingest::set_aside::SetAside;
+use takt_kit::{Clock, Problems, Tasks};
+use takt_model::Limits;
+use takt_reconcile::installation::{self, Control, Installation, Location};
+use takt_server::Services;
+use takt_store::{Catalogue, Store, catalogue};
+use takt_testkit::Shim;
+
+/// The interval of the ownership check.
+pub(crate) const PERIOD: Duration = Duration::from_millis(500);
+/// The retention that an installation has until its operator sets one.
+pub(crate) const DEFAULT_RETENTION: Duration = Duration::from_hours(12);
+
+/// What a process is started with.
+#[derive(Debug, Clone)]
+pub(crate) struct Setup {
+    pub(crate) dir: PathBuf,
+    pub(crate) objects: Arc<dyn ObjectStore>,
+    pub(crate) prefix: &'static str,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl Setup {
+    pub(crate) fn log_file(&self) -> PathBuf {
+        takt_log::Settings::new(self.dir.clone()).file()
+    }
+
+    pub(crate) fn installation(&self, problems: Problems) -> Installation {
+        let settings = installation::Settings {
+            blocks: Location {
+                store: Arc::clone(&self.objects),
+                prefix: self.prefix.into(),
+                name: self.prefix.to_owned(),
+            },
+            cluster: None,
+            dir: self.dir.clone(),
+            has_local_state: self.log_file().exists(),
+            node: "host".to_owned(),
+            maintains_blocks: true,
+            period: PERIOD,
+        };
+        Installation::new(settings, problems, Arc::clone(&self.clock))
+    }
+
+    pub(crate) fn store(&self) -> Store {
+        let (objects, metrics) = (Arc::clone(&self.objects), takt_store::Metrics::default());
+        Store::over(objects, self.prefix.into(), 1 << 20, metrics)
+    }
+
+    pub(crate) fn catalogue(&self, store: Store) -> Catalogue {
+        let settings = catalogue::Settings {
+            poll: Duration::ZERO,
+            ..catalogue::Settings::default()
+        };
+        let metrics = takt_store::Metrics::default();
+        Catalogue::new(store, settings, Arc::clone(&self.clock), metrics)
+    }
+}
+
+pub(crate) struct Process {
+    pub(crate) catalogue: Catalogue,
+    pub(crate) problems: Problems,
+    pub(crate) following: Following,
+    pub(crate) clock: Arc<dyn Clock>,
+    log: takt_log::Handle,
+    services: Services,
+    /// Its connection to the store, which a crash cuts first.
+    link: Shim,
+    /// In the order in which they stop.
+    stages: [Tasks; 2],
+}
+
+impl Process {
+    /// Starts everything but the maintenance of blocks.
+    pub(crate) async fn start(setup: &Setup) -> Result<Self> {
+        let link = Shim::new(Arc::clone(&setup.objects), Duration::ZERO);
+        let setup = Setup {
+            objects: Arc::new(link.clone()),
+            ..setup.clone()
+        };
+        let clock = || Arc::clone(&setup.clock);
+        let (problems, registry) = (Problems::default(), &mut Registry::default());
+        let stages = [Tasks::default(), Tasks::default()];
+        let [first, control] = &stages;
+        let mut installation = setup.installation(problems.clone());
+        let catalogue = setup.catalogue(setup.store().with_access(installation.access()));
+        let settings = takt_log::Settings::new(setup.dir.clone());
+        installation.restore_log(&settings).await?;
+        let log =
+            takt_log::open(settings, takt_log::Parts::new(clock()), control, registry).await?;
+        let replica = Control::Replica {
+            log: log.clone(),
+            cluster_backup: None,
+        };
+        installation.start(replica, first).await;
+        let views = takt_views::Settings::default();
+        let views = takt_views::Views::start(log.clone(), views, control, registry).await?;
+        let settings = takt_reconcile::Settings::default();
+        let (reconciler, presence, _) =
+            takt_reconcile::Reconciler::new(settings, log.clone(), clock(), registry);
+        control.spawn("reconciler", reconciler.run(control.clone()));
+        let base = Limits {
+            block_retention: DEFAULT_RETENTION,
+            ..Limits::default()
+        };
+        let services = Services::new(log.clone(), views, clock(), base.clone());
+        let services = services.with_presence(presence);
+        let settings = takt_follower::Settings {
+            dir: setup.dir.join("view"),
+            base,
+            unknown: UnknownTenants::Accept,
+            heartbeat: Default::default(),
+        };
+        let sources = vec![services.control()];
+        let following = takt_follower::follow(settings, sources, clock(), control, registry)?;
+        let is_following = following.confirmed_within(Duration::from_secs(10)).await;
+        ensure!(is_following, "the process has no view");
+        Ok(Self {
+            catalogue,
+            problems,
+            following,
+            clock: clock(),
+            log,
+            services,
+            link,
+            stages,
+        })
+    }
+
+    /// Starts the planner and a worker.
+    pub(crate) fn maintain_blocks(&self) {
+        let settings = takt_compact::Settings {
+            busy: Duration::from_secs(1),
+            idle: Duration::from_secs(1),
+            ask: Duration::from_millis(400),
+            verify_within: Duration::ZERO,
+            ..takt_compact::Settings::default()
+        };
+        let parts = takt_compact::Parts {
+            catalogue: self.catalogue.clone(),
+            view: self.following.view().clone(),
+            lanes: Lanes::default(),
+            peers: None,
+            set_aside: SetAside::in_dir(PathBuf::new()),
+            dropped: None,
+            clock: Arc::clone(&self.clock),
+            metrics: takt_compact::Metrics::default(),
+            problems: self.problems.clone(),
+        };
+        let replicas = Replicas::new(vec![self.services.within("worker")]);
+        let (control, tasks) = (
+            takt_compact::Control::new(replicas, "worker"),
+            &self.stages[0],
+        );
+        takt_compact::spawn_planner(settings, parts.clone(), control.clone(), tasks);
+        takt_compact::spawn_worker(settings, parts, control, tasks);
+    }
+
+    pub(crate) fn retention(&self) -> Duration {
+        self.following.view().load().defaults.block_retention
+    }
+
+    pub(crate) async fn set_retention(&self, retention: Duration) -> Result<()> {
+        let value = takt_model::format_duration(retention);
+        let command = Command {
+            layer: Layer::Defaults,
+            wish: Wish::Replace {
+                fields: [("compaction.block_retention".to_owned(), value)].into(),
+            },
+            if_match: None,
+        };
+        let proposal = takt_log::Proposal {
+            id: CommandId(takt_kit::ids::random()),
+            actor: "operator".to_owned(),
+            fingerprint: None,
+            command: command.into(),
+            dry_run: false,
+        };
+        let revision = self.log.propose(proposal).await?.revision;
+        ensure!(self.following.reached(revision).await, "the view is stuck");
+        Ok(())
+    }
+
+    /// Whether a problem with these words in its summary is reported.
+    pub(crate) fn reports(&self, words: &str) -> bool {
+        let problems = self.problems.own();
+        problems.iter().any(|it| it.summary.contains(words))
+    }
+
+    /// After a crash, nothing more reaches the store.
+    pub(crate) async fn stop(&self, crashes: bool) -> Result<()> {
+        self.link.go_away(crashes);
+        for stage in &self.stages {
+            stage.stop();
+            let busy = stage.drain(Duration::from_secs(60)).await;
+            ensure!(busy.is_empty(), "{busy:?} do not stop");
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn copy_dir(from: &Path, to: &Path) -> Result<()> {
+    std::fs::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        match entry.file_type()?.is_dir() {
+            true => copy_dir(&entry.path(), &target)?,
+            false => drop(std::fs::copy(entry.path(), target)?),
+        }
+    }
+    Ok(())
+}
