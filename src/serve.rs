@@ -17,6 +17,7 @@ pub(crate) mod store;
 pub(crate) mod tls;
 pub(crate) mod wire;
 
+use std::io::Write as _;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
@@ -514,6 +515,7 @@ fn say_serving(settings: &Settings) {
     };
     tracing::info!(roles = %settings.target, http = %settings.server.http_listen_address, otlp_grpc = otlp(settings.receivers.grpc), otlp_http = otlp(settings.receivers.http), "serving");
     if settings.telemetry.log_format == LogFormat::Text {
-        println!("\n{}", first_steps::text(settings));
+        // `println!` would panic if standard output is a file on a full disk.
+        let _unwritten = writeln!(std::io::stdout(), "\n{}", first_steps::text(settings));
     }
 }

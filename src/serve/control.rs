@@ -21,6 +21,7 @@ impl Server<'_> {
         let parts = takt_log::Parts {
             dial: Arc::clone(&self.dial),
             archive: nodes::archive(settings.control.audit_archive.as_deref())?,
+            problems: self.problems.clone(),
             ..takt_log::Parts::new(clock())
         };
         let log = takt_log::open(log, parts, tasks, &mut self.registry).await?;

@@ -245,7 +245,7 @@ pub(crate) fn decide(
             if_match,
         } => tokens::revoke(access, name, reason, *if_match),
         Command::DeleteToken { name, if_match } => tokens::delete(access, name, *if_match),
-        Command::RecordUse { day, names } => tokens::used(access, *day, names),
+        Command::RecordUse { day, names } => tokens::used(access, *day, names, state.at),
         Command::CreateIssuer { name, spec } => issuers::create(access, name, spec),
         Command::UpdateIssuer {
             name,

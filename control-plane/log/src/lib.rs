@@ -37,6 +37,7 @@ mod past;
 mod peers;
 mod proposer;
 mod read;
+mod reserve;
 mod steward;
 mod store;
 mod types;

@@ -110,6 +110,7 @@ impl From<ProposeError> for MemberError {
             | ProposeError::Level { .. }
             | ProposeError::Conflict
             | ProposeError::Busy
+            | ProposeError::DiskFull
             | ProposeError::Timeout => Self::Timeout,
         }
     }
@@ -247,7 +248,7 @@ impl Members {
         Ok(())
     }
 
-    /// Lets the voter that lacks least lead instead of this node, if it leads; it is about to stop.
+    /// Lets the voter that lacks least lead instead of this node, if it leads: it is about to stop, or its disk is full.
     pub(crate) async fn hand_over(&self) {
         if self.leader() != Some(self.node) {
             return;

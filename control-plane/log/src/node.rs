@@ -10,7 +10,7 @@ use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use prometheus_client::registry::Registry;
 use redb::Durability;
 use takt_domain::cluster::ClusterId;
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Clock, Problems, Tasks};
 use takt_model::{ByteSize, NodeId, Revision};
 use tokio::sync::{Notify, mpsc};
 
@@ -32,6 +32,7 @@ use crate::pace::Pace;
 use crate::past::Keep;
 use crate::proposer::{ProposeError, Proposer, confirm_within};
 use crate::read::Reader;
+use crate::reserve::{self, Space};
 use crate::store::{DIVERGED, Disk, NODE, Store, put_value};
 use crate::types::{Runtime, TypeConfig};
 use crate::{compare, join, steward};
@@ -131,6 +132,8 @@ pub struct Parts {
     /// The highest level of events it says it understands: [`LEVEL`], but for tests of what happens when
     /// versions differ.
     pub level: u32,
+    /// Where a full disk is reported.
+    pub problems: Problems,
 }
 
 impl Parts {
@@ -144,6 +147,7 @@ impl Parts {
             seed: takt_kit::ids::seed(),
             archive: None,
             level: LEVEL,
+            problems: Problems::default(),
         }
     }
 }
@@ -223,6 +227,7 @@ pub async fn open(
         node: settings.node,
         raft: raft.clone(),
         published: Arc::clone(&published),
+        store: store.clone(),
         clock: parts.clock,
         timeout: settings.timeout,
         metrics: metrics.clone(),
@@ -250,8 +255,7 @@ pub async fn open(
         metrics: handle.metrics.clone(),
     };
     tend(&handle, comparing.run(due, tasks.clone()), tasks);
-    let snapshots = take_snapshots(members.raft.clone(), snapshot_due, tasks.clone());
-    tasks.spawn("control_snapshots", snapshots);
+    tend_file(&handle, snapshot_due, parts.problems, tasks);
     let join = match settings.start {
         Start::Wait { join } => Some(join),
         Start::Alone => settings.elastic.then(Vec::new),
@@ -306,6 +310,17 @@ fn tend(
         tasks.clone(),
     );
     tasks.spawn("control_metrics", watching);
+}
+
+/// Starts the tasks that take snapshots and monitor the disk.
+fn tend_file(handle: &Handle, snapshot_due: Arc<Notify>, problems: Problems, tasks: &Tasks) {
+    let (raft, store) = (handle.raft.clone(), handle.store.clone());
+    let snapshots = take_snapshots(raft, store, snapshot_due, tasks.clone());
+    tasks.spawn("control_snapshots", snapshots);
+    if let Some(reserve) = handle.store.reserve.clone() {
+        let monitor = reserve::monitor(reserve, handle.members.clone(), problems, tasks.clone());
+        tasks.spawn("control_reserve", monitor);
+    }
 }
 
 /// Raft over this file, and what knows its members.
@@ -433,7 +448,8 @@ fn restore_now(
         source,
     };
     disk.prepare(&settings.dir).map_err(storage)?;
-    let store = Store::open(disk, &path, level)
+    let reserve = disk.reserve(&settings.dir).map_err(storage)?;
+    let store = Store::open_with_reserve(disk, &path, level, reserve)
         .map_err(storage)?
         .ok_or_else(|| OpenError::InUse(path.clone()))?;
     if let Some(found) = claim(&store, settings.node).map_err(storage)? {
@@ -525,12 +541,18 @@ fn consensus(error: Fatal<TypeConfig>) -> OpenError {
 }
 
 /// Takes a snapshot whenever one is due.
-async fn take_snapshots(raft: Raft, due: Arc<Notify>, tasks: Tasks) -> io::Result<()> {
+async fn take_snapshots(raft: Raft, store: Store, due: Arc<Notify>, tasks: Tasks) -> io::Result<()> {
     loop {
         tokio::select! {
             biased;
             () = tasks.stopped() => return Ok(()),
             () = due.notified() => {}
+        }
+        // A snapshot could use up the whole reserve.
+        while store.space() != Space::Enough {
+            if tokio::time::timeout(reserve::CHECK_EVERY, tasks.stopped()).await.is_ok() {
+                return Ok(());
+            }
         }
         match raft.trigger().snapshot().await {
             Ok(()) | Err(Fatal::Stopped) => {}

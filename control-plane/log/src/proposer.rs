@@ -24,6 +24,8 @@ use tokio::time::Instant;
 use crate::codec::level_of;
 use crate::machine::{Published, Raft};
 use crate::metrics::{Metrics, Outcome};
+use crate::reserve::Space;
+use crate::store::Store;
 use crate::types::TypeConfig;
 
 /// How many commands are decided together at most.
@@ -88,6 +90,11 @@ pub enum ProposeError {
          {committed}; upgrade all voters first"
     )]
     Level { needed: u32, committed: u32 },
+    #[error(
+        "the control plane's disk is full, so the change was not stored; free some space on the disk of \
+         `control.dir` and try again"
+    )]
+    DiskFull,
     #[error("the control plane is stopping")]
     Stopped,
 }
@@ -103,6 +110,7 @@ pub(crate) struct Proposer {
     pub(crate) node: NodeId,
     pub(crate) raft: Raft,
     pub(crate) published: Arc<Published>,
+    pub(crate) store: Store,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) timeout: Duration,
     pub(crate) metrics: Metrics,
@@ -241,12 +249,12 @@ impl Proposer {
 
     /// Each command on the state that the ones before it will leave; also the revision after all of them.
     fn decide_all(&self, jobs: &[Job]) -> (Vec<Verdict>, Vec<Batch>, Revision) {
-        let at = self.clock.now();
+        let (at, space) = (self.clock.now(), self.store.space());
         let mut state = State::clone(&self.published.state.load());
         let mut batches = Vec::new();
         let verdicts = jobs
             .iter()
-            .map(|Job { proposal, .. }| decide_one(&mut state, &mut batches, proposal, at))
+            .map(|Job { proposal, .. }| decide_one(&mut state, &mut batches, proposal, at, space))
             .collect();
         (verdicts, batches, state.revision)
     }
@@ -336,6 +344,7 @@ fn decide_one(
     batches: &mut Vec<Batch>,
     proposal: &Proposal,
     at: UnixNano,
+    space: Space,
 ) -> Verdict {
     if let Some(answer) = recognise(state, proposal) {
         return Verdict::Known(answer);
@@ -371,6 +380,9 @@ fn decide_one(
             events,
             state: Some(Arc::new(then)),
         }));
+    }
+    if !space.admits(&batch) {
+        return Verdict::Known(Err(ProposeError::DiskFull));
     }
     state.apply(&batch);
     batches.push(batch);
@@ -441,6 +453,35 @@ mod tests {
     use takt_domain::cluster;
 
     use super::*;
+
+    #[test]
+    fn the_last_space_is_kept_for_operators() {
+        let decided = |command: Command, space| {
+            let proposal = Proposal {
+                id: CommandId(uuid::Uuid::from_u128(1)),
+                actor: "test".to_owned(),
+                fingerprint: None,
+                command,
+                dry_run: false,
+            };
+            let mut state = State {
+                at: UnixNano(1),
+                ..State::default()
+            };
+            let at = state.at.plus(takt_domain::time::DAY);
+            match decide_one(&mut state, &mut Vec::new(), &proposal, at, space) {
+                Verdict::Propose(_) => None,
+                Verdict::Known(answer) => Some(answer.err().unwrap()),
+            }
+        };
+        let id = cluster::ClusterId(uuid::Uuid::from_u128(2));
+        let routine = |space| decided(cluster::Command::NoteTime.into(), space);
+        let lasting = |space| decided(cluster::Command::Found { id }.into(), space);
+        let rejected = Some(ProposeError::DiskFull);
+        assert_eq!((routine(Space::Full), lasting(Space::Low)), (None, None));
+        assert_eq!(routine(Space::Low), rejected);
+        assert_eq!(lasting(Space::Exhausted), rejected);
+    }
 
     #[test]
     fn an_event_above_the_level_of_the_cluster_is_not_written() {

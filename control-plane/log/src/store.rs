@@ -4,6 +4,7 @@ mod behind;
 mod disk;
 mod log;
 mod pieces;
+mod reserved_file;
 pub(crate) mod subjects;
 
 use std::io;
@@ -25,6 +26,7 @@ pub(crate) use pieces::PIECE_BYTES;
 pub(crate) use pieces::{Sealed, Sealing, name, reader};
 
 use crate::codec;
+use crate::reserve::{Reserve, Space};
 use crate::types::TypeConfig;
 use behind::Behind;
 use pieces::{PIECES, Slots};
@@ -61,12 +63,23 @@ pub(crate) struct Store {
     pub(crate) level: u32,
     behind: Arc<Behind>,
     slots: Arc<Mutex<Slots>>,
+    pub(crate) reserve: Option<Arc<Reserve>>,
 }
 
 impl Store {
     /// Opens the file or makes it. `None` when another process has it.
     pub(crate) fn open(disk: Disk, file: &Path, level: u32) -> io::Result<Option<Self>> {
-        let database = match disk.open(file) {
+        Self::open_with_reserve(disk, file, level, None)
+    }
+
+    /// Like [`Store::open`]. Writes fall back on the reserve when the disk is full.
+    pub(crate) fn open_with_reserve(
+        disk: Disk,
+        file: &Path,
+        level: u32,
+        reserve: Option<Arc<Reserve>>,
+    ) -> io::Result<Option<Self>> {
+        let database = match disk.open(file, reserve.clone()) {
             Ok(database) => database,
             Err(redb::DatabaseError::DatabaseAlreadyOpen) => return Ok(None),
             Err(other) => return Err(io::Error::other(other)),
@@ -78,6 +91,7 @@ impl Store {
             level,
             behind: Arc::default(),
             slots: Arc::default(),
+            reserve,
         };
         store.write_now(Durability::Immediate, |txn| {
             txn.open_table(LOG)?;
@@ -103,6 +117,11 @@ impl Store {
             })
             .await?;
         finished
+    }
+
+    /// Returns how much space is left for writes.
+    pub(crate) fn space(&self) -> Space {
+        self.reserve.as_deref().map_or(Space::Enough, Reserve::space)
     }
 
     /// What it is kept on.

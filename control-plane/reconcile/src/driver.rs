@@ -100,7 +100,7 @@ impl Reconciler {
         clock: Arc<dyn Clock>,
         registry: &mut Registry,
     ) -> (Self, Presence, watch::Receiver<Status>) {
-        let presence = Presence::new(settings.ttl());
+        let presence = Presence::new(&settings);
         let (status, seen) = watch::channel(Status::default());
         let reconciler = Self {
             log,
@@ -220,6 +220,11 @@ impl Reconciler {
                 Err(ProposeError::Rejected(rejection)) => {
                     self.metrics.command("refused");
                     tracing::debug!(%rejection, "a command planned by the reconciler no longer applies and was rejected");
+                }
+                // Heartbeats must still be answered, or the leases of all nodes would end.
+                Err(error @ ProposeError::DiskFull) => {
+                    self.metrics.command("failed");
+                    status.trouble = Some(error.to_string());
                 }
                 Err(error) => {
                     self.metrics.command("failed");

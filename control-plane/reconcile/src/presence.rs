@@ -12,12 +12,13 @@ use takt_wire::takt::control::v1 as wire;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::{Heard, Heartbeat, HeartbeatError, Observed, Stood, leases_of};
+use crate::{Heard, Heartbeat, HeartbeatError, Observed, Settings, Stood, leases_of};
 
 /// Cheap to clone; clones are one.
 #[derive(Debug, Clone)]
 pub struct Presence {
     ttl: Duration,
+    lost_after: Duration,
     nodes: Arc<Mutex<BTreeMap<NodeName, Entry>>>,
     poke: Arc<Notify>,
 }
@@ -32,15 +33,17 @@ struct Entry {
 }
 
 impl Presence {
-    pub(crate) fn new(ttl: Duration) -> Self {
+    pub(crate) fn new(settings: &Settings) -> Self {
         Self {
-            ttl,
+            ttl: settings.ttl(),
+            lost_after: settings.waits.lost_after,
             nodes: Arc::default(),
             poke: Arc::default(),
         }
     }
 
-    /// A node lives. Older heartbeats than the newest are passed over.
+    /// A node lives. Older heartbeats than the newest are passed over, unless that has been silent for long enough
+    /// to be lost: after a wrong clock, the next process can have a lower incarnation.
     ///
     /// # Errors
     /// When the heartbeat makes no sense.
@@ -52,7 +55,8 @@ impl Presence {
             return Err(HeartbeatError::TooMany);
         }
         let entry = nodes.entry(name.clone()).or_default();
-        let before = entry.heard.as_ref().map(|(before, _)| before);
+        let recent = entry.heard.as_ref().filter(|(_, at)| at.elapsed() <= self.lost_after);
+        let before = recent.map(|(before, _)| before);
         let order = |heartbeat: &Heartbeat| (heartbeat.incarnation, heartbeat.sequence);
         if before.is_some_and(|before| order(before) > order(&heartbeat)) {
             return Ok(name);
@@ -187,5 +191,30 @@ impl Presence {
     /// Somebody said something new.
     pub(crate) async fn news(&self) {
         self.poke.notified().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lower_incarnation_is_heard_once_the_higher_one_is_silent() {
+        let settings = Settings::default();
+        let presence = Presence::new(&settings);
+        let heard = |incarnation| {
+            let heartbeat = wire::Heartbeat {
+                node: "n".to_owned(),
+                zone: "a".to_owned(),
+                incarnation,
+                ..wire::Heartbeat::default()
+            };
+            let name = presence.heard(heartbeat).unwrap();
+            let observed = presence.observed(Instant::now(), BTreeMap::new());
+            observed.heard[&name].heartbeat.incarnation
+        };
+        assert_eq!([heard(9), heard(5)], [9, 9]);
+        tokio::time::advance(settings.waits.lost_after + Duration::from_secs(1)).await;
+        assert_eq!(heard(5), 5);
     }
 }

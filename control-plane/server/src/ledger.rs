@@ -1,7 +1,7 @@
 //! Usage and the books over the wire.
 
 use takt_domain::ledger::budget::{Of, RECEIVED_BYTES, budgets};
-use takt_domain::ledger::usage::{Range, Unposted, unposted};
+use takt_domain::ledger::usage::{Range, Unposted, is_premature, unposted};
 use takt_domain::ledger::{Book, Command, Dimension, NameError, Period, PeriodError, Source};
 use takt_domain::{State, overrides};
 use takt_kit::{Code, Reject};
@@ -153,6 +153,9 @@ pub(crate) fn reports(methods: &mut Methods) {
         let (source, epoch) = (source(&request.source)?, request.epoch);
         let ranges = request.ranges.into_iter().map(range);
         let ranges: Vec<Range> = ranges.collect::<Result<_, _>>()?;
+        if is_premature(&call.shared.log.state(), &ranges, call.now()) {
+            return Err(crate::refusal::clock_unconfirmed());
+        }
         let command = Command::PostUsage {
             source: source.clone(),
             epoch,

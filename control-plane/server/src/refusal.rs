@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_domain::{Kind, Rejection};
+use takt_domain::{Kind, Rejection, ledger};
 use takt_kit::{Code, Reject};
 use takt_log::{PastError, ProposeError, ReadError};
 use tonic::Status;
@@ -18,8 +18,21 @@ pub(crate) fn gone_since() -> Status {
     Reject::new(Code::Conflict, "GONE_SINCE", text).status()
 }
 
+/// Usage must wait until the control plane believes its clock.
+pub(crate) fn clock_unconfirmed() -> Status {
+    let text = "the control plane's clock is more than a day ahead of its log; usage for a later month is accepted after the clock has run for 24 hours, or is corrected";
+    Reject::new(Code::Unavailable, "CONTROL_CLOCK_UNCONFIRMED", text)
+        .retry_after(Duration::from_secs(60))
+        .status()
+}
+
 pub(crate) fn proposing(error: &ProposeError) -> Status {
-    propose_reject(error).status()
+    let mut status = propose_reject(error).status();
+    if let ProposeError::Rejected(Rejection::Ledger(ledger::Rejection::EpochClosed { current, .. })) = error {
+        // A meter continues after this epoch.
+        status.metadata_mut().insert("takt-current-epoch", (*current).into());
+    }
+    status
 }
 
 pub(crate) fn reading(error: &ReadError) -> Status {
@@ -105,6 +118,8 @@ fn propose_reject(error: &ProposeError) -> Reject {
             .retry_after(Duration::from_secs(1)),
         ProposeError::Level { .. } => Reject::new(Code::Unavailable, "CONTROL_LEVEL", text)
             .retry_after(Duration::from_secs(1)),
+        ProposeError::DiskFull => Reject::new(Code::Unavailable, "CONTROL_DISK_FULL", text)
+            .retry_after(Duration::from_secs(5)),
         ProposeError::Timeout => {
             Reject::new(Code::Unavailable, "CONTROL_TIMEOUT", text).retry_after(soon)
         }

@@ -35,6 +35,8 @@ const MIN_REMEMBERED: usize = 1 << 10;
 const REMEMBERED_BYTES: usize = 32;
 /// Milliseconds between two looks for halves whose wait is over.
 const EXPIRE_EVERY: u64 = 1000;
+/// A time that is this many milliseconds ahead of the log came from a wrong clock.
+const MAX_AHEAD: u64 = 24 * 3600 * 1000;
 /// A collection is cut after so many samples, or bytes of labels that are written out: that is one request of remote write.
 const PIECE_SAMPLES: u64 = 2000;
 const PIECE_BYTES: u64 = 1 << 20;
@@ -293,7 +295,8 @@ impl Tenant {
         out: Option<impl FnMut(Collection)>,
     ) -> bool {
         let oldest = self.now.saturating_sub(whole_milliseconds(stale));
-        let lives = |point: &Point| point.updated >= oldest || point.has_changed;
+        let fresh = oldest..=self.now.saturating_add(MAX_AHEAD);
+        let lives = |point: &Point| fresh.contains(&point.updated) || point.has_changed;
         let mut points = self.table.entities().iter().flat_map(|it| &it.points);
         let has_changed = !points.all(lives) && self.table.retain(|point| lives(point));
         let earliest = now.saturating_sub(whole_milliseconds(self.plan.interval));

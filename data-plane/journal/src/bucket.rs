@@ -361,11 +361,19 @@ impl Bucket {
         Ok(Marks(told))
     }
 
-    /// Deletes what is left of logs that ended more than [`FENCES_KEPT`] ago.
+    /// Deletes what is left of logs that ended more than [`FENCES_KEPT`] ago, both by `now` and by the store's clock.
     ///
     /// # Errors
     /// When the store refuses; sweeping again goes on.
     pub async fn sweep(&self, now: UnixNano) -> Result<(), object_store::Error> {
+        let probe = self.root.clone().join("check").join("keep");
+        self.store.put(&probe, PutPayload::new()).await?;
+        let written = self.store.head(&probe).await?.last_modified.timestamp();
+        let store_now = UnixNano::from_secs(u64::try_from(written).unwrap_or(0));
+        self.sweep_at(now.min(store_now)).await
+    }
+
+    async fn sweep_at(&self, now: UnixNano) -> Result<(), object_store::Error> {
         let before = now.minus(FENCES_KEPT);
         let dir = self.root.clone().join(LOGS);
         let logs = self.store.list_with_delimiter(Some(&dir)).await?;

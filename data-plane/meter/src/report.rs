@@ -114,8 +114,11 @@ impl Meter {
                 }
                 answer = client.post_usage(request).await;
             }
-            if answer.as_ref().is_err_and(|status| self.is_behind(status)) {
-                self.0.counts.lock().epoch = self.epoch_at(request_epoch, clock);
+            if let Err(status) = &answer
+                && self.is_behind(status)
+            {
+                let newest = current_epoch(status).unwrap_or(request_epoch);
+                self.0.counts.lock().epoch = self.epoch_at(newest, clock);
             }
             let answer = replicas.heard(answer)?;
             let mut counts = self.0.counts.lock();
@@ -151,7 +154,7 @@ impl Meter {
             Place::File(..) => clock.now().as_secs(),
             Place::Log(..) => clock.now().0 / 1000,
         };
-        now.max(before + 1)
+        now.max(before.saturating_add(1))
     }
 
     /// Whether an earlier log of this source was reported by a clock that is ahead of ours. Nothing of this report is taken then.
@@ -168,5 +171,58 @@ impl Meter {
             tracing::warn!(%error, "cannot save tenant usage; a crash now would lose it");
         }
         saved.is_ok()
+    }
+}
+
+/// Returns the newest epoch of the source, from a rejection. An older control plane does not send it.
+fn current_epoch(status: &Status) -> Option<u64> {
+    let epoch = status.metadata().get("takt-current-epoch")?;
+    epoch.to_str().ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_follower::View;
+    use takt_journal::{Local, Logs as _, Settings, Topic};
+    use takt_kit::{Code, ManualClock, Reject};
+    use takt_model::{TenantId, UnixNano};
+    use takt_wire::takt::control::v1::PostUsageResponse;
+    use takt_wire::takt::control::v1::usage_service_server::{UsageService, UsageServiceServer};
+    use tonic::{Request, Response};
+
+    use super::*;
+    use crate::{Dimension, Metrics};
+
+    /// A ledger that has seen this epoch.
+    struct Ledger(u64);
+
+    #[tonic::async_trait]
+    impl UsageService for Ledger {
+        async fn post_usage(
+            &self,
+            request: Request<PostUsageRequest>,
+        ) -> Result<Response<PostUsageResponse>, Status> {
+            if request.get_ref().epoch > self.0 {
+                return Ok(Response::new(PostUsageResponse::default()));
+            }
+            let mut closed = Reject::new(Code::Conflict, "USAGE_EPOCH_CLOSED", "").status();
+            closed.metadata_mut().insert("takt-current-epoch", self.0.into());
+            Err(closed)
+        }
+    }
+
+    #[tokio::test]
+    async fn a_meter_continues_after_the_epoch_of_a_clock_that_was_ahead() {
+        let dir = tempfile::tempdir().unwrap();
+        let logs = Local::new(Settings::in_dir(dir.path()), takt_journal::Metrics::default());
+        let spans = logs.take(Topic::SPANS).await.unwrap();
+        let arrivals = logs.take(Topic::ARRIVALS).await.unwrap();
+        let meter = Meter::within(&spans, &arrivals, "node", Metrics::default());
+        let clock = ManualClock::at(UnixNano::from_secs(1));
+        let used = (Dimension::QueriedBytes, 1);
+        meter.add(&TenantId::single(), &View::default(), clock.now(), used);
+        let replicas = Replicas::new(vec![UsageServiceServer::new(Ledger(1 << 50))]);
+        meter.report_rest(&replicas, &clock).await.unwrap_err();
+        meter.report_rest(&replicas, &clock).await.unwrap();
     }
 }

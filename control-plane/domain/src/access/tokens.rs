@@ -230,11 +230,15 @@ pub(super) fn used(
     access: &Access,
     day: Day,
     names: &BTreeSet<Name>,
+    believed: UnixNano,
 ) -> Result<Vec<crate::Event>, crate::Rejection> {
     bounded("names", names.len(), MAX_USED)?;
+    // A day that a wrong clock recorded gives way to a plausible one.
+    let latest = Day::of(believed.plus(crate::time::DAY));
+    let replaces = |last: Day| last < day || (day <= latest && latest < last);
     let newer = |name: &&Name| {
         let token = access.tokens.get(*name);
-        token.is_some_and(|token| token.last_used.is_none_or(|last| last < day))
+        token.is_some_and(|token| token.last_used.is_none_or(replaces))
     };
     let names: BTreeSet<Name> = names.iter().filter(newer).cloned().collect();
     if names.is_empty() {

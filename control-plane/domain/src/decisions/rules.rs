@@ -38,7 +38,7 @@ pub(crate) fn decide(
         Command::Expire { tenant } => {
             // It may be being deleted.
             known(state, tenant)?;
-            expire(&index(state, tenant), tenant, facts.at)
+            expire(&index(state, tenant), tenant, state.now(facts.at))
         }
         Command::Forget { tenant, segments } => {
             present(state, tenant, None)?;

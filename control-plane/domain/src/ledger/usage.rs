@@ -106,10 +106,29 @@ pub(super) fn post(
         match part(state, source, epoch, tenant, &ranges, now) {
             Ok(more) => events.extend(more),
             Err(why) if is_of_tenant(&why) => {}
+            Err(Rejection::EpochClosed { by, asked, current }) => {
+                let current = current.max(newest_epoch(&state.ledger, source));
+                return Err(Rejection::EpochClosed { by, asked, current });
+            }
             Err(why) => return Err(why),
         }
     }
     Ok(events)
+}
+
+/// Returns the highest epoch that a source has used for any tenant. Every later one is safe to begin.
+fn newest_epoch(ledger: &Ledger, source: &Source) -> u64 {
+    let marks = ledger.books.values().flat_map(|book| &book.marks);
+    let own = marks.filter(|((by, _), _)| by == source);
+    own.map(|(_, mark)| mark.epoch).max().unwrap_or(0)
+}
+
+/// Returns whether a report has usage in a month that has begun only by a clock that is [doubted](State::doubts). A posting
+/// cannot be moved, so the source has to keep such usage until the clock is believed or corrected.
+#[must_use]
+pub fn is_premature(state: &State, ranges: &[Range], clock: UnixNano) -> bool {
+    let latest = Period::of(state.at.plus(crate::time::DAY));
+    state.doubts(clock) && ranges.iter().any(|range| Period::of(range.used_at) > latest)
 }
 
 /// What of a report that was answered is not in the books. It is read off the books and not off what the command came

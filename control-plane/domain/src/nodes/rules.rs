@@ -93,10 +93,11 @@ fn join(
         }
         return Ok(vec![joined]);
     };
-    if incarnation < found.incarnation {
+    // Incarnations are start times. After a wrong clock the next one can be lower, so only a running process keeps it out.
+    if incarnation < found.incarnation && found.standing.present() {
         process(nodes, node, incarnation)?;
     }
-    if incarnation > found.incarnation {
+    if incarnation != found.incarnation {
         let mut events = leases_lost(nodes, node);
         events.push(joined);
         if found.standing == Standing::Draining {

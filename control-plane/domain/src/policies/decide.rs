@@ -79,7 +79,7 @@ pub(crate) fn decide(
             Vec::from_iter(is_new.then_some(Event::Dismissed { tenant, kind }))
         }
         Command::Reprice { .. } => prices.changes(set).collect(),
-        Command::Expire { .. } => expire(set, tenant, facts.at),
+        Command::Expire { .. } => expire(set, tenant, state.now(facts.at)),
     };
     let new = |event: &Event| matches!(event, Event::Created { .. });
     if events.iter().any(new) {

@@ -375,6 +375,11 @@ fn uses_are_recorded_by_the_day_and_change_nothing_else() {
             );
         });
     given(before()).when(record(4, &["one"])).nothing();
+    // Day 5 came from a clock that was ahead.
+    given(before())
+        .until(Day(2).start())
+        .when(record(2, &["one"]))
+        .then([used(2, &["one"])]);
     given(before())
         .when(record(6, &["one"]))
         .then([used(6, &["one"])]);

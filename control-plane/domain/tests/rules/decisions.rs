@@ -355,6 +355,8 @@ fn a_segment_is_retired_and_forgotten_once_its_object_is_gone() {
 fn what_is_over_is_retired_by_the_clock_of_the_leader() {
     let expire = || Command::Expire { tenant: id("a") };
     given(two()).at(UnixNano(9_999)).when(expire()).nothing();
+    let wrong_clock = UnixNano::from_secs(365 * 86_400);
+    given(two()).at(wrong_clock).when(expire()).nothing();
     let long = Segment {
         expires_at: UnixNano(20_000),
         ..segment(3, 20..30)

@@ -43,6 +43,15 @@ fn a_restart_is_another_incarnation_and_ends_the_leases_of_the_one_before() {
 }
 
 #[test]
+fn a_lower_incarnation_joins_once_the_higher_one_is_gone() {
+    for gone in [lost("n", 9), left("n", 9)] {
+        given([joined("n", 9), gone])
+            .when(join("n", 5))
+            .then([joined("n", 5)]);
+    }
+}
+
+#[test]
 fn draining_outlives_the_process() {
     given([joined("n", 5), drained("n")])
         .when(join("n", 6))

@@ -254,6 +254,8 @@ fn what_is_over_is_removed_by_the_clock_of_the_leader() {
     };
     let expire = || Command::Expire { tenant: id() };
     given(before()).at(UnixNano(99)).when(expire()).nothing();
+    let wrong_clock = UnixNano::from_secs(365 * 86_400);
+    given(before()).at(wrong_clock).when(expire()).nothing();
     let gone = Event::Expired {
         tenant: id(),
         policy: PolicyId(1),

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use redb::{Database, DatabaseError, StorageBackend};
 
+use super::reserved_file::ReservedFile;
+use crate::reserve::Reserve;
+
 /// What the control log is kept on.
 #[derive(Debug, Clone, Default)]
 pub enum Disk {
@@ -34,11 +37,22 @@ impl Disk {
         }
     }
 
-    /// Opens `file`, or makes it.
-    pub(super) fn open(&self, file: &Path) -> Result<Database, DatabaseError> {
+    /// Opens the reserve in `dir`. Only a real disk has one.
+    pub(crate) fn reserve(&self, dir: &Path) -> io::Result<Option<Arc<Reserve>>> {
         match self {
-            Self::File => Database::create(file),
-            Self::Given(medium) => {
+            Self::File => Ok(Some(Arc::new(Reserve::open(dir)?))),
+            Self::Given(_) => Ok(None),
+        }
+    }
+
+    /// Opens `file`, or makes it.
+    pub(super) fn open(&self, file: &Path, reserve: Option<Arc<Reserve>>) -> Result<Database, DatabaseError> {
+        match (self, reserve) {
+            (Self::File, None) => Database::create(file),
+            (Self::File, Some(reserve)) => {
+                Database::builder().create_with_backend(ReservedFile::open(file, reserve)?)
+            }
+            (Self::Given(medium), _) => {
                 Database::builder().create_with_backend(Shared(Arc::clone(medium)))
             }
         }

@@ -77,8 +77,9 @@ fn create(path: &Path, secret: &Secret) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(path)?;
-    writeln!(file, "{}", secret.reveal())?;
-    file.sync_all()
+    let written = writeln!(file, "{}", secret.reveal()).and_then(|()| file.sync_all());
+    // An empty file would stop every later start, too.
+    written.inspect_err(|_| drop(std::fs::remove_file(path)))
 }
 
 #[cfg(test)]

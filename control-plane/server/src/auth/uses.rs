@@ -32,7 +32,9 @@ pub(super) struct Uses {
 impl Uses {
     /// A token was used; if that day is written down already, that is all.
     pub(super) fn note(&self, name: &Name, token: &Token, day: Day) {
-        if token.last_used.is_some_and(|last| last >= day) {
+        // A day further ahead than tomorrow came from a wrong clock.
+        let is_recorded = |last: Day| last >= day && last.0 - day.0 <= 1;
+        if token.last_used.is_some_and(is_recorded) {
             return;
         }
         let mut gathered = self.gathered.lock();

@@ -293,6 +293,30 @@ async fn the_chain_can_be_verified_by_whoever_reads_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_clock_that_is_a_year_ahead_posts_no_usage_and_blocks_no_source() {
+    let node = Node::start().await;
+    node.agree().await;
+    let post = async |epoch, used_at: UnixNano| {
+        let mut request = report(0, 1, 1);
+        (request.epoch, request.ranges[0].used_at) = (epoch, used_at.0);
+        node.usage().post_usage(request).await
+    };
+    let wrong = NOW.plus(Duration::from_hours(365 * 24));
+    node.clock.set(wrong);
+    let held = post(wrong.0, wrong).await.unwrap_err();
+    let reason = held.get_details_error_info().unwrap().reason;
+    assert_eq!(reason, "CONTROL_CLOCK_UNCONFIRMED");
+    // Usage of the current month is accepted, as after an outage of a few days.
+    post(wrong.0, NOW).await.unwrap();
+
+    node.clock.set(NOW);
+    let closed = post(NOW.0, NOW).await.unwrap_err();
+    let current = closed.metadata().get("takt-current-epoch").unwrap();
+    assert_eq!(current.to_str().unwrap(), wrong.0.to_string());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn forged_and_malformed_posts_are_refused_and_change_nothing() {
     let node = Node::start().await;
     node.agree().await;
@@ -461,6 +485,7 @@ fn add() -> wire::AddLicenceRequest {
 struct Node {
     routes: Routes,
     tasks: Tasks,
+    clock: Arc<ManualClock>,
     _dir: tempfile::TempDir,
 }
 
@@ -490,10 +515,11 @@ impl Node {
             roots: vec![Key::ed25519("test", public)],
             product: "takt".into(),
         };
-        let services = Services::new(log, views, clock, Limits::default()).trusting(trust);
+        let services = Services::new(log, views, clock.clone(), Limits::default()).trusting(trust);
         Self {
             routes: services.routes(&guard),
             tasks,
+            clock,
             _dir: dir,
         }
     }

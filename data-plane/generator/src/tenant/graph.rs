@@ -220,9 +220,10 @@ impl GraphPlan {
     /// Ends the wait of those for which it is over. Whether there were any.
     pub(super) fn expire(&self, now: u64, waiting: &mut Waiting, table: &mut Table) -> bool {
         let (before, mut scratch) = (waiting.halves.len(), String::new());
+        let latest = now.saturating_add(super::MAX_AHEAD);
         for half in waiting
             .halves
-            .extract_if(|it| it.came.saturating_add(self.wait) <= now)
+            .extract_if(|it| it.came.saturating_add(self.wait) <= now || it.came > latest)
         {
             waiting.bytes -= half.bytes();
             if half.is_matched || half.is_filtered {

@@ -430,6 +430,34 @@ fn a_series_is_new_once_and_ends_when_it_is_stale_and_sent() {
 }
 
 #[test]
+fn series_and_halves_from_a_clock_that_was_ahead_end_when_it_is_corrected() {
+    let mut world = World::new(&["processors=service-graphs"]);
+    world.wait(365 * 86_400);
+    let client = Span {
+        start_time_unix_nano: world.now.0,
+        end_time_unix_nano: world.now.0,
+        ..half(Client, 1, json!({ "db.system": "pg", "db.name": "shop" }))
+    };
+    let later = Span {
+        span_id: vec![9; 8],
+        ..client.clone()
+    };
+    world.send(json!("a"), [client]);
+    world.wait(11);
+    world.state.collect(world.now, None, false);
+    world.send(json!("b"), [later]);
+    let calls = |world: &World| world.sum("request_total");
+    assert_eq!(calls(&world), 1.0);
+
+    world.restart();
+    world.now = NOW;
+    world.wait(1);
+    world.state.collect(world.now, None, false);
+    assert_eq!(world.lines("client=\"a\""), [""; 0]);
+    assert_eq!(calls(&world), 1.0, "the wait of the second call has ended");
+}
+
+#[test]
 fn a_tenant_that_may_not_read_has_no_series() {
     let mut world = World::new(&["processors=span-metrics-count"]);
     world.send(json!("a"), [span("one", Json::Null)]);

@@ -191,8 +191,10 @@ async fn fences_go_after_thirty_days_and_open_logs_never() {
         .await
         .unwrap();
     let written = UnixNano::from_secs(written.last_modified.timestamp().cast_unsigned());
+    let wrong_clock = written.plus(FENCES_KEPT * 12);
+    world.bucket.sweep(wrong_clock).await.unwrap();
     for (after, left) in [(FENCES_KEPT / 2, 1), (FENCES_KEPT * 2, 0)] {
-        world.bucket.sweep(written.plus(after)).await.unwrap();
+        world.bucket.sweep_at(written.plus(after)).await.unwrap();
         assert_eq!(world.spans(&ended).numbers().await.unwrap().len(), left);
         assert_eq!(world.spans(&open).numbers().await.unwrap(), [0]);
     }

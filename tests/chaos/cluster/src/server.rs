@@ -60,6 +60,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         killed(&arguments, Random::new(seed)).await?;
         stopped(&arguments, Random::new(seed ^ 1)).await?;
         disk::filled(&arguments.takt).await?;
+        disk::filled_by_another_program(&arguments.takt).await?;
         disk::filled_by_blocks(&arguments.takt).await
     };
     match tokio::time::timeout(Duration::from_secs(arguments.seconds), all).await {

@@ -107,6 +107,20 @@ fn the_same_range_with_another_quantity_is_refused() {
 }
 
 #[test]
+fn a_closed_epoch_names_the_newest_one_of_any_tenant() {
+    let mut office = Office::open();
+    office.ask(report(7, vec![range("a", 0, 1, 1)]));
+    office.ask(report(8, vec![range("b", 0, 1, 1)]));
+    let closed = ledger::Rejection::EpochClosed {
+        by: source(),
+        asked: 1,
+        current: 8,
+    };
+    let answer = office.try_ask(report(1, vec![range("a", 0, 1, 1)]));
+    assert_eq!(answer, Err(closed.into()));
+}
+
+#[test]
 fn an_epoch_begins_at_zero_and_ends_with_the_next() {
     let mut office = Office::open();
     office.ask(report(1, vec![range("a", 0, 10, 100)]));

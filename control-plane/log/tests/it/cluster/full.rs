@@ -1,4 +1,4 @@
-//! A disk without room.
+//! A disk whose writes fail for good. A real disk that is only full has a reserve; `make crash-test` covers that.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use takt_log::{Disk, Medium};
 use super::nodes::{Place, cluster_of, eventually, write};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_disk_is_full_stops_whether_it_leads_or_follows() {
+async fn a_node_whose_disk_fails_stops_whether_it_leads_or_follows() {
     for full in 0..3 {
         let disks: [Arc<Small>; 3] = Default::default();
         let places = (1..).zip(&disks).map(|(node, disk)| Place {

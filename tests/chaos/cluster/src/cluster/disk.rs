@@ -72,10 +72,6 @@ impl Disk {
         Ok(())
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.ballast().exists()
-    }
-
     pub(super) fn make_room(&self) -> anyhow::Result<()> {
         match fs::remove_file(self.ballast()) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),

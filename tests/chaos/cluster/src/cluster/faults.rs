@@ -69,10 +69,7 @@ impl Fault {
             Self::Lossy(node, percent) => world.net.lose(node, percent),
             Self::SlowLink(node) => world.net.slow(node),
             Self::SlowDisk(node, milliseconds) => world.node(node).disk.sync_within(milliseconds),
-            Self::FullDisk(node) => {
-                world.node(node).excuse();
-                world.node(node).disk.fill()
-            }
+            Self::FullDisk(node) => world.node(node).disk.fill(),
             Self::CutOff(_) | Self::Deaf(_) | Self::Mute(_) | Self::Apart(..) => self
                 .cuts(world)
                 .into_iter()
@@ -87,11 +84,7 @@ impl Fault {
             Self::Lossy(node, _) => world.net.lose(node, 0),
             Self::SlowLink(node) => world.net.quick(node),
             Self::SlowDisk(node, _) => world.node(node).disk.sync_within(0),
-            Self::FullDisk(node) => {
-                world.node(node).disk.make_room()?;
-                world.node(node).excuse();
-                Ok(())
-            }
+            Self::FullDisk(node) => world.node(node).disk.make_room(),
             Self::CutOff(_) | Self::Deaf(_) | Self::Mute(_) | Self::Apart(..) => self
                 .cuts(world)
                 .into_iter()

@@ -15,10 +15,6 @@ use super::room::run;
 
 const HTTP: u16 = 3200;
 const STOP_BUDGET: Duration = Duration::from_secs(45);
-/// Whoever supervises a server starts it again after this.
-const RESTART_AFTER: Duration = Duration::from_millis(500);
-/// A server may still stop for a full disk so long after there was room again.
-const EXCUSED_FOR: Duration = Duration::from_secs(10);
 
 /// One place for a server.
 #[derive(Debug)]
@@ -36,10 +32,6 @@ struct Process {
     child: Option<Child>,
     /// How often it was started.
     lives: u64,
-    /// It stopped for want of space, and when.
-    failed: Option<Instant>,
-    /// Until when it may stop for want of space.
-    excused: Option<Instant>,
 }
 
 /// What all servers have in common.
@@ -93,13 +85,11 @@ impl Node {
             .with_context(|| format!("starting node {}", self.number))?;
         process.child = Some(child);
         process.lives += 1;
-        process.failed = None;
         Ok(())
     }
 
     pub(super) fn kill(&self) -> anyhow::Result<()> {
         let mut process = self.process.lock();
-        process.failed = None;
         if let Some(mut child) = process.child.take() {
             child.kill()?;
             child.wait()?;
@@ -112,26 +102,14 @@ impl Node {
     /// # Errors
     /// When it does not in time, or says that it could not do so well.
     pub(super) async fn stop(&self) -> anyhow::Result<()> {
-        // Whoever supervises it must not take this for a failure.
-        let (child, excused) = {
-            let mut process = self.process.lock();
-            let failed = process.failed.take();
-            (
-                process.child.take(),
-                process.is_excused() || failed.is_some(),
-            )
-        };
-        let Some(mut child) = child else {
-            ensure!(excused, "node {} does not run", self.number);
-            return Ok(());
-        };
+        let child = self.process.lock().child.take();
+        let mut child = child.with_context(|| format!("node {} does not run", self.number))?;
         run("kill", &["-TERM", &child.id().to_string()])?;
         let deadline = Instant::now() + STOP_BUDGET;
         loop {
             if let Some(status) = child.try_wait()? {
                 let number = self.number;
-                let well = status.success() || excused;
-                ensure!(well, "node {number} stopped with {status}");
+                ensure!(status.success(), "node {number} stopped with {status}");
                 return Ok(());
             }
             if Instant::now() > deadline {
@@ -165,35 +143,19 @@ impl Node {
         process.child.as_ref().map(|_| process.lives)
     }
 
-    /// From now on, and for a while after there is room, it may stop for want of space.
-    pub(super) fn excuse(&self) {
-        self.process.lock().excused = Some(Instant::now() + EXCUSED_FOR);
-    }
-
-    /// Starts it again if it stopped for want of space.
+    /// Checks that the process has not ended by itself. A full disk is no reason to.
     ///
     /// # Errors
-    /// When it stopped for another reason.
+    /// When it has.
     pub(super) fn supervise(&self) -> anyhow::Result<()> {
-        if self.disk.is_full() {
-            self.excuse();
-        }
-        let mut process = self.process.lock();
-        if let Some(status) = ended(&mut process)? {
-            ensure!(
-                process.is_excused(),
+        match ended(&mut self.process.lock())? {
+            None => Ok(()),
+            Some(status) => bail!(
                 "node {} ended by itself with {status}; its log is {}",
                 self.number,
                 self.log_file().display()
-            );
-            process.failed = Some(Instant::now());
+            ),
         }
-        let due = |failed: Instant| failed.elapsed() > RESTART_AFTER;
-        if process.failed.is_some_and(due) {
-            drop(process);
-            self.start()?;
-        }
-        Ok(())
     }
 
     pub(super) fn url(&self) -> String {
@@ -239,12 +201,6 @@ impl Node {
             self.disk.data().display(),
             site.token_file.display(),
         )
-    }
-}
-
-impl Process {
-    fn is_excused(&self) -> bool {
-        self.excused.is_some_and(|until| Instant::now() < until)
     }
 }
 

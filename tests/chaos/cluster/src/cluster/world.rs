@@ -199,7 +199,7 @@ impl World {
         .context("the cluster does not become whole")
     }
 
-    /// Looks at a node all the time: how it is and what it has applied; and starts it again.
+    /// Looks at a node all the time: how it is and what it has applied.
     ///
     /// # Errors
     /// When it shows what cannot be.

@@ -5,6 +5,7 @@
 //! part is not run and says so.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -56,6 +57,14 @@ impl Mount {
         Ok(mounted.then_some(Self(path)))
     }
 
+    /// Takes every free byte, as another program might.
+    fn fill(&self) -> anyhow::Result<()> {
+        let mut options = fs::OpenOptions::new();
+        let mut file = options.create(true).append(true).open(self.0.join("filler"))?;
+        while file.write_all(&[0; 4096]).is_ok() {}
+        Ok(())
+    }
+
     fn grow(&self) -> anyhow::Result<()> {
         let size = format!("remount,size={GROWN_MIB}m");
         let status = Command::new("mount")
@@ -102,6 +111,61 @@ pub(crate) async fn filled(takt: &Path) -> anyhow::Result<()> {
         "disk full: refused with `{refusal}`, recovered; {} acknowledged spans, each there exactly once",
         ledger.spans()
     );
+    Ok(())
+}
+
+/// No byte is left: the control log stores changes in its reserve, then rejects them, and survives a restart.
+pub(crate) async fn filled_by_another_program(takt: &Path) -> anyhow::Result<()> {
+    const PROBLEM: &str = r#"takt_problems{kind="disk_full"}"#;
+    let dir = TempDir::new()?;
+    let Some(mount) = Mount::small(dir.path().join("data"))? else {
+        return Ok(());
+    };
+    let mut server = Server::start(takt, dir.path(), OPTIONS).await?;
+    let mut ledger = Ledger::default();
+    one_more(&server, 0).await?;
+    ledger.acknowledge(0);
+    // Each change is large, so that few of them use up the reserve.
+    let networks: Vec<_> = (0..60).map(|host| format!("10.0.{host}.0/24")).collect();
+    let networks = networks.join(",");
+    let change = |server: &Server, number: u32| {
+        let name = format!("policy-{number}");
+        let create = ["access-policy", "create", &name, "--scopes", "traces:read"];
+        let more = ["--realms", "{tenant: single-tenant}", "--networks", &networks];
+        server.tell(&[&create[..], &more].concat())
+    };
+    let reports = async |server: &Server, expected: u64| {
+        let is_reported = || async {
+            ensure!(server.metric(PROBLEM).await? == expected, "{PROBLEM} is not {expected}");
+            Ok(())
+        };
+        eventually(STORED_WITHIN, is_reported).await
+    };
+
+    let mut stored = 0;
+    let rejection = loop {
+        mount.fill()?;
+        match change(&server, stored) {
+            Ok(()) => stored += 1,
+            Err(error) => break error.to_string(),
+        }
+    };
+    ensure!(
+        stored > 0 && rejection.contains("disk is full"),
+        "after {stored} changes: {rejection}\n{}",
+        server.log()
+    );
+    reports(&server, 1).await?;
+    check(&ledger, &server).await.context("while the disk is full")?;
+    mount.fill()?;
+    killed_and_started(&mut server, &ledger).await?;
+    server.tell(&["access-policy", "get", &format!("policy-{}", stored - 1)])?;
+
+    mount.grow()?;
+    reports(&server, 0).await?;
+    change(&server, stored)?;
+    recovered(&server, &mut ledger, 1).await?;
+    println!("disk filled by another program: {stored} changes stored in the reserve, then rejected; restarted and recovered");
     Ok(())
 }
 

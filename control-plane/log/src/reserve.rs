@@ -1,0 +1,284 @@
+//! Disk space that is set aside for the control log, so that a full disk does not stop it (ADR 83).
+//!
+//! The reserve is a file without content. A write that finds no space shortens it a little and is repeated. Giving up all
+//! of it at once would hand the space to the program that filled the disk.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
+use takt_domain::Batch;
+use takt_kit::{Problem, Problems, Tasks};
+use tokio::time::Instant;
+
+use crate::members::Members;
+
+const FILE: &str = "reserve";
+const MAX_BYTES: u64 = 32 << 20;
+/// The reserve takes at most one part in this many of its file system.
+const DISK_PARTS: u64 = 16;
+/// Released in addition to the size of a write, for the file system's own records.
+const OVERHEAD_BYTES: u64 = 16 << 10;
+/// How often the free space is checked, and a waiting write is repeated.
+pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Limits leader changes when the disks of all voters are full.
+const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
+const PROBLEM: &str = "disk_full";
+
+/// How much space the control log has, from most to least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) enum Space {
+    #[default]
+    Enough,
+    /// The disk is full, and writes use the reserve.
+    Full,
+    /// Less than half of the reserve is left. It is kept for the changes of operators.
+    Low,
+    /// Less than an eighth is left. It is kept for votes and restarts.
+    Exhausted,
+}
+
+impl Space {
+    fn of(free: u64, reserved: u64, target: u64) -> Self {
+        match free.saturating_add(reserved) {
+            available if available < target / 8 => Self::Exhausted,
+            available if available < target / 2 => Self::Low,
+            _ if free < target / 2 => Self::Full,
+            _ => Self::Enough,
+        }
+    }
+
+    /// Returns whether a batch may be written.
+    pub(crate) fn admits(self, batch: &Batch) -> bool {
+        match self {
+            Self::Enough | Self::Full => true,
+            Self::Low => !batch.is_routine(),
+            Self::Exhausted => false,
+        }
+    }
+
+    fn problem(self, dir: &Path) -> Option<Problem> {
+        let effect = match self {
+            Self::Enough => return None,
+            Self::Full => "The control log is using its reserve and still accepts all changes",
+            Self::Low => {
+                "This node accepts changes by operators, but rejects usage reports, jobs and node changes"
+            }
+            Self::Exhausted => "This node rejects all control-plane changes",
+        };
+        Some(Problem::critical(
+            format!("The disk of `{}` is full", dir.display()),
+            format!("{effect}. Free some space or enlarge the disk; no restart is needed."),
+        ))
+    }
+}
+
+/// The reserve of one control log.
+#[derive(Debug)]
+pub(crate) struct Reserve {
+    dir: PathBuf,
+    file: Mutex<File>,
+    /// The size of the complete reserve.
+    target: u64,
+    status: Mutex<Status>,
+    /// Wakes a waiting write when the log stops.
+    stopping: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct Status {
+    space: Space,
+    /// Writes wait for space only while the log runs. While it starts or stops, they fail.
+    may_wait: bool,
+    is_waiting: bool,
+}
+
+impl Reserve {
+    /// Opens the reserve in a directory. It is empty until it is first [replenished](Self::replenish).
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(false);
+        let file = options.open(dir.join(FILE))?;
+        let disk = fstatvfs(&file)?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            file: Mutex::new(file),
+            target: MAX_BYTES.min(disk.f_blocks.saturating_mul(disk.f_frsize) / DISK_PARTS),
+            status: Mutex::default(),
+            stopping: Condvar::new(),
+        })
+    }
+
+    pub(crate) fn space(&self) -> Space {
+        let status = self.status.lock();
+        match status.is_waiting {
+            true => Space::Exhausted,
+            false => status.space,
+        }
+    }
+
+    /// Repeats a write of `bytes` bytes for as long as it fails for lack of space. Blocks.
+    pub(crate) fn write(&self, bytes: u64, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        let mut written = write();
+        while written.as_ref().is_err_and(is_out_of_space) && (self.release(bytes) || self.wait()) {
+            written = write();
+        }
+        self.status.lock().is_waiting = false;
+        written
+    }
+
+    /// Frees enough for one write. Returns false if the reserve has nothing to give.
+    fn release(&self, bytes: u64) -> bool {
+        let file = self.file.lock();
+        let before = allocated(&file).unwrap_or(0);
+        let mut status = self.status.lock();
+        // A follower cannot reject entries, so the running log leaves the last part for the next start.
+        let min = if status.may_wait { self.target / 16 } else { 0 };
+        let left = before.saturating_sub(bytes.saturating_add(OVERHEAD_BYTES));
+        let left = left.max(min).min(before);
+        status.space = Space::of(0, left, self.target);
+        drop(status);
+        left < before && file.set_len(left).is_ok()
+    }
+
+    /// Pauses before the next attempt. Returns false if there must be none.
+    fn wait(&self) -> bool {
+        let mut status = self.status.lock();
+        if status.may_wait {
+            status.is_waiting = true;
+            self.stopping.wait_for(&mut status, CHECK_EVERY);
+        }
+        status.may_wait
+    }
+
+    fn allow_waiting(&self, may_wait: bool) {
+        self.status.lock().may_wait = may_wait;
+        self.stopping.notify_all();
+    }
+
+    /// Measures the free space, and completes the reserve if that leaves some space for other files. Blocks.
+    fn replenish(&self) -> io::Result<()> {
+        let file = self.file.lock();
+        let disk = fstatvfs(&*file)?;
+        let mut free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let missing = self.target.saturating_sub(allocated(&file)?);
+        let mut outcome = Ok(());
+        if missing > 0 && free >= missing + self.target / 2 {
+            match fallocate(&*file, FallocateFlags::empty(), 0, self.target).map_err(io::Error::from) {
+                // The free space that a file system reports ignores quotas.
+                Err(error) if is_out_of_space(&error) => free = 0,
+                other => outcome = other,
+            }
+        }
+        self.status.lock().space = Space::of(free, allocated(&file)?, self.target);
+        outcome
+    }
+}
+
+/// Returns how much truncating the file would free. A copy of the file may be sparse.
+fn allocated(file: &File) -> io::Result<u64> {
+    let metadata = file.metadata()?;
+    Ok(metadata.len().min(metadata.blocks().saturating_mul(512)))
+}
+
+fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
+/// Replenishes the reserve, reports a full disk, and lets another voter lead when this one must reject changes.
+pub(crate) async fn monitor(
+    reserve: Arc<Reserve>,
+    members: Members,
+    problems: Problems,
+    tasks: Tasks,
+) -> Result<(), std::convert::Infallible> {
+    reserve.allow_waiting(true);
+    let (mut hand_over_at, mut has_warned) = (Instant::now(), false);
+    while !tasks.is_stopped() {
+        let checked = Arc::clone(&reserve);
+        if let Err(error) = takt_kit::blocking(move || checked.replenish()).await
+            && !std::mem::replace(&mut has_warned, true)
+        {
+            tracing::warn!(%error, "cannot reserve disk space for the control log; if the disk fills up, all changes are rejected until there is space");
+        }
+        let space = reserve.space();
+        problems.set(PROBLEM, space.problem(&reserve.dir));
+        let leads = members.leader() == Some(members.node);
+        if space >= Space::Low && leads && hand_over_at <= Instant::now() {
+            hand_over_at = Instant::now() + HAND_OVER_EVERY;
+            members.hand_over().await;
+        }
+        let _elapsed = tokio::time::timeout(CHECK_EVERY, tasks.stopped()).await;
+    }
+    reserve.allow_waiting(false);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    fn full() -> io::Result<()> {
+        Err(io::ErrorKind::StorageFull.into())
+    }
+
+    fn replenished(dir: &Path) -> Reserve {
+        let reserve = Reserve::open(dir).unwrap();
+        reserve.replenish().unwrap();
+        reserve
+    }
+
+    #[test]
+    fn a_write_takes_only_what_it_needs_from_the_reserve() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = replenished(dir.path());
+        let left = || allocated(&reserve.file.lock()).unwrap();
+        let write = || match left() < reserve.target {
+            true => Ok(()),
+            false => full(),
+        };
+        reserve.write(4096, write).unwrap();
+        assert_eq!(reserve.target - left(), 4096 + OVERHEAD_BYTES);
+        assert_eq!(reserve.space(), Space::Full);
+        reserve.replenish().unwrap();
+        assert_eq!((left(), reserve.space()), (reserve.target, Space::Enough));
+    }
+
+    #[test]
+    fn without_a_reserve_a_write_waits_only_while_the_log_runs() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = replenished(dir.path());
+        assert!(reserve.write(1 << 20, full).is_err());
+
+        reserve.allow_waiting(true);
+        let has_failed = Cell::new(false);
+        let write = || {
+            if !has_failed.replace(true) {
+                return full();
+            }
+            reserve.replenish().unwrap();
+            assert_eq!(reserve.space(), Space::Exhausted, "a write is waiting");
+            Ok(())
+        };
+        reserve.write(1, write).unwrap();
+        assert_eq!(reserve.space(), Space::Enough);
+    }
+
+    #[test]
+    fn other_errors_are_not_retried() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = replenished(dir.path());
+        assert!(reserve.write(1, || Err(io::Error::other("broken"))).is_err());
+        assert_eq!(reserve.space(), Space::Enough);
+    }
+}

@@ -1,0 +1,80 @@
+//! The log's file as redb sees it: a file that never runs out of space.
+
+use std::fs::OpenOptions;
+use std::io;
+use std::ops::Bound;
+use std::path::Path;
+use std::sync::Arc;
+
+use redb::backends::FileBackend;
+use redb::{BackendError, DatabaseError, StorageBackend};
+
+use crate::reserve::Reserve;
+
+/// A file whose writes fall back on a [`Reserve`]. After one failed write, redb would reject all further work.
+#[derive(Debug)]
+pub(super) struct ReservedFile {
+    file: FileBackend,
+    reserve: Arc<Reserve>,
+}
+
+impl ReservedFile {
+    pub(super) fn open(path: &Path, reserve: Arc<Reserve>) -> Result<Self, DatabaseError> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        let file = FileBackend::new(options.open(path)?)?;
+        Ok(Self { file, reserve })
+    }
+}
+
+impl StorageBackend for ReservedFile {
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let write = || self.file.write(offset, data);
+        self.reserve.write(data.len() as u64, write)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.reserve.write(0, || self.file.set_len(len))
+    }
+
+    /// Is never repeated: after a failed sync the kernel may have dropped the data.
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.file.read(offset, out)
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.file.close()
+    }
+
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.file.try_lock_range(start, end)
+    }
+
+    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.file.try_lock_shared_range(start, end)
+    }
+
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.file.lock_range(start, end)
+    }
+
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.file.lock_shared_range(start, end)
+    }
+
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.file.unlock_range(start, end)
+    }
+
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.file.query_lock_range(start, end)
+    }
+}
