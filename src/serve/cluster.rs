@@ -89,7 +89,7 @@ impl Server<'_> {
     async fn ensure_nothing_is_left(&self) -> Result<()> {
         let journal = &self.settings.journal;
         for topic in [Topic::SPANS, Topic::ARRIVALS] {
-            if !journal.dir.join(topic.0).exists() {
+            if !Local::has_log(&journal.dir, topic)? {
                 continue;
             }
             let taken = Local::new(journal.clone(), takt_journal::Metrics::default())

@@ -12,12 +12,12 @@
 pub mod bucket;
 mod cuts;
 mod disk;
-mod earlier;
 pub mod flaws;
 mod local;
 mod metrics;
 mod record;
 mod segment;
+mod v1;
 mod writer;
 
 use std::fmt;
@@ -146,9 +146,11 @@ pub enum OpenError {
     )]
     Foreign { path: PathBuf },
     #[error(
-        "journal `{0}` contains spans that an earlier build of Takt has not stored; start that build and stop it cleanly to flush them to blocks"
+        "journal checkpoint `{0}` is damaged; restore it, or delete it to replay all records, which may store some spans twice"
     )]
-    Earlier(PathBuf),
+    Checkpoint(PathBuf),
+    #[error("cannot import journal `{dir}` from format version 1: {source}")]
+    Import { dir: PathBuf, source: AppendError },
     #[error("cannot access the journal's bucket: {0}")]
     Store(#[from] object_store::Error),
     #[error(

@@ -26,11 +26,11 @@ use crate::segment::{self, Segment};
 use crate::writer::{What, Writer};
 use crate::{
     Append, AppendError, Batch, Cuts, Intake, Log, LogId, Logs, Metrics, Note, Offset, OpenError,
-    ReadError, Taken, Topic, earlier,
+    ReadError, Taken, Topic, v1,
 };
 
 /// The file in the directory of a log that its owner keeps locked.
-const LOCK: &str = "lock";
+pub(crate) const LOCK: &str = "lock";
 
 /// When a record counts as written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,8 +94,9 @@ impl Local {
     /// # Errors
     /// When a lock is there and cannot be looked at.
     pub fn is_in_use(dir: &Path) -> io::Result<bool> {
-        for topic in [Topic::SPANS, Topic::SPOOL] {
-            let file = match File::open(dir.join(topic.0).join(LOCK)) {
+        // Format version 1 has its lock in `dir` itself.
+        for log in [Topic::SPANS.0, Topic::SPOOL.0, "."] {
+            let file = match File::open(dir.join(log).join(LOCK)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 file => file?,
             };
@@ -107,6 +108,14 @@ impl Local {
         }
         Ok(false)
     }
+
+    /// Returns whether `dir` has a log for `topic`, in any format version.
+    ///
+    /// # Errors
+    /// When the directory cannot be listed.
+    pub fn has_log(dir: &Path, topic: Topic) -> io::Result<bool> {
+        Ok(dir.join(topic.0).exists() || (topic == Topic::SPANS && v1::exists(dir)?))
+    }
 }
 
 #[async_trait]
@@ -116,12 +125,11 @@ impl Logs for Local {
             dir: self.settings.dir.join(topic.0),
             ..self.settings.clone()
         };
-        let (root, metrics) = (self.settings.dir.clone(), self.metrics.clone());
-        let (journal, cuts) = takt_kit::blocking(move || {
-            earlier::remove_if_stored(&root)?;
-            Journal::open(settings, metrics)
-        })
-        .await?;
+        if topic == Topic::SPANS {
+            v1::import(&self.settings.dir, &settings, &self.metrics).await?;
+        }
+        let metrics = self.metrics.clone();
+        let (journal, cuts) = takt_kit::blocking(move || Journal::open(settings, metrics)).await?;
         let journal = Arc::new(journal);
         Ok(Taken {
             log: Arc::<Journal>::clone(&journal),
@@ -356,7 +364,7 @@ impl Log for Journal {
     }
 }
 
-fn lock(dir: &Path) -> Result<File, OpenError> {
+pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
     let path = dir.join(LOCK);
     let file = File::create(&path).map_err(|source| OpenError::Io {
         path: path.clone(),

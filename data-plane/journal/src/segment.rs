@@ -15,7 +15,7 @@ use crate::{Cuts, LogId, Metrics, Note, Offset, OpenError, ReadError, Record};
 
 pub(crate) const EXTENSION: &str = "journal";
 /// Of files that cannot be read, or not all of them.
-const DAMAGED: &str = "damaged";
+pub(crate) const DAMAGED: &str = "damaged";
 /// The last byte is the version.
 const MAGIC: &[u8; 8] = b"TAKTJNL2";
 /// Magic, first offset, id of the log.

@@ -1,0 +1,201 @@
+//! Imports a journal of format version 1, which release 309f80b wrote, into the log of spans (ADR 82).
+//!
+//! Version 1 has segments directly in the journal's directory. The file `commits` has the offset where a replay
+//! begins, and `blocks.checkpoint` lists the blocks that cover later records.
+//!
+//! Each imported record names its original as its [`Origin`], so an interrupted import resumes where it stopped.
+//! The old files are deleted only after all copies are synced.
+
+mod files;
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use takt_kit::blocking;
+use takt_model::TenantId;
+use uuid::Uuid;
+
+use self::files::{CHECKPOINT, COMMITS, Contents, SegmentFile};
+use crate::local::{self, LOCK};
+use crate::segment::DAMAGED;
+use crate::{
+    Append, Cut, Cuts, Fsync, Intake as _, Journal, Log as _, LogId, Metrics, Note, Offset,
+    OpenError, Origin, Settings,
+};
+
+/// The parts of an old journal that the import needs before it copies a record.
+struct OldJournal {
+    segments: Vec<Scanned>,
+    /// Where a replay begins.
+    committed: Offset,
+    /// Offsets of the readable records from `committed` on, ascending.
+    offsets: Vec<Offset>,
+    cuts: Vec<(TenantId, Cut)>,
+    /// Version 1 has no id. This one derives from the last record, whose segment is deleted last.
+    id: LogId,
+    _lock: fs::File,
+}
+
+struct Scanned {
+    file: SegmentFile,
+    is_damaged: bool,
+}
+
+/// Returns whether `dir` has segments of version 1.
+pub(crate) fn exists(dir: &Path) -> io::Result<bool> {
+    match local::files(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        files => Ok(!files?.is_empty()),
+    }
+}
+
+/// Moves the old journal in `dir`, if there is one, into the log that `into` describes.
+pub(crate) async fn import(
+    dir: &Path,
+    into: &Settings,
+    metrics: &Metrics,
+) -> Result<(), OpenError> {
+    let (scanned, counters) = (dir.to_owned(), metrics.clone());
+    let Some(old) = blocking(move || OldJournal::scan(&scanned, &counters)).await? else {
+        return Ok(());
+    };
+    if !old.offsets.is_empty() {
+        // These records are already acknowledged, so the limits for new ones do not apply.
+        let settings = Settings {
+            fsync: Fsync::Always,
+            reserve_bytes: 0,
+            max_bytes: None,
+            ..into.clone()
+        };
+        let (journal, cuts) = blocking(move || Journal::open(settings, Metrics::default())).await?;
+        let copied = old.copy(dir, &journal, &cuts).await;
+        journal.close().await;
+        copied?;
+        tracing::info!(dir = %dir.display(), records = old.offsets.len(), "imported a journal of format version 1");
+    }
+    let dir = dir.to_owned();
+    blocking(move || old.remove(&dir).map_err(io_error(&dir))).await
+}
+
+impl OldJournal {
+    fn scan(dir: &Path, metrics: &Metrics) -> Result<Option<Self>, OpenError> {
+        if !exists(dir).map_err(io_error(dir))? {
+            return Ok(None);
+        }
+        let mut old = Self {
+            _lock: local::lock(dir)?,
+            segments: Vec::new(),
+            committed: files::committed(dir)?,
+            offsets: Vec::new(),
+            cuts: files::cuts(dir)?,
+            id: LogId(Uuid::nil()),
+        };
+        for file in files::segments(dir)? {
+            let Contents {
+                records,
+                is_damaged,
+                is_torn,
+            } = file.read()?;
+            if is_torn {
+                metrics.torn.inc();
+                tracing::warn!(path = %file.path.display(), "skipping an incomplete write at the end of the journal; the write was never acknowledged, unless the disk lost data");
+            }
+            if is_damaged {
+                metrics.lost.inc();
+                tracing::error!(path = %file.path.display(), "a journal segment is damaged and is being quarantined; spans in its unreadable records that are not yet stored in a block are lost");
+            }
+            if let Some(last) = records.last() {
+                old.id = LogId(Uuid::from_u64_pair(last.received.0, last.offset.0));
+            }
+            let (offsets, from) = (records.iter().map(|record| record.offset), old.committed);
+            old.offsets.extend(offsets.filter(|offset| *offset >= from));
+            old.segments.push(Scanned { file, is_damaged });
+        }
+        Ok(Some(old))
+    }
+
+    /// Appends the records that `journal` does not have yet. `known` is what the journal knew when it was opened.
+    async fn copy(&self, dir: &Path, journal: &Journal, known: &Cuts) -> Result<(), OpenError> {
+        let failed = |source| OpenError::Import {
+            dir: dir.to_owned(),
+            source,
+        };
+        let resume_at = known.copied(self.id);
+        if resume_at == Offset(0) && !self.cuts.is_empty() {
+            // A later cut covers the traces that earlier cuts carried, so two unfinished series cannot be joined.
+            if known.mark() == journal.end() {
+                let notes = self.notes(journal.end());
+                journal.note(notes).await.map_err(failed)?;
+            } else {
+                tracing::warn!(dir = %dir.display(), "journals of both format versions have unstored spans; all are kept, and some may be stored twice");
+            }
+        }
+        let from = resume_at.max(self.committed);
+        for segment in &self.segments {
+            let file = segment.file.clone();
+            let records = blocking(move || file.read()).await?.records;
+            let missing = records.into_iter().filter(|record| record.offset >= from);
+            let copies = missing.map(|record| Append {
+                tenant: record.tenant,
+                received: record.received,
+                origin: Some(Origin {
+                    log: self.id,
+                    offset: record.offset,
+                }),
+                body: record.body,
+            });
+            let copies: Vec<Append> = copies.collect();
+            if !copies.is_empty() {
+                journal.append_all(copies).await.map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the old cuts in the offsets of the new log, where the first imported record gets `base`.
+    fn notes(&self, base: Offset) -> Vec<Note> {
+        let moved = |old: Offset| {
+            let before = self.offsets.partition_point(|offset| *offset < old);
+            Offset(base.0 + before as u64)
+        };
+        let notes = self.cuts.iter().map(|(tenant, cut)| {
+            let cut = Cut {
+                from: moved(cut.from),
+                to: moved(cut.to),
+                ..cut.clone()
+            };
+            Note::Begun(tenant.clone(), cut)
+        });
+        notes.collect()
+    }
+
+    /// Deletes the segments oldest first, and then the files that describe them.
+    fn remove(self, dir: &Path) -> io::Result<()> {
+        for Scanned { file, is_damaged } in &self.segments {
+            if *is_damaged {
+                fs::rename(&file.path, file.path.with_extension(DAMAGED))?;
+            } else {
+                fs::remove_file(&file.path)?;
+            }
+            fs::File::open(dir)?.sync_all()?;
+        }
+        for name in [CHECKPOINT, "blocks.new", COMMITS, "commits.new", LOCK] {
+            match fs::remove_file(dir.join(name)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn io_error(path: &Path) -> impl Fn(io::Error) -> OpenError {
+    move |source| OpenError::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+#[cfg(test)]
+mod tests;
