@@ -272,7 +272,7 @@ pub(super) fn router(
         grpc = grpc.layer(layer.clone());
         http = http.merge(admin.services.v3(&admin.guard).layer(layer));
     }
-    let grpc = grpc.layer(door.clone());
+    let grpc = takt_server::with_aliases(grpc.layer(door.clone()));
     let http = http.merge(takt_console::router(takt_console::Receivers {
         grpc_port: settings.receivers.grpc.port(),
         http_port: settings.receivers.http.port(),

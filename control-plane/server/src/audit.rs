@@ -1,7 +1,9 @@
 //! What was done and what was refused, over the wire.
 
 use std::future::ready;
+use std::slice::from_ref;
 
+use takt_domain::Resource;
 use takt_kit::{Code, Reject};
 use takt_log::{AuditError, Recorded};
 use takt_model::{Revision, UnixNano};
@@ -18,7 +20,9 @@ use crate::rows;
 
 pub(crate) fn methods(methods: &mut Methods, refusals: Refusals) {
     methods.on(|call, request: wire::ListEntriesRequest| async move {
-        let filter = rows::filter(&request.resources, &request.tenant, String::new())?;
+        let named = resource_by_name(&request.resources);
+        let resources = named.as_ref().map_or(&request.resources[..], from_ref);
+        let filter = rows::filter(resources, &request.tenant, String::new())?;
         let page = Page::asked(request.page_size, &request.page_token, revision)?;
         let (from, to) = (
             request.from.unwrap_or_default(),
@@ -52,6 +56,16 @@ pub(crate) fn methods(methods: &mut Methods, refusals: Refusals) {
             total: refusals.total(),
         }))
     });
+}
+
+/// Recognises the form that clients of release 309f80b send, in which field 6 is the name of one resource kind.
+///
+/// That string decodes as a packed list with one number for each letter. Letters are 95 or higher, far above the
+/// numbers of the enum, so the two forms cannot be confused.
+fn resource_by_name(numbers: &[i32]) -> Option<i32> {
+    let letter = |number: &i32| u8::try_from(*number).ok().map(char::from);
+    let name: String = numbers.iter().map(letter).collect::<Option<_>>()?;
+    Some(rows::resource_to_wire(Resource::parse(&name)?).into())
 }
 
 /// The key of a list of decisions.

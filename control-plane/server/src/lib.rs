@@ -9,6 +9,7 @@
 //! Before every method stands the [`auth::Guard`]: it knows who calls and whether they may.
 
 mod access;
+mod aliases;
 mod attention;
 mod audit;
 pub mod auth;
@@ -46,6 +47,7 @@ mod tenants;
 mod v3;
 mod voters;
 
+pub use aliases::with_aliases;
 pub use call::{CheckPolicy, CheckQuery};
 pub use policies::recommendations::Advisor;
 pub use retention::{RetentionChange, RetentionPreview};

@@ -242,7 +242,7 @@ impl Services {
             None => routes,
         };
         let voters = from_fn(move |request, next| voters.clone().pass(request, next));
-        routes.into_axum_router().layer(voters).into()
+        crate::with_aliases(routes.into_axum_router().layer(voters)).into()
     }
 
     /// What a node in the same process reports and asks for, without a socket. `node` is its name in the log.
