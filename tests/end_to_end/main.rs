@@ -21,6 +21,7 @@ mod rules;
 mod sampling;
 mod sdk;
 mod self_tracing;
+mod split_traces;
 mod tempo;
 mod tempo_blocks;
 mod terminal;

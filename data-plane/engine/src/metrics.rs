@@ -92,7 +92,8 @@ pub enum Refusal {
     Pipeline(#[from] crate::search::Refusal),
 }
 
-/// Which part of the traces `sample=true` looks at.
+/// Fraction of the traces that `sample=true` evaluates. The frontend removes that hint, so its results are exact. Frontends of older
+/// versions pass it on to queriers and scale their counts by this fraction, so the value must not change.
 const SAMPLE: f64 = 0.1;
 
 impl MetricsOptions {

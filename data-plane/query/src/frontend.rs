@@ -22,7 +22,7 @@ use crate::failure::Failure;
 use crate::metrics::Metrics;
 use crate::remote::Querier;
 use crate::run::Dispatch;
-use crate::sampling::Dropped;
+use crate::sampling::{Dropped, Settled};
 use crate::settings::Settings;
 use crate::sight::{Seen, SeenBlocks};
 use crate::trace_index::TraceIndexes;
@@ -61,6 +61,7 @@ struct Inner {
     dispatch: Dispatch,
     trace_indexes: TraceIndexes,
     seen_blocks: SeenBlocks,
+    settled: Settled,
 }
 
 /// What the read path works with.
@@ -106,6 +107,7 @@ impl Frontend {
             dispatch: Dispatch::new(&parts.settings, queriers, parts.metrics.clone()),
             trace_indexes: TraceIndexes::new(parts.settings.trace_index_bytes),
             seen_blocks: SeenBlocks::new(parts.settings.seen_bytes),
+            settled: Settled::default(),
             parts,
         };
         Ok(Self {
@@ -224,6 +226,10 @@ impl Frontend {
 
     pub(crate) fn seen_blocks(&self) -> &SeenBlocks {
         &self.inner.seen_blocks
+    }
+
+    pub(crate) fn settled(&self) -> &Settled {
+        &self.inner.settled
     }
 
     /// The same one for what was dropped; none if it is that, or there is no such place.

@@ -16,6 +16,7 @@ mod bill;
 mod cells;
 mod failure;
 mod frontend;
+mod hints;
 pub mod http;
 mod json;
 mod mcp;

@@ -10,8 +10,8 @@ use takt_traceql::{
 };
 
 use crate::failure::Failure;
+use crate::hints::EXTRAPOLATE;
 use crate::params::Invalid;
-use crate::series::EXTRAPOLATE;
 use crate::tags::List;
 use crate::work::QueryContext;
 

@@ -42,7 +42,7 @@ const NOT_HERE: Duration = Duration::from_nanos(u64::MAX);
 /// Recent spans of one tenant in one lane. They never change.
 #[derive(Debug, Clone)]
 pub(crate) struct Recent {
-    /// Tells the lanes of one query apart.
+    /// Tells the lanes of one query apart. The open segments of one lane have no span in common.
     pub(crate) lane: usize,
     pub(crate) place: Place,
 }
@@ -161,7 +161,9 @@ impl Frontend {
         };
         let behind: Vec<&Progress> = all.lanes.iter().filter(|lane| !is_read(lane)).collect();
         if let Some(lag) = behind.iter().map(|lane| lane.lag.as_secs()).max() {
-            self.metrics().behind.inc();
+            if !self.is_of_dropped() {
+                self.metrics().behind.inc();
+            }
             let logs: Vec<&Name> = behind.iter().filter_map(|lane| lane.log()).collect();
             let what = if logs.is_empty() {
                 "the journal".to_owned()

@@ -22,14 +22,14 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt as _};
-use takt_block::{Meta, TraceFilter};
+use takt_block::{BlockKey, Meta, TraceFilter};
 use takt_engine::Best;
 use takt_live::Segment;
-use takt_model::{BlockId, TenantId, TraceId, UnixNano};
+use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
 use self::job::{Done, Found, Job};
-use self::splits::{Place, Split, Splits, Wanted};
+use self::splits::{Splits, Wanted};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::Question;
@@ -39,6 +39,7 @@ use crate::trace_index::Number;
 use crate::work::{Lease, QueryContext, RunningQuery};
 
 pub(crate) use dispatch::Dispatch;
+pub(crate) use splits::{Place, Split};
 
 /// Found traces are there as they were found, as a message, and as its text, which is longer.
 const COPIES: usize = 5;
@@ -153,7 +154,7 @@ impl Run {
         let question = Arc::new(question);
         let timer = frontend.metrics().slowest.time(tenants, &question);
         let window = question.window();
-        let (sources, running) = frontend.sources(tenants, window, None).await?;
+        let (sources, running) = frontend.sources_for(tenants, &question).await?;
         let (mut places, mut others) = (Vec::new(), Vec::new());
         if !question.never_matches() {
             places.extend(sources.recent.into_iter().map(Source::Live));
@@ -166,6 +167,7 @@ impl Run {
         }
         let mut progress = planned(frontend, &question, &places);
         progress.is_secret = !frontend.sees_all(tenants);
+        progress.warnings = sources.warnings;
         let asked_places = places.len();
         places.append(&mut others);
         let context = question.context_of_pieces(running.context());
@@ -383,7 +385,7 @@ impl Run {
                     // Only the last part of a block tells that the block is done.
                     let after = after.filter(|_| i == last);
                     let stored = async move {
-                        let (block, nothing) = (job.meta.block, Done::nothing(&job.question));
+                        let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
                         let done = frontend.dispatch().run(&frontend, job, &context).await;
                         let done = context.given(block, done)?.unwrap_or(nothing);
                         Ok(Step {
@@ -413,7 +415,7 @@ impl Run {
         };
         let mut new = Vec::new();
         if let Source::Block(meta) = &self.places[at] {
-            new = splits.of_block(meta.block);
+            new = splits.of_block(&meta.key());
             splits.leave_out(&new);
         }
         let left_out = splits.left_out_at(at);
@@ -452,7 +454,7 @@ impl Run {
             Question::Metrics(_) if self.question.is_span_local() => Wanted::Copied,
             _ => Wanted::All,
         };
-        let ids: Vec<BlockId> = needed.iter().map(|meta| meta.block).collect();
+        let keys: Vec<BlockKey> = needed.iter().map(|meta| meta.key()).collect();
         if wanted == Wanted::Copied {
             // A copy starts when its span does, and so lies in the window too.
             others.clear();
@@ -482,7 +484,7 @@ impl Run {
         let stored = match wanted {
             Wanted::All => Vec::new(),
             Wanted::Copied => {
-                gather::copied(&frontend, &self.places, &splits, &ids, &context).await?
+                gather::copied(&frontend, &self.places, &splits, &keys, &context).await?
             }
         };
         // Of a trace that is live too, all places are known only there.

@@ -4,6 +4,8 @@ mod decision;
 mod explain;
 pub(crate) mod head;
 mod mend;
+mod overlap;
+mod pending;
 mod recommend;
 mod restore;
 mod simulate;
@@ -18,16 +20,16 @@ use takt_store::Catalogue;
 use takt_trace::{Projection, SpanColumns, reorder};
 use takt_traceql::Static;
 
+pub(crate) use pending::Settled;
 pub(crate) use trial::USUAL_SPANS;
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::hints::DROPPED;
 use crate::params::Invalid;
 use crate::request::time::Window;
 use crate::request::trace::TraceById;
 
-/// `with (dropped=true)` asks for what was dropped.
-const HINT: &str = "dropped";
 const SPLIT: &str = "this trace was sampled in two parts and one part was dropped, which will be restored unless a drop policy matched it or dropped traces are not retained";
 const REVIVING: &str = "this trace was first dropped and then kept because of a late span, and its earlier spans are still being restored";
 const GONE: &str = "the earlier spans of this trace were dropped and cannot be restored, because dropped traces are not retained (`sampling.dropped_retention`)";
@@ -59,7 +61,7 @@ impl Read {
 impl Frontend {
     /// The same one for what was dropped, if a query asks for that and there is such a place.
     pub(crate) fn asked_for(&self, query: &str) -> Result<Option<Self>, Failure> {
-        let wants_dropped = self.parse(query)?.hint(HINT) == Some(&Static::Bool(true));
+        let wants_dropped = self.parse(query)?.hint(DROPPED) == Some(&Static::Bool(true));
         Ok(self.dropped().filter(|_| wants_dropped))
     }
 
@@ -108,7 +110,9 @@ impl Frontend {
         if view.limits(tenant).dropped_retention.is_zero() && is_revived() {
             return Some(GONE.to_owned());
         }
-        view.sampling.of(tenant)?;
+        if !view.sampling.weighs(tenant) {
+            return None;
+        }
         let spans = match Box::pin(dropped.spans_of(tenant, id, &Projection::All)).await {
             Ok(read) => read.spans?,
             Err(error) => {

@@ -15,6 +15,7 @@ use crate::answer::Answer;
 use crate::cells::{Elsewhere, join};
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::hints;
 use crate::params::Invalid;
 use crate::question::{self, Question};
 use crate::request;
@@ -87,8 +88,9 @@ impl Frontend {
         let question = match &request.what {
             What::TraceQl(text) => {
                 let mut query = self.parse(text)?;
-                self.weigh(tenants, &mut query);
                 warnings = takt_traceql::warnings(text);
+                warnings.extend(hints::normalize(&mut query));
+                self.weigh(tenants, &mut query);
                 order = query.order.unwrap_or(NEWEST_FIRST);
                 let options = SearchOptions {
                     // One more than wanted: it tells that there are more.

@@ -18,6 +18,7 @@ use crate::cells::Elsewhere;
 use crate::cells::{Parameters, join};
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::hints::{self, EXTRAPOLATE};
 use crate::params::Invalid;
 use crate::question::{self, Question};
 use crate::request;
@@ -26,9 +27,7 @@ use crate::run::{Run, Sum};
 use crate::search::{EACH_ALONE, respond};
 use crate::work::{Lease, QueryContext};
 
-/// The hint that spans are weighed.
-pub(crate) const EXTRAPOLATE: &str = "extrapolate";
-/// The one that asks for an end of the confidence interval.
+/// The hint that asks for an end of the confidence interval.
 const BOUND: &str = "bound";
 const WEIGHED: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED: &str = "a sampling policy sets `hash_salt`, so the traces it keeps cannot be weighted and counts do not include the traces it drops";
@@ -111,6 +110,7 @@ impl Frontend {
         }
         let mut query = self.parse(&request.query)?;
         let mut warnings = takt_traceql::warnings(&request.query);
+        warnings.extend(hints::normalize(&mut query));
         let mut missing = Vec::new();
         let places = self.places_of_series(tenants, &mut missing)?;
         let parts = parts(&query, &request);
@@ -349,7 +349,12 @@ impl MetricsRun {
         self.join(&mut missing).await?;
         missing.append(&mut self.missing);
         if let Sum::All(Found::Metrics(partials)) = &self.run.sum {
-            missing.extend(partials.iter().flat_map(lacks));
+            missing.extend(partials.iter().filter_map(groups_cut));
+            if let Question::Metrics(metrics) = &**self.run.question()
+                && metrics.options.sample.is_some()
+            {
+                missing.extend(partials.iter().map(about_sample));
+            }
             self.warnings.extend(error_of_weights(partials));
         }
         let most = self.request.max_series as usize;
@@ -515,40 +520,41 @@ fn error_of_weights(partials: &[Partial]) -> Option<String> {
     ))
 }
 
-/// What a partial says that it is not.
-fn lacks(partial: &Partial) -> Vec<String> {
-    let mut lacks = Vec::new();
-    if partial.groups_cut {
-        lacks.push(match partial.bounds.groups_per_head {
-            // One of them has the totals.
-            Some(most) => format!(
-                "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
-                most - 1
-            ),
-            None => format!(
-                "the query exceeds the limit of {} groups, so some groups are missing: group by an attribute with fewer values",
-                partial.bounds.groups
-            ),
-        });
-    }
+/// Explains which groups are missing, if any are.
+fn groups_cut(partial: &Partial) -> Option<String> {
+    partial.groups_cut.then(|| match partial.bounds.groups_per_head {
+        // One of them has the totals.
+        Some(most) => format!(
+            "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
+            most - 1
+        ),
+        None => format!(
+            "the query exceeds the limit of {} groups, so some groups are missing: group by an attribute with fewer values",
+            partial.bounds.groups
+        ),
+    })
+}
+
+/// Describes the sample that a query requested. Counts are scaled up even if the sample happens to contain every trace.
+fn about_sample(partial: &Partial) -> String {
     let sampling = partial.sampling;
-    if sampling.skipped > 0 {
-        let error = sampling.relative_error().map_or_else(
-            || "the margin of error is unknown".to_owned(),
-            |error| {
-                format!(
-                    "counts are within {:.2} % at 95 % confidence",
-                    error * 100.0
-                )
-            },
-        );
-        lacks.push(format!(
-            "the query requested sampling: {} of {} spans were read, and {error}",
-            sampling.sampled,
-            sampling.sampled + sampling.skipped
-        ));
+    if sampling.skipped == 0 {
+        return "the query requested sampling, so the values are estimates with an unknown margin of error".to_owned();
     }
-    lacks
+    let error = sampling.relative_error().map_or_else(
+        || "the margin of error is unknown".to_owned(),
+        |error| {
+            format!(
+                "counts are within {:.2} % at 95 % confidence",
+                error * 100.0
+            )
+        },
+    );
+    format!(
+        "the query requested sampling: {} of {} spans were read, and {error}",
+        sampling.sampled,
+        sampling.sampled + sampling.skipped
+    )
 }
 
 /// The last value of each series that has one.

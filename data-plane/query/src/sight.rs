@@ -5,6 +5,8 @@
 //! values, whether a trace exists) it finds out of spans that may be seen. No block is asked itself, so no index and no statistics take
 //! part; what is remembered of a block is what those see of it who see the same. Metrics that judge each span alone have the selectors as their first condition instead.
 
+mod decisions;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -24,6 +26,7 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{Projection, SpanColumns, encode, reorder};
 use takt_traceql::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
+use self::decisions::Purpose;
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::recent::Recent;
@@ -131,7 +134,7 @@ impl Seen {
                 let blocks = sources.blocks.iter().filter(|meta| meta.may_hold(id));
                 let stored = blocks.map(|meta| {
                     let stored = stored_trace(frontend, meta, &rules.asked, id, &all);
-                    all.on_block(meta.block, stored)
+                    all.on_block(meta.key(), stored)
                 });
                 let at_once = frontend.settings().concurrent_blocks;
                 let mut stored = in_order(stored.collect(), at_once);
@@ -139,14 +142,20 @@ impl Seen {
                     parts.extend(part);
                     looked_through.hold(size(&parts))?;
                 }
-                vec![self.decoded(frontend, parts, context).await?]
+                vec![
+                    self.decoded(frontend, parts, Purpose::Response, context)
+                        .await?,
+                ]
             }
             None => {
-                let mut segments = vec![self.decoded(frontend, parts, context).await?];
+                let mut segments = vec![
+                    self.decoded(frontend, parts, Purpose::Evaluation, context)
+                        .await?,
+                ];
                 let mut bytes = segments[0].columns().memory();
                 for meta in sources.blocks.iter().filter(|meta| meta.overlaps(window)) {
                     let block = Box::pin(self.of_block(frontend, meta, rules, context)).await;
-                    let Some(block) = context.given(meta.block, block)? else {
+                    let Some(block) = context.given(meta.key(), block)? else {
                         continue;
                     };
                     bytes += block.columns().memory();
@@ -161,12 +170,13 @@ impl Seen {
         context.keep(held);
         let segments = segments.into_iter();
         let segments = segments.filter(|segment| !segment.columns().is_empty());
-        let recent = |segment| Recent {
-            lane: 0,
+        // Each has a lane of its own, because two of them can hold copies of one span.
+        let recent = |(lane, segment)| Recent {
+            lane,
             place: crate::recent::Place::Here(segment),
         };
         Ok(Sources {
-            recent: segments.map(recent).collect(),
+            recent: segments.enumerate().map(recent).collect(),
             ..Sources::default()
         })
     }
@@ -179,12 +189,18 @@ impl Seen {
         rules: &Rules,
         context: &QueryContext,
     ) -> Result<Segment, Failure> {
-        let key = (meta.key(), Arc::clone(&rules.written));
+        let key = SeenKey {
+            block: meta.key(),
+            size: meta.size,
+            rules: Arc::clone(&rules.written),
+        };
         if let Some(known) = frontend.seen_blocks().0.get(&key) {
             return Ok(known);
         }
         let parts = stored(frontend, meta, &rules.asked, &context.aside()).await?;
-        let segment = self.decoded(frontend, parts, context).await?;
+        let segment = self
+            .decoded(frontend, parts, Purpose::Evaluation, context)
+            .await?;
         frontend.seen_blocks().0.insert(key, segment.clone());
         Ok(segment)
     }
@@ -193,10 +209,15 @@ impl Seen {
         &self,
         frontend: &Frontend,
         parts: Vec<Part>,
+        purpose: Purpose,
         context: &QueryContext,
     ) -> Result<Segment, Failure> {
         let redaction = self.redaction.clone();
-        let decode = move |_: &QueryContext| together(&parts, &redaction);
+        let decode = move |_: &QueryContext| {
+            let mut columns = together(&parts, &redaction)?;
+            decisions::hide(&mut columns, purpose);
+            Ok(columns)
+        };
         let columns = frontend.workers().run(context, decode).await?;
         Ok(Segment::of(columns))
     }
@@ -204,13 +225,21 @@ impl Seen {
 
 /// What was found out last of blocks, for those who see a part of them.
 #[derive(Debug)]
-pub(crate) struct SeenBlocks(Cache<(BlockKey, Arc<str>), Segment>);
+pub(crate) struct SeenBlocks(Cache<SeenKey, Segment>);
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct SeenKey {
+    block: BlockKey,
+    /// Tempo can rewrite a block under the same id.
+    size: u64,
+    rules: Arc<str>,
+}
 
 impl SeenBlocks {
     pub(crate) fn new(most_bytes: usize) -> Self {
         // A block of which nothing is seen takes room, too.
-        let weight = |(_, rules): &(BlockKey, Arc<str>), segment: &Segment| {
-            let key = rules.len() + 128;
+        let weight = |key: &SeenKey, segment: &Segment| {
+            let key = key.rules.len() + 128;
             u32::try_from(key + segment.columns().memory()).unwrap_or(u32::MAX)
         };
         let kept = Cache::builder().max_capacity(most_bytes as u64);

@@ -11,7 +11,9 @@ use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::question::Question;
 use crate::recent::{Place, Recent, TraceState};
+use crate::trace_index::around;
 use crate::work::{QueryContext, RunningQuery};
 
 /// A consistent picture of everything kept.
@@ -21,6 +23,8 @@ pub(crate) struct Sources {
     /// Newest end first.
     pub(crate) blocks: Vec<Arc<Meta>>,
     pub(crate) trace: TraceState,
+    /// Warnings for the response that do not make it partial.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Sources {
@@ -57,9 +61,6 @@ impl Frontend {
     /// wait, and the query that reads it. The query knows what of `window` is missing from the start. Of a query `about`
     /// one trace, blocks are left out that cannot hold it.
     ///
-    /// Live first, then blocks: what moves in between is then in both, and the block is left out
-    /// here because its segment is still at hand. The other way round it could be in neither.
-    ///
     /// # Errors
     /// When there is no room for what a caller sees who does not see everything.
     pub(crate) async fn sources(
@@ -69,18 +70,60 @@ impl Frontend {
         about: Option<TraceId>,
     ) -> Result<(Sources, RunningQuery), Failure> {
         let running = self.begin(tenants);
-        let snapshot = Box::pin(self.recent(tenants, about, &running)).await;
+        let each = self
+            .sources_by_tenant(tenants, window, about, &running)
+            .await;
+        let all = self.visible(tenants, each, window, about, &running).await?;
+        Ok((all, running))
+    }
+
+    /// Returns the [sources](Self::sources) of a search, metrics or tag query, including the dropped spans that wait to be restored.
+    ///
+    /// # Errors
+    /// As [`sources`](Self::sources).
+    pub(crate) async fn sources_for(
+        &self,
+        tenants: &[TenantId],
+        question: &Question,
+    ) -> Result<(Sources, RunningQuery), Failure> {
+        let (running, window) = (self.begin(tenants), question.window());
+        // Queries for dropped traces are not sent to other cells.
+        if self.is_of_dropped()
+            && let Err(elsewhere) = self.all_here(tenants)
+        {
+            running.lacks(elsewhere.to_string());
+        }
+        let within = match question {
+            Question::Metrics(_) | Question::List(_) if question.is_span_local() => window,
+            // A part of a trace matters even if it lies outside the window.
+            _ => around(window),
+        };
+        let each = Box::pin(self.sources_with_pending(tenants, window, within, &running)).await?;
+        let all = self.visible(tenants, each, window, None, &running).await?;
+        Ok((all, running))
+    }
+
+    /// Lists the sources of each tenant, without regard to the caller's label policy.
+    ///
+    /// Live first, then blocks: what moves in between is then in both, and the block is left out
+    /// here because its segment is still at hand. The other way round it could be in neither.
+    pub(crate) async fn sources_by_tenant(
+        &self,
+        tenants: &[TenantId],
+        window: TimeRange,
+        about: Option<TraceId>,
+        running: &RunningQuery,
+    ) -> Vec<Sources> {
+        let snapshot = Box::pin(self.recent(tenants, about, running)).await;
         let listed = tenants.iter().zip(&snapshot.news);
         let listed =
             join_all(listed.map(|(tenant, news)| self.catalogue().blocks_with(tenant, news))).await;
-        let mut all = Sources {
-            trace: snapshot.trace,
-            ..Sources::default()
-        };
+        let mut each = Vec::new();
         for (at, (tenant, listed)) in tenants.iter().zip(listed).enumerate() {
             let recent = snapshot.segments.iter().filter(|(of, _)| *of == at);
             let mut sources = Sources {
                 recent: recent.map(|(_, recent)| recent.clone()).collect(),
+                trace: snapshot.trace,
                 ..Sources::default()
             };
             match listed {
@@ -88,7 +131,7 @@ impl Frontend {
                     listed.lacks.into_iter().for_each(|why| running.lacks(why));
                     let unreadable = listed.blocks.unreadable.iter();
                     let near = unreadable.filter(|known| known.cut >= window.start);
-                    near.for_each(|known| running.lacks_unlisted(known));
+                    near.for_each(|known| running.lacks_unlisted(tenant, known));
                     let at_hand: BTreeSet<BlockId> =
                         sources.recent.iter().filter_map(Recent::block).collect();
                     let all = &listed.blocks.metas;
@@ -102,6 +145,24 @@ impl Frontend {
                     "spans in object storage are missing from this result: {error}"
                 )),
             }
+            each.push(sources);
+        }
+        each
+    }
+
+    /// Applies the caller's label policy to the sources of each tenant, and merges them.
+    async fn visible(
+        &self,
+        tenants: &[TenantId],
+        each: Vec<Sources>,
+        window: TimeRange,
+        about: Option<TraceId>,
+        running: &RunningQuery,
+    ) -> Result<Sources, Failure> {
+        let mut all = Sources::default();
+        for (at, (tenant, mut sources)) in tenants.iter().zip(each).enumerate() {
+            all.trace = sources.trace;
+            all.warnings.append(&mut sources.warnings);
             match self.seen() {
                 Some(seen) => {
                     sources =
@@ -111,6 +172,10 @@ impl Frontend {
                 None if !sources.recent.is_empty() => running.reads_recent(),
                 None => {}
             }
+            // A lane removes copies of a span within one tenant only.
+            for recent in &mut sources.recent {
+                recent.lane = recent.lane * tenants.len() + at;
+            }
             all.recent.append(&mut sources.recent);
             all.blocks.append(&mut sources.blocks);
         }
@@ -118,6 +183,6 @@ impl Frontend {
             all.blocks
                 .sort_by_key(|meta| (Reverse(meta.end), meta.block));
         }
-        Ok((all, running))
+        Ok(all)
     }
 }

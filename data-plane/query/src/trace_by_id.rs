@@ -136,11 +136,10 @@ impl Frontend {
         if sees_all && sources.trace.is_held_back {
             missing.push(HELD_BACK.to_owned());
         }
-        if sees_all {
-            let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
-            for tenant in &places.here {
-                missing.extend(self.dropped_part(tenant, request.id, &kept).await);
-            }
+        // Under a label policy, this compares only the spans that the caller may see.
+        let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
+        for tenant in &places.here {
+            missing.extend(self.dropped_part(tenant, request.id, &kept).await);
         }
         let cost = metrics(&fragments);
         self.inspected(tenants, cost.inspected_bytes);
@@ -206,7 +205,7 @@ impl Frontend {
         let (opened, left): (Vec<_>, Vec<_>) = may_hold.partition(is_opened);
         let stored = opened.into_iter().map(|meta| {
             let fragment = self.stored_fragment(meta, id, projection, context);
-            context.on_block(meta.block, fragment)
+            context.on_block(meta.key(), fragment)
         });
         let stored = stored.collect();
         let mut stored = in_order(stored, self.settings().concurrent_blocks);

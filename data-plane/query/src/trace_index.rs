@@ -15,8 +15,8 @@ use hashbrown::hash_table::Entry;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use parking_lot::{RwLock, RwLockReadGuard};
-use takt_block::{Meta, TraceFilter};
-use takt_model::{BlockFormat, BlockId, TenantId, TimeRange};
+use takt_block::{BlockKey, Meta, TraceFilter};
+use takt_model::{BlockFormat, TenantId, TimeRange};
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -43,7 +43,7 @@ impl Frontend {
         let (to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
         let lacking: u64 = {
             let (table, all) = (index.read(), needed.iter().chain(&others));
-            let told = all.filter(|meta| meta.takt.filter.is_some() && !table.has(meta.block));
+            let told = all.filter(|meta| meta.takt.filter.is_some() && !table.has(&meta.key()));
             told.fold(0, |sum, meta| meta.traces.max(1).saturating_add(sum))
         };
         if lacking == 0 && to_open.is_empty() {
@@ -51,12 +51,12 @@ impl Frontend {
         }
         let filters = to_open.into_iter().map(|meta| async move {
             let opened = self.store().opened(&meta).await.map_err(Failure::from);
-            let Some(opened) = context.given(meta.block, opened)? else {
+            let Some(opened) = context.given(meta.key(), opened)? else {
                 return Ok(None);
             };
             let filter = move |_: &QueryContext| Ok(TraceFilter::of(opened.trace_ids()));
             Ok::<_, Failure>(Some((
-                meta.block,
+                meta.key(),
                 self.workers().run(context, filter).await?,
             )))
         });
@@ -71,14 +71,14 @@ impl Frontend {
             entered.expect(lacking, most);
             let known = needed.iter().chain(&others).filter_map(|meta| {
                 let filter = meta.takt.filter.as_ref()?;
-                Some((meta.block, filter))
+                Some((meta.key(), filter))
             });
             let early = early
                 .iter()
                 .flatten()
-                .map(|(block, filter)| (*block, filter));
+                .map(|(block, filter)| (block.clone(), filter));
             for (block, filter) in early.chain(known) {
-                if entered.read().has(block) {
+                if entered.read().has(&block) {
                     continue;
                 }
                 if !has_room(&entered.read(), most) || !context.still() {
@@ -104,7 +104,7 @@ fn to_open(
 ) -> (Vec<Arc<Meta>>, bool) {
     /// So many are read before a query begins; the next one goes on.
     const MOST_TRACES: u64 = 2_000_000;
-    let is_untold = |meta: &&Arc<Meta>| meta.takt.filter.is_none() && !table.has(meta.block);
+    let is_untold = |meta: &&Arc<Meta>| meta.takt.filter.is_none() && !table.has(&meta.key());
     let mut open: Vec<_> = needed.iter().filter(is_untold).cloned().collect();
     let mut traces = 0;
     for meta in others
@@ -172,7 +172,7 @@ impl TraceIndexes {
         let known = self.kept.get(tenants).filter(|index| {
             let table = index.read();
             !table.is_outworn()
-                && (has_room(&table, self.most_bytes) || blocks.all(|meta| table.has(meta.block)))
+                && (has_room(&table, self.most_bytes) || blocks.all(|meta| table.has(&meta.key())))
         });
         known.unwrap_or_else(|| {
             let index = Arc::<TraceIndex>::default();
@@ -210,7 +210,7 @@ impl TraceIndex {
     }
 
     /// Enters the traces of a block.
-    fn enter(&self, block: BlockId, traces: &TraceFilter) {
+    fn enter(&self, block: BlockKey, traces: &TraceFilter) {
         self.0.write().enter(block, traces.numbers());
     }
 
@@ -226,7 +226,7 @@ impl TraceIndex {
 
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    numbers: HashMap<BlockId, u32>,
+    numbers: HashMap<BlockKey, u32>,
     blocks: Vec<Entered>,
     /// Every trace with the block in which it was seen first.
     first: HashTable<First>,
@@ -240,7 +240,7 @@ pub(crate) struct Table {
 
 #[derive(Debug)]
 struct Entered {
-    id: BlockId,
+    key: BlockKey,
     shared: Vec<Number>,
     /// Those of `shared` that were not compared since this block came.
     unclear: Vec<Number>,
@@ -272,8 +272,8 @@ impl First {
 }
 
 impl Table {
-    pub(crate) fn has(&self, block: BlockId) -> bool {
-        self.numbers.contains_key(&block)
+    pub(crate) fn has(&self, block: &BlockKey) -> bool {
+        self.numbers.contains_key(block)
     }
 
     pub(crate) fn looked_in_vain(&self, traces: usize) {
@@ -290,17 +290,17 @@ impl Table {
 
     /// Bytes held, roughly.
     fn memory(&self) -> usize {
-        self.first.allocation_size() + 160 * self.shared.len() + 100 * self.blocks.len()
+        self.first.allocation_size() + 160 * self.shared.len() + 150 * self.blocks.len()
     }
 
-    fn enter(&mut self, id: BlockId, traces: impl Iterator<Item = Number>) {
+    fn enter(&mut self, key: BlockKey, traces: impl Iterator<Item = Number>) {
         let block = u32::try_from(self.blocks.len()).unwrap_or(u32::MAX);
-        if self.has(id) || block >> First::BLOCK_BITS > 0 {
+        if self.has(&key) || block >> First::BLOCK_BITS > 0 {
             return;
         }
-        self.numbers.insert(id, block);
+        self.numbers.insert(key.clone(), block);
         self.blocks.push(Entered {
-            id,
+            key,
             shared: Vec::new(),
             unclear: Vec::new(),
         });
@@ -330,7 +330,7 @@ impl Table {
     }
 
     /// The blocks that may hold a trace, as far as they were entered.
-    pub(crate) fn blocks_of(&self, trace: Number) -> impl Iterator<Item = BlockId> + '_ {
+    pub(crate) fn blocks_of(&self, trace: Number) -> impl Iterator<Item = &BlockKey> {
         let hash = First::hash(trace);
         let first = self.first.find(hash, |known| known.trace() == trace);
         let shared = first.and_then(|_| self.shared.get(&trace));
@@ -341,18 +341,18 @@ impl Table {
         several
             .copied()
             .chain(alone)
-            .map(move |block| self.blocks[block as usize].id)
+            .map(move |block| &self.blocks[block as usize].key)
     }
 
     /// The traces of a block that lie in others too.
-    pub(crate) fn shared_in(&self, block: BlockId) -> &[Number] {
-        let number = self.numbers.get(&block);
+    pub(crate) fn shared_in(&self, block: &BlockKey) -> &[Number] {
+        let number = self.numbers.get(block);
         number.map_or(&[], |number| &self.blocks[*number as usize].shared)
     }
 
     /// Traces of which a span may lie in this block and in others.
-    pub(crate) fn unclear_in(&self, block: BlockId) -> &[Number] {
-        let number = self.numbers.get(&block);
+    pub(crate) fn unclear_in(&self, block: &BlockKey) -> &[Number] {
+        let number = self.numbers.get(block);
         number.map_or(&[], |number| &self.blocks[*number as usize].unclear)
     }
 
@@ -364,7 +364,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use takt_model::TraceId;
+    use takt_model::{BlockId, TraceId};
 
     use super::*;
 
@@ -372,12 +372,12 @@ mod tests {
         TraceFilter::number(TraceId([n; 16]))
     }
 
-    fn block(n: u128) -> BlockId {
-        BlockId(uuid::Uuid::from_u128(n))
+    fn block(n: u128) -> BlockKey {
+        (TenantId::single(), BlockId(uuid::Uuid::from_u128(n)))
     }
 
-    fn blocks_of(table: &Table, n: u8) -> Vec<BlockId> {
-        table.blocks_of(trace(n)).collect()
+    fn blocks_of(table: &Table, n: u8) -> Vec<BlockKey> {
+        table.blocks_of(trace(n)).cloned().collect()
     }
 
     #[test]
@@ -404,9 +404,9 @@ mod tests {
         assert_eq!(blocks_of(&table, 2), [block(1), block(2), block(3)]);
         assert!(blocks_of(&table, 5).is_empty());
         for n in 1..=3 {
-            assert_eq!(table.shared_in(block(n)), [trace(2)], "block {n}");
+            assert_eq!(table.shared_in(&block(n)), [trace(2)], "block {n}");
         }
-        assert!(table.shared_in(block(4)).is_empty());
+        assert!(table.shared_in(&block(4)).is_empty());
     }
 
     #[test]
@@ -416,7 +416,7 @@ mod tests {
         of().0.write().enter(block(1), (0..80).map(trace));
         for (looks, is_kept) in [(10, true), (1, false)] {
             of().read().looked_in_vain(looks);
-            assert_eq!(of().read().has(block(1)), is_kept);
+            assert_eq!(of().read().has(&block(1)), is_kept);
         }
     }
 
@@ -431,14 +431,14 @@ mod tests {
             .0
             .write()
             .enter(block(2), [trace(1), trace(2)].into_iter());
-        assert!(index.read().unclear_in(block(1)).is_empty());
-        assert_eq!(index.read().unclear_in(block(2)), [trace(1), trace(2)]);
+        assert!(index.read().unclear_in(&block(1)).is_empty());
+        assert_eq!(index.read().unclear_in(&block(2)), [trace(1), trace(2)]);
         let both = HashSet::from([trace(1), trace(2)]);
         index.compared(&both, HashSet::from([trace(2)]));
         index.0.write().enter(block(3), [trace(1)].into_iter());
         let table = index.read();
-        assert!(table.unclear_in(block(2)).is_empty());
-        assert_eq!(table.unclear_in(block(3)), [trace(1)]);
+        assert!(table.unclear_in(&block(2)).is_empty());
+        assert_eq!(table.unclear_in(&block(3)), [trace(1)]);
         assert_eq!(table.copied().collect::<Vec<_>>(), [trace(2)]);
     }
 }

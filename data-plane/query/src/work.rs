@@ -15,11 +15,12 @@ use std::vec::IntoIter;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
+use takt_block::BlockKey;
 use takt_kit::Credential;
 use takt_kit::clock::thread_time;
 use takt_kit::shares::{Refused, Share, Shares};
 use takt_meter::Dimension;
-use takt_model::{BlockId, TenantId};
+use takt_model::TenantId;
 use takt_store::Unreadable;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -195,7 +196,7 @@ impl QueryContext {
     /// When the query cannot go on for another reason.
     pub(crate) fn given<T>(
         &self,
-        block: BlockId,
+        block: BlockKey,
         result: Result<T, Failure>,
     ) -> Result<Option<T>, Failure> {
         self.query.missing.lock().given(block, result)
@@ -204,7 +205,7 @@ impl QueryContext {
     /// Work on one block, as a piece that finds nothing when the block cannot be read.
     pub(crate) fn on_block<'a, T: Default>(
         &'a self,
-        block: BlockId,
+        block: BlockKey,
         work: impl Future<Output = Result<T, Failure>> + Send + 'a,
     ) -> Job<'a, T> {
         async move { Ok(self.given(block, work.await)?.unwrap_or_default()) }.boxed()
@@ -242,9 +243,9 @@ impl RunningQuery {
         self.0.query.missing.lock().reads_recent();
     }
 
-    pub(crate) fn lacks_unlisted(&self, known: &Unreadable) {
+    pub(crate) fn lacks_unlisted(&self, tenant: &TenantId, known: &Unreadable) {
         let mut missing = self.0.query.missing.lock();
-        missing.unlisted(known.block, &known.reason);
+        missing.unlisted((tenant.clone(), known.block), &known.reason);
     }
 
     /// Why the answer may lack something, once all is read.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{Meta, Rows, TraceFilter};
-use takt_model::{BlockId, TimeRange};
+use takt_block::{BlockKey, Meta, Rows, TraceFilter};
+use takt_model::TimeRange;
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
 use super::Source;
@@ -21,7 +21,7 @@ use crate::trace_index::Number;
 use crate::work::{Lease, QueryContext, in_order};
 
 /// How many traces are put together at once.
-pub(super) const BATCH: usize = 512;
+pub(crate) const BATCH: usize = 512;
 
 /// So many traces of a row group are read one by one, and stay at hand for whatever others are asked with them.
 const ONE_BY_ONE: usize = 4;
@@ -98,7 +98,7 @@ pub(super) async fn copied(
     frontend: &Frontend,
     places: &[Source],
     splits: &Splits,
-    blocks: &[BlockId],
+    blocks: &[BlockKey],
     context: &QueryContext,
 ) -> Result<Vec<Split>, Failure> {
     let (mut comparable, mut copied) = splits.unclear(blocks);
@@ -127,13 +127,21 @@ pub(super) async fn copied(
 }
 
 /// What several places have of the same traces.
-struct Parts {
+pub(crate) struct Parts {
     fragments: Vec<SpanColumns>,
     cost: Cost,
     held: Lease,
 }
 
-async fn parts(
+impl Parts {
+    /// Returns the spans of all places, each once.
+    pub(crate) fn joined(&self) -> SpanColumns {
+        reorder::each_once(reorder::join(&self.fragments))
+    }
+}
+
+/// Reads each trace from the places that are listed with it.
+pub(crate) async fn parts(
     frontend: &Frontend,
     places: &[Source],
     traces: &[Split],
@@ -190,7 +198,7 @@ async fn part(
         Source::Live(recent) => &recent.place,
         Source::Block(meta) => {
             let stored = stored(frontend, meta, &traces, projection, context);
-            return context.on_block(meta.block, stored).await;
+            return context.on_block(meta.key(), stored).await;
         }
     };
     let spans = match live {

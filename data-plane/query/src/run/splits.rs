@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use takt_model::BlockId;
+use takt_block::BlockKey;
 
 use super::Source;
 use crate::recent::Recent;
@@ -13,7 +13,7 @@ use crate::trace_index::{Number, Table, TraceIndex};
 pub(crate) type Place = u32;
 
 /// A trace and all places that hold a part of it.
-pub(super) type Split = (Number, Vec<Place>);
+pub(crate) type Split = (Number, Vec<Place>);
 
 /// What a question must have put together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) enum Wanted {
 pub(super) struct Splits {
     wanted: Wanted,
     index: Arc<TraceIndex>,
-    places: Arc<HashMap<BlockId, Place>>,
+    places: Arc<HashMap<BlockKey, Place>>,
     known: HashSet<Number>,
     /// By place.
     left_out: Vec<Vec<Number>>,
@@ -41,7 +41,7 @@ impl Splits {
             .zip(places)
             .filter_map(|(place, source)| match source {
                 Source::Live(_) => None,
-                Source::Block(meta) => Some((meta.block, place)),
+                Source::Block(meta) => Some((meta.key(), place)),
             });
         Self {
             wanted,
@@ -60,7 +60,7 @@ impl Splits {
     }
 
     /// The traces of a block that lie elsewhere too, but for those that are known.
-    pub(super) fn of_block(&self, block: BlockId) -> Vec<Split> {
+    pub(super) fn of_block(&self, block: &BlockKey) -> Vec<Split> {
         if self.wanted == Wanted::Copied {
             return Vec::new();
         }
@@ -71,9 +71,9 @@ impl Splits {
 
     /// Traces of which a span may lie in one of `blocks` and in others, as nobody has looked yet: those
     /// that can be compared, and those of which a block is no place of this run.
-    pub(super) fn unclear(&self, blocks: &[BlockId]) -> (Vec<Split>, Vec<Split>) {
+    pub(super) fn unclear(&self, blocks: &[BlockKey]) -> (Vec<Split>, Vec<Split>) {
         let table = self.index.read();
-        let unclear = blocks.iter().flat_map(|block| table.unclear_in(*block));
+        let unclear = blocks.iter().flat_map(|block| table.unclear_in(block));
         let unclear: HashSet<Number> = unclear.copied().collect();
         self.splits(unclear.into_iter(), &table)
             .into_iter()
@@ -129,16 +129,16 @@ impl Splits {
 fn places_of(
     trace: Number,
     table: &Table,
-    places: &HashMap<BlockId, Place>,
+    places: &HashMap<BlockKey, Place>,
 ) -> impl Iterator<Item = Place> {
     let blocks = table.blocks_of(trace);
-    blocks.filter_map(move |block| places.get(&block).copied())
+    blocks.filter_map(move |block| places.get(block).copied())
 }
 
 fn of_live(
     segments: &[Recent],
     table: &Table,
-    places: &HashMap<BlockId, Place>,
+    places: &HashMap<BlockKey, Place>,
     wanted: Wanted,
 ) -> Vec<Split> {
     let traces: Vec<_> = segments.iter().map(Recent::traces).collect();

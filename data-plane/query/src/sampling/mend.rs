@@ -14,12 +14,12 @@ use takt_model::{BlockId, TenantId};
 use takt_peers::Seat;
 use tokio::time::Instant;
 
+use super::overlap::{is_recent, overlaps};
 use super::restore::Cause;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
+use crate::run::Source;
 
-/// Parts of a trace are looked for in the blocks of so long a time. Samplers remember their decisions no longer.
-const LOOK_BACK: Duration = Duration::from_secs(2 * 3600);
 const TENANTS_AT_ONCE: usize = 4;
 /// After so long no further block of a tenant is begun until the next look.
 const LONGEST_TURN: Duration = Duration::from_secs(60);
@@ -82,13 +82,10 @@ impl Frontend {
         let Some(dropped) = self.dropped() else {
             return Ok(Compared::new());
         };
-        let (since, mut blocks) = (self.now().minus(LOOK_BACK), Vec::new());
+        let (now, mut blocks) = (self.now(), Vec::new());
         for (place, is_kept) in [(&dropped, false), (self, true)] {
             let all = place.catalogue().refresh(tenant).await?;
-            let recent = all.metas.iter().filter(|meta| {
-                let arrived = meta.takt.arrived.map(|arrived| arrived.end);
-                arrived.unwrap_or_else(|| takt_store::catalogue::cut(meta.block)) >= since
-            });
+            let recent = all.metas.iter().filter(|meta| is_recent(meta, now));
             blocks.extend(recent.map(|meta| Listed {
                 meta: Arc::clone(meta),
                 is_kept,
@@ -152,38 +149,22 @@ fn in_both(blocks: &[Listed]) -> Vec<(Arc<Meta>, Vec<u64>)> {
     if !blocks.iter().any(|it| it.is_new) {
         return Vec::new();
     }
-    let filters = blocks.iter().map(|it| it.meta.takt.filter.iter());
-    let filters =
-        filters.map(|filter| filter.flat_map(takt_block::TraceFilter::numbers).peekable());
-    let (mut filters, mut found) = (
-        filters.collect::<Vec<_>>(),
-        BTreeMap::<usize, Vec<u64>>::new(),
-    );
-    // Numbers have 40 bits. A 256th of them at a time takes little memory.
-    for range in 0..256 {
-        let mut numbers = Vec::new();
-        for (at, filter) in filters.iter_mut().enumerate() {
-            let within = std::iter::from_fn(|| filter.next_if(|number| number >> 32 == range));
-            numbers.extend(within.map(|number| (number, at)));
-        }
-        numbers.sort_unstable();
-        for places in numbers.chunk_by(|one, next| one.0 == next.0) {
-            let kept = places
-                .iter()
-                .map(|(_, at)| &blocks[*at])
-                .filter(|it| it.is_kept);
-            let Some(is_newly_kept) = kept.map(|it| it.is_new).max() else {
-                continue;
-            };
-            for &(number, at) in places {
-                if !blocks[at].is_kept && (is_newly_kept || blocks[at].is_new) {
-                    found.entry(at).or_default().push(number);
-                }
+    let (kept, dropped): (Vec<&Listed>, Vec<&Listed>) = blocks.iter().partition(|it| it.is_kept);
+    let sources = |side: &[&Listed]| -> Vec<Source> {
+        let metas = side.iter().map(|it| Arc::clone(&it.meta));
+        metas.map(Source::Block).collect()
+    };
+    let mut found = BTreeMap::<usize, Vec<u64>>::new();
+    for overlap in overlaps(&sources(&kept), &sources(&dropped)) {
+        let is_newly_kept = overlap.kept.iter().any(|at| kept[*at as usize].is_new);
+        for at in overlap.dropped.iter().map(|at| *at as usize) {
+            if is_newly_kept || dropped[at].is_new {
+                found.entry(at).or_default().push(overlap.trace);
             }
         }
     }
     let found = found.into_iter();
     found
-        .map(|(at, numbers)| (Arc::clone(&blocks[at].meta), numbers))
+        .map(|(at, numbers)| (Arc::clone(&dropped[at].meta), numbers))
         .collect()
 }

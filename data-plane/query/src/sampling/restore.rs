@@ -180,20 +180,7 @@ impl Frontend {
                 }
             }
         };
-        let mut spans = match kept {
-            None => dropped,
-            Some(kept) => {
-                let there = kept.len();
-                let both = reorder::each_once(reorder::join(&[kept, dropped]));
-                let rows: Vec<u32> = (0..).take(both.len()).skip(there).collect();
-                if rows.is_empty() {
-                    return Ok(None);
-                }
-                reorder::pick(&both, &rows)
-            }
-        };
-        why.mark(&mut spans);
-        Ok(Some(spans))
+        Ok(why.restored(kept, dropped))
     }
 
     /// Writes a block, and takes it back if what it was made from has been taken out meanwhile, by another process. That one takes
@@ -258,6 +245,11 @@ impl Frontend {
     }
 }
 
+/// Returns the dropped spans of one kept trace that will be restored, as they will be stored.
+pub(super) fn spans_to_join(kept: SpanColumns, dropped: SpanColumns) -> Option<SpanColumns> {
+    Why::split(&kept, &dropped)?.restored(Some(kept), dropped)
+}
+
 /// What spans say of why they are back.
 #[derive(Debug)]
 struct Why {
@@ -296,6 +288,24 @@ impl Why {
             by: Some(first.map_or((None, 0), |told| (told.by, told.version))),
             threshold: by_chance.map_or(Threshold::ALWAYS, |told| told.threshold),
         })
+    }
+
+    /// Returns the dropped spans of one trace that are not among the kept ones, marked with this reason.
+    fn restored(&self, kept: Option<SpanColumns>, dropped: SpanColumns) -> Option<SpanColumns> {
+        let mut spans = match kept {
+            None => dropped,
+            Some(kept) => {
+                let there = kept.len();
+                let both = reorder::each_once(reorder::join(&[kept, dropped]));
+                let rows: Vec<u32> = (0..).take(both.len()).skip(there).collect();
+                if rows.is_empty() {
+                    return None;
+                }
+                reorder::pick(&both, &rows)
+            }
+        };
+        self.mark(&mut spans);
+        Some(spans)
     }
 
     fn mark(&self, spans: &mut SpanColumns) {

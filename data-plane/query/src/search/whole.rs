@@ -59,7 +59,7 @@ pub(crate) async fn complete(
             Source::Block(meta) => {
                 if meta.overlaps(near) && ids.iter().any(|id| meta.may_hold(*id)) {
                     let known = in_block(frontend, meta, Arc::clone(&ids), context);
-                    stored.push(context.on_block(meta.block, known));
+                    stored.push(context.on_block(meta.key(), known));
                 }
             }
         }

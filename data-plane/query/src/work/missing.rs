@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use takt_model::BlockId;
+use takt_block::BlockKey;
 
 use crate::failure::Failure;
 
@@ -16,8 +16,8 @@ const LONGEST_REASON: usize = 300;
 pub(super) struct Missing {
     reasons: Vec<String>,
     /// Blocks that are there, and why nobody knows what is in them.
-    unlisted: BTreeMap<BlockId, String>,
-    unread: BTreeMap<BlockId, String>,
+    unlisted: BTreeMap<BlockKey, String>,
+    unread: BTreeMap<BlockKey, String>,
     read_any: bool,
 }
 
@@ -33,15 +33,18 @@ impl Missing {
         }
     }
 
-    pub(super) fn unlisted(&mut self, block: BlockId, reason: &str) {
-        let reason = format!("the metadata of block `{block}` cannot be read: {reason}");
+    pub(super) fn unlisted(&mut self, block: BlockKey, reason: &str) {
+        let reason = format!(
+            "the metadata of block `{}` cannot be read: {reason}",
+            block.1
+        );
         self.unlisted.insert(block, reason);
     }
 
     /// What a block gave, or nothing if the block is to blame.
     pub(super) fn given<T>(
         &mut self,
-        block: BlockId,
+        block: BlockKey,
         result: Result<T, Failure>,
     ) -> Result<Option<T>, Failure> {
         match result {
@@ -50,8 +53,8 @@ impl Missing {
                 Ok(Some(given))
             }
             Err(failure) if failure.is_of_a_block() => {
-                self.unread.entry(block).or_insert_with(|| {
-                    tracing::warn!(%block, error = &failure as &dyn std::error::Error, "cannot read a block; the query result is partial");
+                self.unread.entry(block).or_insert_with_key(|(tenant, block)| {
+                    tracing::warn!(%tenant, %block, error = &failure as &dyn std::error::Error, "cannot read a block; the query result is partial");
                     failure.to_string()
                 });
                 Ok(None)
@@ -92,10 +95,12 @@ fn reason<'a>(mut all: impl Iterator<Item = &'a String>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use takt_model::{BlockId, TenantId};
+
     use super::*;
 
-    fn block(number: u128) -> BlockId {
-        BlockId(uuid::Uuid::from_u128(number))
+    fn block(number: u128) -> BlockKey {
+        (TenantId::single(), BlockId(uuid::Uuid::from_u128(number)))
     }
 
     fn broken() -> Result<(), Failure> {

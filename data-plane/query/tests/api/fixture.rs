@@ -1,5 +1,7 @@
 //! A whole read path in a temporary directory, and spans to put into it.
 
+mod policies;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +21,7 @@ use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use prost::Message as _;
 use serde_json::Value;
-use takt_block::Spec;
+use takt_block::{Meta, Spec};
 use takt_follower::{Tenant, TenantState, View, ViewHandle};
 use takt_ingest::Lane;
 use takt_journal::{Intake as _, Journal, Log as _, Offset};
@@ -27,8 +29,10 @@ use takt_kit::{Clock, SystemClock, Tasks};
 use takt_live::{Live, Segment};
 use takt_meter::Meter;
 use takt_model::{BlockId, Limits, OverridesPatch, TenantId, TraceId};
-use takt_query::{ApiState, BuildInfo, Frontend, Pages, Parts, Settings, Streaming};
+use takt_query::{ApiState, BuildInfo, Dropped, Frontend, Pages, Parts, Settings, Streaming};
 use takt_store::{Catalogue, Store};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_wire::tempopb::streaming_querier_client::StreamingQuerierClient;
 use tempfile::TempDir;
 use tonic::service::Routes;
@@ -116,6 +120,11 @@ impl Span {
             span_id: vec![id; 8],
             ..otlp::span::Link::default()
         });
+        self
+    }
+
+    pub(crate) fn state(mut self, trace_state: &str) -> Self {
+        self.span.trace_state = trace_state.into();
         self
     }
 
@@ -265,6 +274,7 @@ pub(crate) struct Fixture {
     journal: Journal,
     live: Live,
     catalogue: Catalogue,
+    dropped: Dropped,
     view: ViewHandle,
     pub(crate) frontend: Frontend,
     router: Router,
@@ -320,12 +330,16 @@ impl Fixture {
         };
         let live = Live::new(takt_live::Settings::default(), live_parts);
         live.begin(&cuts);
-        let catalogue = catalogue(dir.path(), store_cache_bytes);
+        let dropped = Dropped {
+            catalogue: catalogue(dir.path().join("dropped"), store_cache_bytes),
+            refusals: takt_ingest::Refusals::default(),
+        };
+        let catalogue = catalogue(dir.path().join("blocks"), store_cache_bytes);
         let parts = Parts {
             settings,
             lanes: Lane::new(live.clone(), Arc::new(journal.clone())).into(),
             catalogue: catalogue.clone(),
-            dropped: None,
+            dropped: Some(dropped.clone()),
             view: view.clone(),
             clock: Arc::new(SystemClock),
             metrics: takt_query::Metrics::register(&mut entered),
@@ -340,6 +354,7 @@ impl Fixture {
             journal,
             live,
             catalogue,
+            dropped,
             view,
             frontend,
             router,
@@ -354,7 +369,7 @@ impl Fixture {
             settings,
             lanes: Lane::new(self.live.clone(), Arc::new(self.journal.clone())).into(),
             catalogue: self.catalogue.clone(),
-            dropped: None,
+            dropped: Some(self.dropped.clone()),
             view: self.view.clone(),
             clock: Arc::new(SystemClock),
             metrics: takt_query::Metrics::register(&mut Registry::default()),
@@ -447,9 +462,57 @@ impl Fixture {
         self.live.release(&tenant, segment.block().unwrap());
     }
 
+    /// Gives a tenant a sampling policy. No sampler runs: tests put spans where one would have put them.
+    pub(crate) async fn sample(&self, tenant: &str) {
+        self.view.publish(View {
+            sampling: policies::half_of(tenant).await,
+            ..View::default()
+        });
+    }
+
+    /// Writes spans to a block of dropped traces.
+    pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
+        let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
+        let limits = DecodeLimits {
+            max_attribute_bytes,
+        };
+        let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
+        decoded.unwrap();
+        let block = takt_kit::ids::block(&SystemClock);
+        let spec = Spec::new(block, TenantId::new(tenant).unwrap());
+        let encoded = takt_block::write(&columns, &spec).unwrap();
+        let catalogue = &self.dropped.catalogue;
+        catalogue.store().put_block(&encoded).await.unwrap();
+        catalogue.add(encoded.meta);
+    }
+
+    /// Starts the task that restores the dropped parts of kept traces.
+    pub(crate) fn restore_split_traces(&self) {
+        let (frontend, tasks) = (self.frontend.clone(), self.tasks.clone());
+        self.tasks
+            .spawn("mender", frontend.mend(Duration::ZERO, tasks));
+    }
+
+    pub(crate) async fn metas(&self, tenant: &str) -> Vec<Arc<Meta>> {
+        let tenant = TenantId::new(tenant).unwrap();
+        let listed = self.catalogue.blocks(&tenant).await.unwrap();
+        listed.blocks.metas.to_vec()
+    }
+
     /// Overwrites the first half of an object of the n-th block with nonsense, and reads the list of blocks anew.
     pub(crate) fn damage(&self, block: usize, object: &str) {
-        let path = self.dir.path().join("blocks").join(TenantId::SINGLE);
+        self.damage_in("blocks", block, object);
+        self.catalogue.forget(&TenantId::single());
+    }
+
+    /// Damages an object of the first block of dropped traces.
+    pub(crate) fn damage_dropped(&self, object: &str) {
+        self.damage_in("dropped", 0, object);
+        self.dropped.catalogue.forget(&TenantId::single());
+    }
+
+    fn damage_in(&self, store: &str, block: usize, object: &str) {
+        let path = self.dir.path().join(store).join(TenantId::SINGLE);
         let blocks = std::fs::read_dir(&path).unwrap();
         let names = blocks.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         // Ids tell when blocks were cut.
@@ -460,7 +523,6 @@ impl Fixture {
         let half = bytes.len() / 2;
         bytes[..half].fill(0xff);
         std::fs::write(&path, bytes).unwrap();
-        self.catalogue.forget(&TenantId::single());
     }
 
     /// Serves a gRPC service until the fixture is closed, and says where.
@@ -555,6 +617,12 @@ pub(crate) async fn ask_of(pages: &Router, path: &str) -> Asked {
     answer(pages.clone(), request).await
 }
 
+/// Requests a page in one format.
+pub(crate) async fn ask_accepting(pages: &Router, path: &str, format: &str) -> Asked {
+    let request = Request::get(path).header("accept", format);
+    answer(pages.clone(), request.body(Body::empty()).unwrap()).await
+}
+
 /// Posts JSON to a frontend over HTTP.
 pub(crate) async fn post_to(pages: &Router, path: &str, body: &Value) -> Asked {
     let request = Request::post(path).header("content-type", "application/json");
@@ -601,10 +669,10 @@ fn pages(registry: Arc<Mutex<Registry>>) -> Pages {
     }
 }
 
-fn catalogue(dir: &std::path::Path, cache_bytes: u64) -> Catalogue {
+fn catalogue(dir: std::path::PathBuf, cache_bytes: u64) -> Catalogue {
     let settings = takt_store::Settings {
         cache_bytes,
-        ..takt_store::Settings::local(dir.join("blocks"))
+        ..takt_store::Settings::local(dir)
     };
     let metrics = takt_store::Metrics::default();
     let store = Store::open(&settings, metrics.clone()).unwrap();

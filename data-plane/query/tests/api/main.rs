@@ -11,6 +11,7 @@ mod mcp;
 mod placements;
 mod queriers;
 mod queries;
+mod sampling;
 mod sight;
 mod streams;
 mod tenants;

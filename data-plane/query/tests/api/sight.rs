@@ -4,11 +4,16 @@
 //! and both, read here and by queriers elsewhere. The world
 //! without the hidden spans is made here, by rules written a second time.
 //!
+//! In a third of the worlds the tenant samples. Which traces are kept, and at which rate, is the same with and without the hidden spans;
+//! the decisions in the trace state are not.
+//!
 //! Nobody who sees a part is told what an answer cost. The rest of some answers is compared, too, with what the same caller hears
 //! where there is nothing hidden.
 
 mod ask;
 mod cases;
+mod sampled;
+mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -207,7 +212,7 @@ fn seen_by(
     frontend.seen_by(&extensions)
 }
 
-fn escaped(query: &str) -> String {
+pub(crate) fn escaped(query: &str) -> String {
     query.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
 
@@ -284,7 +289,8 @@ async fn differences(world: u64) -> Differences {
     let shown: BTreeMap<&str, Shown> = shown.collect();
     let sees = |it: &&Known| shown[it.tenant].has(it);
     let place = [Where::Live, Where::Blocks, Where::HalfAndHalf][random.below(3)];
-    let [full, other, twin] = fixtures(&traces, &sees, place, tenants).await;
+    let is_sampled = world % 3 == 1;
+    let [full, other, twin] = fixtures(&traces, &sees, place, tenants, is_sampled).await;
     let redaction = Redaction {
         mode: Mode::Spans,
         ..Redaction::default()
@@ -306,9 +312,8 @@ async fn differences(world: u64) -> Differences {
     };
     let (me, twins) = (caller(&full).await, caller(&twin).await);
     let everybody = Caller::of(&other.frontend, &tenants);
-    let questions = QUESTIONS
-        .iter()
-        .map(|path| Question::Get((*path).to_owned()));
+    let paths = QUESTIONS.iter().map(|path| (*path).to_owned());
+    let questions = paths.chain(sampled::paths()).map(Question::Get);
     let random = (0..RANDOM).map(|_| question(&mut random));
     let mut found = Differences::default();
     for (number, question) in questions.chain(random).enumerate() {
@@ -352,27 +357,45 @@ async fn fixtures(
     sees: &dyn Fn(&&Known) -> bool,
     place: Where,
     tenants: &[&'static str],
+    is_sampled: bool,
 ) -> [Fixture; 3] {
-    let open = || Fixture::open(settings());
-    let (full, other, twin) = (open(), open(), open());
     let stored = match place {
         Where::Live => 0,
         Where::Blocks => TRACES,
         Where::HalfAndHalf => TRACES - 1,
     };
-    for tenant in tenants {
-        let fill = async |fixture: &Fixture, stored, sees: &dyn Fn(&&Known) -> bool| {
+    let fill = async |mut traces: Vec<Vec<Known>>, stored, sees: &dyn Fn(&&Known) -> bool| {
+        let fixture = Fixture::open(settings());
+        if is_sampled {
+            fixture.sample(tenants[0]).await;
+            for dropped in spans(&[std::mem::take(&mut traces[0])], sees) {
+                fixture.drop_spans(tenants[0], &dropped).await;
+            }
+        }
+        for tenant in tenants {
             let of_tenant = |it: &&Known| it.tenant == *tenant && sees(it);
             let (stored, live) = traces.split_at(stored);
             let (stored, live) = (spans(stored, &of_tenant), spans(live, &of_tenant));
             fixture.fill_for(tenant, &stored, Where::Blocks).await;
             fixture.fill_for(tenant, &live, Where::Live).await;
-        };
-        fill(&full, stored, &|_| true).await;
-        fill(&other, 0, sees).await;
-        fill(&twin, stored, sees).await;
-    }
-    [full, other, twin]
+        }
+        fixture
+    };
+    let [full, other, twin] = match is_sampled {
+        false => [traces; 3].map(<[_]>::to_vec),
+        true => [
+            sampled::stamped(traces, |all| Some(sampled::decision(all.iter()))),
+            sampled::stamped(traces, |_| None),
+            sampled::stamped(traces, |all| {
+                Some(sampled::decision(all.iter().filter(sees)))
+            }),
+        ],
+    };
+    [
+        fill(full, stored, &|_| true).await,
+        fill(other, 0, sees).await,
+        fill(twin, stored, sees).await,
+    ]
 }
 
 fn settings() -> Settings {

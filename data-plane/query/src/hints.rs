@@ -1,0 +1,77 @@
+//! Normalizes the hints of a query (`with (…)`), so that the frontend, the queriers and other cells read them alike.
+
+use std::collections::BTreeMap;
+
+use takt_traceql::{Hint, Query, Static};
+
+/// Weights each span by the inverse of its sample rate.
+pub(crate) const EXTRAPOLATE: &str = "extrapolate";
+/// Reads the traces that sampling dropped instead of the kept ones.
+pub(crate) const DROPPED: &str = "dropped";
+/// Evaluates a fraction of the traces and scales the counts up.
+const SAMPLE: &str = "sample";
+/// Warnings have to fit into a response header.
+const MAX_WARNINGS: usize = 3;
+
+/// Removes the hints that have no effect, and returns a warning for each one that the author probably expected to have one.
+///
+/// `sample=true` lets the server sample where that helps, and Grafana's Traces Drilldown adds it by itself. It does not help here:
+/// a sample reads the same columns as a full scan, cannot use a block's aggregates, and misses rare spans. So the result is exact.
+pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
+    let (mut first, mut warnings) = (BTreeMap::<String, Static>::new(), Vec::new());
+    query.hints.retain(|hint| {
+        let Hint { name, value } = hint;
+        if let Some(used) = first.get(name) {
+            if used != value {
+                warnings.push(format!(
+                    "the hint `{name:.40}` is set more than once, and the first value was used"
+                ));
+            }
+            return false;
+        }
+        first.insert(name.clone(), value.clone());
+        if let Some(expected) = expected(hint) {
+            warnings.push(format!(
+                "the hint `{name}` was ignored because its value must be {expected}"
+            ));
+            return false;
+        }
+        !(name == SAMPLE && matches!(value, Static::Bool(_)))
+    });
+    warnings.truncate(MAX_WARNINGS);
+    warnings
+}
+
+/// Describes the valid values of a hint that changes the result, if its value is not one of them.
+fn expected(hint: &Hint) -> Option<&'static str> {
+    match (hint.name.as_str(), &hint.value) {
+        (DROPPED | EXTRAPOLATE | SAMPLE, Static::Bool(_)) | (SAMPLE, Static::Int(1)) => None,
+        (SAMPLE, Static::Float(fraction)) if *fraction > 0.0 && *fraction <= 1.0 => None,
+        (DROPPED | EXTRAPOLATE, _) => Some("true or false"),
+        (SAMPLE, _) => Some("true, false or a fraction between 0 and 1"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hints_without_an_effect_are_removed_and_surprises_are_reported() {
+        for (written, left, warnings) in [
+            ("sample=true", "", 0),
+            ("sample=true, most_recent=true", "most_recent=true", 0),
+            ("sample=0.5, sample=0.5", "sample=0.5", 0),
+            ("sample=0.5, sample=true", "sample=0.5", 1),
+            ("extrapolate=true, extrapolate=false", "extrapolate=true", 1),
+            ("sample=10, dropped=\"true\", extrapolate=0", "", 3),
+        ] {
+            let mut query = takt_traceql::parse(&format!("{{}} with ({written})")).unwrap();
+            assert_eq!(normalize(&mut query).len(), warnings, "{written}");
+            let hint = |hint: &Hint| format!("{}={}", hint.name, hint.value);
+            let hints: Vec<String> = query.hints.iter().map(hint).collect();
+            assert_eq!(hints.join(", "), left);
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Adds the spans that wait to be restored to the sources of a query (ADR 79).
+//!
+//! A kept trace can have dropped spans: two samplers each decided on a part, or a late span changed the decision. Restoring them takes
+//! seconds to minutes. Until then each query reads them from the dropped traces, so its result is the same before and after.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use moka::sync::Cache;
+use takt_block::{BlockKey, TraceFilter};
+use takt_live::Segment;
+use takt_model::{TenantId, TimeRange};
+use takt_trace::{Projection, SpanColumns, reorder};
+use tokio::time::Instant;
+
+use super::overlap::{LOOK_BACK, Overlap, is_recent, overlaps};
+use super::restore::spans_to_join;
+use crate::failure::Failure;
+use crate::frontend::Frontend;
+use crate::recent::{Place, Recent};
+use crate::run::{Source, Split, gather};
+use crate::sources::Sources;
+use crate::trace_index::Number;
+use crate::work::{QueryContext, RunningQuery};
+
+/// Maximum number of traces whose parts one query compares.
+const MAX_TRACES: usize = 4096;
+/// Maximum wait for the live store of dropped traces, whose lag must not slow down queries for kept ones.
+const MAX_WAIT: Duration = Duration::from_millis(500);
+/// Maximum size of [`Settled`].
+const SETTLED_BYTES: u64 = 16 << 20;
+
+const INCOMPLETE: &str = "some traces were sampled in two parts and may be missing spans until the dropped part is restored";
+
+/// For each dropped block, the traces that are also kept and have nothing left to restore, and since when that is known.
+///
+/// A restored trace stays among the dropped ones. Without this cache every query would compare its parts again.
+#[derive(Debug)]
+pub(crate) struct Settled(Cache<BlockKey, Arc<BTreeMap<Number, Instant>>>);
+
+impl Default for Settled {
+    fn default() -> Self {
+        let weight = |_: &BlockKey, traces: &Arc<BTreeMap<Number, Instant>>| {
+            u32::try_from(512 + 48 * traces.len()).unwrap_or(u32::MAX)
+        };
+        let cache = Cache::builder().max_capacity(SETTLED_BYTES);
+        Self(cache.time_to_idle(LOOK_BACK).weigher(weight).build())
+    }
+}
+
+impl Settled {
+    /// A query that began earlier cannot rely on an entry: its sources may lack the block with the restored spans.
+    fn has(&self, dropped: &Source, trace: Number, began: Instant) -> bool {
+        let Source::Block(meta) = dropped else {
+            return false;
+        };
+        let traces = self.0.get(&meta.key());
+        traces.is_some_and(|traces| traces.get(&trace).is_some_and(|since| *since <= began))
+    }
+
+    fn add(&self, dropped: &[Source], traces: &[&Overlap]) {
+        let (now, mut by_block) = (Instant::now(), BTreeMap::<BlockKey, Vec<Number>>::new());
+        for overlap in traces {
+            for place in &overlap.dropped {
+                if let Source::Block(meta) = &dropped[*place as usize] {
+                    by_block.entry(meta.key()).or_default().push(overlap.trace);
+                }
+            }
+        }
+        for (block, traces) in by_block {
+            let mut known = Arc::unwrap_or_clone(self.0.get(&block).unwrap_or_default());
+            for trace in traces {
+                known.entry(trace).or_insert(now);
+            }
+            self.0.insert(block, Arc::new(known));
+        }
+    }
+}
+
+/// The recent sources of one tenant's kept or dropped spans, and the frontend that reads them.
+struct Side {
+    frontend: Frontend,
+    sources: Arc<[Source]>,
+}
+
+impl Side {
+    fn new(frontend: Frontend, all: &Sources, within: TimeRange) -> Self {
+        let now = frontend.now();
+        let blocks = all.blocks.iter();
+        let blocks = blocks.filter(|meta| is_recent(meta, now) && meta.overlaps(within));
+        let live = all.recent.iter().cloned().map(Source::Live);
+        Self {
+            sources: live.chain(blocks.cloned().map(Source::Block)).collect(),
+            frontend,
+        }
+    }
+
+    async fn read(
+        &self,
+        traces: &[Split],
+        context: &QueryContext,
+    ) -> Result<gather::Parts, Failure> {
+        gather::parts(
+            &self.frontend,
+            &self.sources,
+            traces,
+            &Projection::All,
+            context,
+        )
+        .await
+    }
+}
+
+/// The dropped side of one tenant.
+struct DroppedSide {
+    side: Side,
+    /// Reasons why some of its sources are unknown.
+    missing: Vec<String>,
+}
+
+impl Frontend {
+    /// Returns the sources of each tenant, including the spans that wait to be restored. Dropped blocks are read only if they overlap
+    /// `within`.
+    ///
+    /// # Errors
+    /// When the query is cancelled.
+    pub(crate) async fn sources_with_pending(
+        &self,
+        tenants: &[TenantId],
+        window: TimeRange,
+        within: TimeRange,
+        running: &RunningQuery,
+    ) -> Result<Vec<Sources>, Failure> {
+        let began = Instant::now();
+        let dropped = tenants.iter().map(|it| self.dropped_side(it, within));
+        let dropped = join_all(dropped);
+        let kept = self.sources_by_tenant(tenants, window, None, running);
+        let (mut all, dropped) = futures::join!(kept, dropped);
+        for ((tenant, sources), dropped) in tenants.iter().zip(&mut all).zip(dropped) {
+            let Some(DroppedSide { side, missing }) = dropped else {
+                continue;
+            };
+            if !missing.is_empty() {
+                // Not a partial result: nothing is known to be missing, and alerts must not depend on the dropped traces.
+                sources.warnings.push(format!(
+                    "not all dropped traces could be checked for parts of kept traces: {}",
+                    missing.join("; ")
+                ));
+            }
+            let join = Join {
+                tenant,
+                kept: Side::new(self.open(), sources, TimeRange::ALL),
+                dropped: side,
+                began,
+                query: running.context().aside(),
+            };
+            if let Some(spans) = Box::pin(join.pending()).await? {
+                let lanes = sources.recent.iter().map(|recent| recent.lane + 1);
+                let lane = lanes.max().unwrap_or(0);
+                let place = Place::Here(Segment::of(spans));
+                sources.recent.push(Recent { lane, place });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns `None` if the tenant has no dropped traces to restore.
+    async fn dropped_side(&self, tenant: &TenantId, within: TimeRange) -> Option<DroppedSide> {
+        let view = self.view();
+        if !view.sampling.weighs(tenant) || view.limits(tenant).dropped_retention.is_zero() {
+            return None;
+        }
+        let wait = self.journal_wait().min(MAX_WAIT);
+        let frontend = self.open().dropped()?.waiting(wait);
+        let (tenants, running) = (slice::from_ref(tenant), self.begin_part(tenant));
+        let sources = frontend.sources_by_tenant(tenants, within, None, &running);
+        let sources = Box::pin(sources).await.pop()?;
+        Some(DroppedSide {
+            side: Side::new(frontend, &sources, within),
+            missing: reasons(&running),
+        })
+    }
+}
+
+fn reasons(running: &RunningQuery) -> Vec<String> {
+    let missing = running.missing();
+    missing.unwrap_or_else(|failure| vec![failure.to_string()])
+}
+
+/// The comparison of both sides of one tenant for one query.
+struct Join<'a> {
+    tenant: &'a TenantId,
+    kept: Side,
+    dropped: Side,
+    /// A moment before the query listed its sources.
+    began: Instant,
+    query: QueryContext,
+}
+
+impl Join<'_> {
+    /// Returns the spans that wait to be restored, and marks the query as partial if it cannot read all of them.
+    async fn pending(&self) -> Result<Option<SpanColumns>, Failure> {
+        let mut traces = self.unsettled().await?;
+        if traces.len() > MAX_TRACES {
+            // Sources are ordered newest first, and the newest traces are the ones that are not restored yet.
+            traces.sort_by_key(|overlap| overlap.dropped[0]);
+            traces.truncate(MAX_TRACES);
+            self.query.lacks(INCOMPLETE.to_owned());
+        }
+        if traces.is_empty() {
+            return Ok(None);
+        }
+        let spans = self.read(&traces).await.unwrap_or_else(|failure| {
+            self.query.lacks(format!("{INCOMPLETE}: {failure}"));
+            SpanColumns::default()
+        });
+        Ok(Some(spans).filter(|spans| !spans.is_empty()))
+    }
+
+    /// Returns the traces that are on both sides and may have spans to restore.
+    async fn unsettled(&self) -> Result<Vec<Overlap>, Failure> {
+        let kept = Arc::clone(&self.kept.sources);
+        let dropped = Arc::clone(&self.dropped.sources);
+        if kept.is_empty() || dropped.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (frontend, began) = (self.kept.frontend.clone(), self.began);
+        let find = move |_: &QueryContext| {
+            let mut traces = overlaps(&kept, &dropped);
+            traces.retain(|overlap| {
+                let mut sources = overlap.dropped.iter().map(|at| &dropped[*at as usize]);
+                !sources.all(|source| frontend.settled().has(source, overlap.trace, began))
+            });
+            Ok(traces)
+        };
+        self.kept.frontend.workers().run(&self.query, find).await
+    }
+
+    async fn read(&self, traces: &[Overlap]) -> Result<SpanColumns, Failure> {
+        let frontend = &self.kept.frontend;
+        // A context of its own, to tell a source that cannot be read from one that has nothing to add.
+        let reading = frontend.begin(slice::from_ref(self.tenant));
+        let context = reading.context().aside();
+        let (mut pending, mut held) = (Vec::<SpanColumns>::new(), self.query.lease());
+        for batch in traces.chunks(gather::BATCH) {
+            let spans = self.compare(batch, &context).await?;
+            if reasons(&reading).is_empty() {
+                let ids = spans.traces.id.iter();
+                let open: BTreeSet<Number> = ids.map(|id| TraceFilter::number(*id)).collect();
+                let settled = batch.iter().filter(|it| !open.contains(&it.trace));
+                let settled: Vec<&Overlap> = settled.collect();
+                frontend.settled().add(&self.dropped.sources, &settled);
+            }
+            pending.push(spans);
+            held.hold(2 * pending.iter().map(SpanColumns::memory).sum::<usize>())?;
+        }
+        for reason in reasons(&reading) {
+            self.query.lacks(format!("{INCOMPLETE}: {reason}"));
+        }
+        self.query.keep(held);
+        let join = move |_: &QueryContext| Ok(reorder::join(&pending));
+        frontend.workers().run(&context, join).await
+    }
+
+    /// Returns the dropped spans of some traces that will be restored.
+    async fn compare(
+        &self,
+        traces: &[Overlap],
+        context: &QueryContext,
+    ) -> Result<SpanColumns, Failure> {
+        let (mut in_kept, mut in_dropped) = (Vec::new(), Vec::new());
+        for overlap in traces {
+            in_kept.push((overlap.trace, overlap.kept.clone()));
+            in_dropped.push((overlap.trace, overlap.dropped.clone()));
+        }
+        let kept = self.kept.read(&in_kept, context).await?;
+        let dropped = self.dropped.read(&in_dropped, context).await?;
+        let compare = move |_: &QueryContext| {
+            let (kept, dropped) = (kept.joined(), dropped.joined());
+            let each = (0..).zip(&dropped.traces.id).filter_map(|(trace, id)| {
+                // Two trace ids can have one number.
+                let kept = reorder::select(&kept, &[kept.traces.find(*id)?]);
+                spans_to_join(kept, reorder::select(&dropped, &[trace]))
+            });
+            Ok(reorder::join(&each.collect::<Vec<_>>()))
+        };
+        self.kept.frontend.workers().run(context, compare).await
+    }
+}
