@@ -8,6 +8,7 @@
 
 mod access;
 mod disk;
+mod election;
 mod follower;
 mod held;
 mod installation;
@@ -23,6 +24,7 @@ mod view;
 
 pub use access::{Access, AccessPolicy};
 pub use disk::DiskError;
+pub use election::{Action, Claim, Election};
 pub use follower::{Following, Settings, Source, Status, follow};
 pub use installation::saved_view;
 pub use leases::LeaseHandle;

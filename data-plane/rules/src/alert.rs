@@ -14,7 +14,7 @@ const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The alerts of one rule, one for each set of labels.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Alerts(BTreeMap<Labels, Alert>);
+pub struct Alerts(pub(crate) BTreeMap<Labels, Alert>);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alert {
@@ -25,7 +25,7 @@ pub struct Alert {
     pub active_at: UnixNano,
     pub phase: Phase,
     /// The evaluation of which a notice was last handed over.
-    sent_at: Option<UnixNano>,
+    pub(crate) sent_at: Option<UnixNano>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +112,7 @@ impl Alerts {
             Phase::Resolved { .. } => true,
             Phase::Firing { since, .. } => {
                 alert.phase = Phase::Resolved { since, at };
+                alert.sent_at = None;
                 true
             }
         });
@@ -166,6 +167,7 @@ impl Alert {
                         missing_since: Some(missing),
                     }
                 } else {
+                    self.sent_at = None;
                     Phase::Resolved { since, at }
                 };
             }
@@ -203,15 +205,8 @@ impl Alert {
     }
 
     fn is_due(&self, at: UnixNano, pace: Pace) -> bool {
-        let Some(sent_at) = self.sent_at else {
-            return self.phase != Phase::Pending;
-        };
-        let again = at.since(sent_at) >= pace.resend_after;
-        match self.phase {
-            Phase::Pending => false,
-            Phase::Firing { .. } => again,
-            Phase::Resolved { at: ended, .. } => again || sent_at < ended,
-        }
+        let is_old = |sent_at| at.since(sent_at) >= pace.resend_after;
+        self.phase != Phase::Pending && self.sent_at.is_none_or(is_old)
     }
 
     fn notice(&self, labels: &Labels, expr: &str, at: UnixNano, pace: Pace) -> Option<Notice> {

@@ -1,13 +1,12 @@
 //! Evaluates one group at one moment: asks, hands the answers to the rules, hands on what follows.
 
-use std::sync::Arc;
-
 use takt_kit::Tasks;
 use takt_model::rules::{Purpose, Rule};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
 
 use crate::alert::{Notice, Pace};
+use crate::board::Key;
 use crate::deliver::{Full, Patience, Queue, alertmanager, remote_write};
 use crate::evaluator::{Evaluator, Sample};
 use crate::group::{Failure, Group, Health, Output, Standing, Tick};
@@ -62,70 +61,96 @@ impl<E: Evaluator> Desk<E> {
 
     pub(crate) fn pace(&self, timing: Timing) -> Pace {
         let resend_after = self.settings.resend_delay;
+        let period = resend_after.max(timing.interval);
         Pace {
             resend_after,
-            valid_for: resend_after.max(timing.interval) * VALID_FOR_NOTICES,
+            valid_for: (period * VALID_FOR_NOTICES).max(period + self.settings.max_failover),
         }
     }
 
-    pub(crate) async fn evaluate(
-        &self,
-        tenant: &TenantId,
-        mut group: Group,
-        timing: Timing,
-        at: UnixNano,
-    ) -> Group {
-        let spec = Arc::clone(group.spec());
+    /// Evaluates the rules of a group one after the other. The group's definition must not change meanwhile.
+    pub(crate) async fn evaluate(&self, key: &Key, timing: Timing, at: UnixNano) {
+        let Some(shown) = self.parts.board.get(key) else {
+            return;
+        };
         let began = Instant::now();
-        for (index, rule) in spec.rules.iter().enumerate() {
-            let began = Instant::now();
-            let outcome = self.rule(tenant, &mut group, (index, rule), timing, at);
-            let outcome = outcome.await;
-            self.parts.metrics.evaluated(outcome.is_ok());
-            if let Err(failure) = &outcome {
-                tracing::warn!(%tenant, group = spec.name, rule = rule.name(), %failure, "rule evaluation failed");
+        for (index, (rule, standing)) in shown.group.rules().enumerate() {
+            // The previous ruler has done this evaluation.
+            if standing.applied_until >= Some(at) {
+                continue;
             }
-            group.standing(index).health = Health {
-                evaluated_at: Some(at),
-                took: began.elapsed(),
-                error: outcome.err().map(|failure| failure.to_string()),
-            };
+            let began = Instant::now();
+            let outcome = self.rule(key, (index, rule), standing, timing, at).await;
+            self.parts.board.update(key, |group| {
+                // Also after a failure: Alertmanager resolves an alert that is not resent.
+                let sent = self.notify(&key.0, group, index, timing);
+                let failure = outcome.and(sent).err();
+                self.parts.metrics.evaluated(failure.is_none());
+                if let Some(failure) = &failure {
+                    tracing::warn!(tenant = %key.0, group = key.1, rule = rule.name(), %failure, "rule evaluation failed");
+                }
+                group.standing(index).health = Health {
+                    evaluated_at: Some(at),
+                    took: began.elapsed(),
+                    error: failure.map(|failure| failure.to_string()),
+                };
+            });
         }
         let took = began.elapsed().as_secs_f64();
         self.parts.metrics.group_seconds.observe(took);
-        group
+    }
+
+    /// Sends the due alerts of a group without evaluating it. Those that do not fit into the queue stay due.
+    pub(crate) fn resend(&self, key: &Key, timing: Timing) {
+        self.parts.board.update(key, |group| {
+            for index in 0..group.spec().rules.len() {
+                let _stays_due = self.notify(&key.0, group, index, timing);
+            }
+        });
+    }
+
+    /// Queues the due alerts of one rule. They are dated by the latest scheduled time, however long the evaluation took.
+    fn notify(
+        &self,
+        tenant: &TenantId,
+        group: &mut Group,
+        index: usize,
+        timing: Timing,
+    ) -> Result<(), Failure> {
+        if let Some(queue) = &self.notices {
+            let (at, pace) = (timing.at_or_before(self.now()), self.pace(timing));
+            queue.offer(tenant, group.due(index, at, pace))?;
+            group.mark_sent(index, at, pace);
+        }
+        Ok(())
     }
 
     async fn rule(
         &self,
-        tenant: &TenantId,
-        group: &mut Group,
+        key: &Key,
         (index, rule): (usize, &Rule),
+        before: &Standing,
         timing: Timing,
         at: UnixNano,
     ) -> Result<(), Failure> {
         if matches!(rule.purpose, Purpose::Record(_)) && self.points.is_none() {
             return Err(Failure::NowhereToWrite);
         }
-        if !group.standing(index).replayed {
-            *group.standing(index) = Standing::new(rule);
+        if !before.replayed {
             for moment in timing.replay(rule, at) {
-                self.ask(tenant, group, (index, rule), timing, moment)
-                    .await?;
+                if Some(moment) > before.applied_until {
+                    self.ask(key, (index, rule), timing, moment).await?;
+                }
             }
-            group.standing(index).replayed = true;
+            let replayed = |group: &mut Group| group.standing(index).replayed = true;
+            self.parts.board.update(key, replayed);
         }
-        let points = self.ask(tenant, group, (index, rule), timing, at).await?;
+        let points = self.ask(key, (index, rule), timing, at).await?;
         if let Some(queue) = &self.points {
             let count = points.len();
             queue
-                .offer(tenant, points)
+                .offer(&key.0, points)
                 .inspect_err(|_| queue.lose(count))?;
-        }
-        if let Some(queue) = &self.notices {
-            let pace = self.pace(timing);
-            queue.offer(tenant, group.due(index, at, pace))?;
-            group.mark_sent(index, at, pace);
         }
         Ok(())
     }
@@ -133,19 +158,20 @@ impl<E: Evaluator> Desk<E> {
     /// Asks about one moment, and takes the rule there.
     async fn ask(
         &self,
-        tenant: &TenantId,
-        group: &mut Group,
+        key: &Key,
         (index, rule): (usize, &Rule),
         timing: Timing,
         at: UnixNano,
     ) -> Result<Vec<Point>, Failure> {
         let range = timing.range(at);
-        let samples = self.samples(tenant, &rule.expr, range).await?;
+        let samples = self.samples(&key.0, &rule.expr, range).await?;
         let tick = Tick {
             at,
             window_end: range.end,
         };
-        group.evaluate(index, tick, &samples)
+        let apply = |group: &mut Group| group.evaluate(index, tick, &samples);
+        let applied = self.parts.board.update(key, apply);
+        applied.unwrap_or_else(|| Ok(Vec::new()))
     }
 
     async fn samples(

@@ -26,6 +26,8 @@ pub struct Standing {
     pub health: Health,
     /// Whether the state holds what the rule remembers of the time before it was first asked.
     pub replayed: bool,
+    /// The time of the latest evaluation that the state includes.
+    pub applied_until: Option<UnixNano>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -121,17 +123,27 @@ impl Group {
             return Err(Failure::TooManySeries { found, limit });
         }
         let rule = &self.spec.rules[index];
-        match (&rule.purpose, &mut self.standings[index].state) {
+        let standing = &mut self.standings[index];
+        let points = match (&rule.purpose, &mut standing.state) {
             (Purpose::Alert(rule), State::Alerts(alerts)) => {
                 alerts.evaluate(rule, tick.at, &series)?;
-                Ok(Vec::new())
+                Vec::new()
             }
             (Purpose::Record(rule), State::Recorded(recorded)) => {
-                recorded.evaluate(rule, tick.window_end, &series)
+                recorded.evaluate(rule, tick.window_end, &series)?
             }
             (Purpose::Alert(_), State::Recorded(_)) | (Purpose::Record(_), State::Alerts(_)) => {
                 unreachable!("a state is made for the purpose of its rule")
             }
+        };
+        standing.applied_until = Some(tick.at);
+        Ok(points)
+    }
+
+    /// Makes the next evaluation replay the time since the state was last updated.
+    pub(crate) fn resume(&mut self) {
+        for standing in &mut self.standings {
+            standing.replayed = false;
         }
     }
 
@@ -196,6 +208,7 @@ impl Standing {
             },
             health: Health::default(),
             replayed: false,
+            applied_until: None,
         }
     }
 }

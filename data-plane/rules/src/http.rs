@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::{HeaderMap, StatusCode};
-use axum::extract::{Query, State as Shared};
+use axum::extract::{Query, Request, State as Shared};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -15,14 +16,18 @@ use serde_json::{Value, json};
 use takt_follower::ViewHandle;
 use takt_model::rules::{AlertRule, Purpose, RecordRule, Rule};
 use takt_model::{TenantId, UnixNano};
+use tokio::time::{Instant, sleep};
 
 use crate::alert::{Alert, Alerts, Phase};
+use crate::board::{Availability, Board, Shown};
 use crate::group::{Health, Standing, State};
 use crate::labels::Labels;
 use crate::moment::rfc3339;
-use crate::ruler::{Board, Shown};
 
 const TENANT_HEADER: &str = "x-scope-orgid";
+/// How long a request waits for the first copy of the ruler's state, as after a start.
+const STATE_WITHIN: Duration = Duration::from_secs(3);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone)]
 struct Pages {
@@ -36,11 +41,35 @@ pub fn router(board: Board, view: ViewHandle, multitenancy: bool) -> Router {
     Router::new()
         .route("/prometheus/api/v1/rules", get(rules))
         .route("/prometheus/api/v1/alerts", get(alerts))
+        .route_layer(from_fn_with_state(board.clone(), if_current))
         .with_state(Pages {
             board,
             view,
             multitenancy,
         })
+}
+
+/// Rejects requests while the board is outdated, because an empty list would say that no alert is firing.
+async fn if_current(Shared(board): Shared<Board>, request: Request, next: Next) -> Response {
+    let deadline = Instant::now() + STATE_WITHIN;
+    while board.availability() == Availability::Unavailable && Instant::now() < deadline {
+        sleep(CHECK_EVERY).await;
+    }
+    let (status, kind, problem) = match board.availability() {
+        Availability::Current => return next.run(request).await,
+        Availability::Unavailable => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "this process cannot reach a process that evaluates rules; check that one with `ruler.enabled` is running",
+        ),
+        Availability::Disabled => (
+            StatusCode::NOT_FOUND,
+            "not_found",
+            "no process evaluates rules; set `ruler.enabled`",
+        ),
+    };
+    let body = json!({ "status": "error", "errorType": kind, "error": problem });
+    (status, Json(body)).into_response()
 }
 
 async fn rules(

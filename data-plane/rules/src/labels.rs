@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_model::rules::label_name;
 
 /// The label that is the name of a metric.
 pub(crate) const METRIC: &str = "__name__";
 
 /// Names and values: sorted, each name once, no value empty.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct Labels(BTreeMap<String, String>);
 
 impl Labels {

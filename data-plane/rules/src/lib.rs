@@ -7,10 +7,12 @@
 //! [`Evaluator`] at aligned moments and puts what came of it into bounded queues, and a courier for
 //! each queue brings it to an Alertmanager or writes it by Prometheus' remote write.
 //!
-//! The state of a rule follows from the spans alone: what a restart forgets is found again by asking
-//! about the time before it. `docs/adr/0017-rules.md` tells why, and what is different from Prometheus.
+//! The state of all groups is on the [`Board`]. Other processes and later runs continue from a [`Snapshot`] of it
+//! (ADR 81). Without one, the ruler rebuilds the state by querying the recent past. `docs/adr/0017-rules.md` lists the
+//! differences from Prometheus.
 
 mod alert;
+mod board;
 mod deliver;
 mod desk;
 mod evaluator;
@@ -23,13 +25,17 @@ mod record;
 mod ruler;
 mod schedule;
 mod settings;
+mod snapshot;
+mod state_file;
 
 pub use alert::{Alert, Alerts, Notice, Pace, Phase};
+pub use board::{Availability, Board, Key, Shown};
 pub use evaluator::{EvaluationError, Evaluator, Sample};
 pub use group::{Failure, Group, Health, Output, Standing, State, Tick};
 pub use http::router;
 pub use labels::Labels;
 pub use metrics::Metrics;
 pub use record::{Point, Recorded, STALE};
-pub use ruler::{Board, Key, Parts, Ruler, Shown};
+pub use ruler::{Parts, Ruler};
 pub use settings::{Endpoint, Settings};
+pub use snapshot::{Snapshot, Version};

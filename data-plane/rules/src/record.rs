@@ -13,7 +13,7 @@ pub const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
 /// The series a rule wrote last.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Recorded(BTreeSet<Labels>);
+pub struct Recorded(pub(crate) BTreeSet<Labels>);
 
 /// One value of one series.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,7 +1,7 @@
-//! Asks the queries of all rules when they are due.
+//! Evaluates every rule group when it is due.
 //!
-//! One loop owns the groups. It lends a group to the task that evaluates it and gets it back, so that
-//! a group is never evaluated twice at once and nothing is locked.
+//! One loop decides what is due and drives the evaluations, so a group is never evaluated twice at once. The state of
+//! the groups is on the [`Board`], which lets the loop resend alerts while their group waits for a query.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,15 +9,15 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
-use parking_lot::RwLock;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use takt_follower::{TenantState, View, ViewHandle};
 use takt_kit::{Clock, Tasks};
 use takt_model::rules::RuleGroup;
-use takt_model::{TenantId, UnixNano};
-use tokio::sync::mpsc;
+use takt_model::{RuleGroups, TenantId, UnixNano};
 use tokio::time::sleep;
 
+use crate::board::{Board, Key};
 use crate::desk::Desk;
 use crate::evaluator::Evaluator;
 use crate::group::Group;
@@ -27,9 +27,8 @@ use crate::settings::Settings;
 
 /// How long a change of the rules waits at most.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-/// Whose group, and its name.
-pub type Key = (TenantId, String);
+/// Inherited state that is further in the future than this comes from a wrong clock.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 /// What a ruler needs.
 #[derive(Debug)]
@@ -38,74 +37,39 @@ pub struct Parts<E> {
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
+    pub board: Board,
 }
 
-/// The groups as they were after their last evaluation. Clones share.
-#[derive(Debug, Clone, Default)]
-pub struct Board(Arc<RwLock<BTreeMap<Key, Arc<Shown>>>>);
-
-/// One group as it is shown.
-#[derive(Debug, Clone)]
-pub struct Shown {
-    pub group: Group,
-    pub interval: Duration,
-}
-
-/// Owner of all groups and of the loop.
+/// Evaluates rules while [`run`](Self::run) is polled.
 #[derive(Debug)]
 pub struct Ruler<E> {
-    desk: Arc<Desk<E>>,
-    slots: BTreeMap<Key, Slot>,
-    /// The view the slots were made from.
-    seen: Option<Arc<View>>,
-    board: Board,
-    /// How many groups are lent to evaluations, and where they come back.
-    lent: usize,
-    returns: mpsc::Receiver<Returned>,
-    give_back: mpsc::Sender<Returned>,
+    desk: Desk<E>,
 }
 
-/// A group after its evaluation; without it, that panicked.
-type Returned = (Key, Option<Group>);
+/// One period in which this process is the active ruler. Dropping it ends the period.
+struct Term<'a, E: Evaluator> {
+    desk: &'a Desk<E>,
+    slots: BTreeMap<Key, Slot>,
+    /// The view the slots were made from.
+    seen: Arc<View>,
+}
+
+/// A group's definition, and the tenant's list that contains it.
+#[derive(Debug)]
+struct Definition {
+    spec: Arc<RuleGroup>,
+    list: RuleGroups,
+}
 
 #[derive(Debug)]
 struct Slot {
-    /// `None`: the group goes as soon as it is here.
-    wanted: Option<Arc<RuleGroup>>,
-    /// `None` while it is lent.
-    group: Option<Group>,
+    /// `None`: the group is removed as soon as it is not running.
+    wanted: Option<Definition>,
+    is_running: bool,
     timing: Timing,
     due: UnixNano,
-}
-
-impl Slot {
-    /// A group is due within an interval from now, unless the clock was set back. What it remembers
-    /// then lies in the future: it begins again, as after a restart.
-    fn follow_clock(&mut self, now: UnixNano) {
-        if self.due <= now.plus(self.timing.interval) {
-            return;
-        }
-        if let (Some(group), Some(wanted)) = (&mut self.group, &self.wanted) {
-            *group = Group::new(Arc::clone(wanted));
-            self.due = self.timing.after(now);
-        }
-    }
-}
-
-impl Board {
-    /// The groups of a tenant, by name.
-    #[must_use]
-    pub fn of(&self, tenant: &TenantId) -> Vec<Arc<Shown>> {
-        let all = self.0.read();
-        let own = all.range((tenant.clone(), String::new())..);
-        own.take_while(|((of, _), _)| of == tenant)
-            .map(|(_, shown)| Arc::clone(shown))
-            .collect()
-    }
-
-    pub(crate) fn put(&self, key: Key, shown: Shown) {
-        self.0.write().insert(key, Arc::new(shown));
-    }
+    /// The last scheduled time at which the alerts were resent because the evaluation was late.
+    resent: UnixNano,
 }
 
 impl<E: Evaluator> Ruler<E> {
@@ -113,179 +77,192 @@ impl<E: Evaluator> Ruler<E> {
     ///
     /// # Errors
     /// When TLS cannot be set up.
-    pub fn new(
-        settings: Settings,
-        parts: Parts<E>,
-        tasks: &Tasks,
-    ) -> Result<(Self, Board), reqwest::Error> {
-        Ok(Self::at(Desk::new(settings, parts, tasks)?))
+    pub fn new(settings: Settings, parts: Parts<E>, tasks: &Tasks) -> Result<Self, reqwest::Error> {
+        parts.board.expect_ruler();
+        let desk = Desk::new(settings, parts, tasks)?;
+        Ok(Self { desk })
     }
 
-    fn at(desk: Desk<E>) -> (Self, Board) {
-        let (give_back, returns) = mpsc::channel(desk.settings.concurrency);
-        let board = Board::default();
-        let ruler = Self {
-            desk: Arc::new(desk),
-            slots: BTreeMap::new(),
-            seen: None,
-            board: board.clone(),
-            lent: 0,
-            returns,
-            give_back,
-        };
-        (ruler, board)
-    }
-
-    /// Evaluates until `tasks` stop. Alerts that fire then are not resolved: the next run goes on with them.
-    ///
-    /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
-    pub async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
+    /// Evaluates until the future is dropped, continuing from the state on the board. Dropping it resolves no alerts.
+    pub async fn run(&self) -> Infallible {
+        let (mut term, mut running) = (Term::begin(&self.desk), FuturesUnordered::new());
         loop {
             let now = self.desk.now();
-            self.follow_view(now);
-            let wait = self.lend_due(now, &tasks);
+            term.follow_view(now);
+            term.follow_clock(now);
+            let room = self.desk.settings.concurrency - running.len();
+            for (key, timing, at) in term.start_due(now, room) {
+                running.push(self.evaluate(key, timing, at));
+            }
+            term.resend_late(now);
+            let wait = term.until_next(now);
             tokio::select! {
                 biased;
-                () = tasks.stopped() => return Ok(()),
-                Some((key, group)) = self.returns.recv() => self.take_back(&key, group),
+                Some(key) = running.next() => term.finish(&key),
                 () = sleep(wait) => {}
             }
         }
     }
 
-    /// Brings the groups to what the view says.
+    async fn evaluate(&self, key: Key, timing: Timing, at: UnixNano) -> Key {
+        let evaluation = AssertUnwindSafe(self.desk.evaluate(&key, timing, at));
+        if evaluation.catch_unwind().await.is_err() {
+            tracing::error!(tenant = %key.0, group = key.1, "a rule group evaluation panicked; the group keeps its previous state");
+            self.desk.resend(&key, timing);
+        }
+        key
+    }
+}
+
+impl<'a, E: Evaluator> Term<'a, E> {
+    /// Keeps the inherited groups that still exist and whose alerts Alertmanager has not expired yet.
+    fn begin(desk: &'a Desk<E>) -> Self {
+        let (now, seen) = (desk.now(), desk.parts.view.load());
+        let wanted = wanted(&seen, desk.settings.multitenancy);
+        desk.parts.board.activate(now, |key, shown, age| {
+            let timing = Timing::new(shown.group.spec(), &desk.settings);
+            let mut rules = shown.group.rules();
+            wanted.contains_key(key)
+                && age <= desk.pace(timing).valid_for
+                && rules.all(|(_, rule)| rule.applied_until <= Some(now.plus(MAX_CLOCK_SKEW)))
+        });
+        let slots = BTreeMap::new();
+        let mut term = Self { desk, slots, seen };
+        term.adopt(wanted, now);
+        term
+    }
+
     fn follow_view(&mut self, now: UnixNano) {
         let view = self.desk.parts.view.load();
-        let known = |seen: &Arc<View>| Arc::ptr_eq(seen, &view);
-        if self.seen.as_ref().is_some_and(known) {
-            return;
+        if !Arc::ptr_eq(&self.seen, &view) {
+            self.adopt(wanted(&view, self.desk.settings.multitenancy), now);
+            self.seen = view;
         }
-        let mut wanted = wanted(&view, self.desk.settings.multitenancy);
-        self.seen = Some(view);
+    }
+
+    fn adopt(&mut self, mut wanted: BTreeMap<Key, Definition>, now: UnixNano) {
         for (key, slot) in &mut self.slots {
             slot.wanted = wanted.remove(key);
         }
-        for (key, spec) in wanted {
-            let timing = Timing::new(&spec, &self.desk.settings);
+        for (key, definition) in wanted {
+            let timing = Timing::new(&definition.spec, &self.desk.settings);
+            // An inherited group first catches up with the evaluation that the previous ruler may have missed.
+            let due = match self.desk.parts.board.update(&key, Group::resume) {
+                Some(()) => timing.at_or_before(now),
+                None => timing.after(now),
+            };
             let slot = Slot {
-                group: Some(Group::new(Arc::clone(&spec))),
-                wanted: Some(spec),
-                due: timing.after(now),
+                wanted: Some(definition),
+                is_running: false,
                 timing,
+                due,
+                resent: UnixNano(0),
             };
             self.slots.insert(key, slot);
         }
         let keys: Vec<Key> = self.slots.keys().cloned().collect();
         keys.iter().for_each(|key| self.settle(key, now));
-        let groups = i64::try_from(self.slots.len()).unwrap_or(i64::MAX);
-        self.desk.parts.metrics.groups.set(groups);
     }
 
-    /// Makes a group that is here what is wanted of it, and shows it.
+    /// Creates, changes or removes a group that is not running, as its slot requires.
     fn settle(&mut self, key: &Key, now: UnixNano) {
-        let Some(slot) = self.slots.get_mut(key) else {
+        let Some(slot) = self.slots.get_mut(key).filter(|slot| !slot.is_running) else {
             return;
         };
-        let Some(group) = &mut slot.group else {
-            return;
-        };
-        let Some(wanted) = &slot.wanted else {
-            let output = slot.group.take().map(|group| {
-                let pace = self.desk.pace(slot.timing);
-                group.close(now, pace)
-            });
-            self.desk.deliver_last(&key.0, output.unwrap_or_default());
-            self.slots.remove(key);
-            self.board.0.write().remove(key);
-            return;
-        };
-        if group.spec() != wanted {
-            let pace = self.desk.pace(slot.timing);
-            let output = group.adopt(Arc::clone(wanted), now, pace);
-            self.desk.deliver_last(&key.0, output);
-            let timing = Timing::new(wanted, &self.desk.settings);
-            if timing != slot.timing {
-                slot.timing = timing;
-                slot.due = timing.after(now);
+        let (desk, board) = (self.desk, &self.desk.parts.board);
+        let pace = desk.pace(slot.timing);
+        match (&slot.wanted, board.get(key)) {
+            (None, _) => {
+                let output = board.remove(key).map(|group| group.close(now, pace));
+                desk.deliver_last(&key.0, output.unwrap_or_default());
+                self.slots.remove(key);
             }
-        }
-        let shown = Shown {
-            group: group.clone(),
-            interval: slot.timing.interval,
-        };
-        self.board.put(key.clone(), shown);
-    }
-
-    /// Lends every group that is due, the longest due first, as many as there may be at once. How long
-    /// until it is worth looking again.
-    fn lend_due(&mut self, now: UnixNano, tasks: &Tasks) -> Duration {
-        self.slots
-            .values_mut()
-            .for_each(|slot| slot.follow_clock(now));
-        let here = self
-            .slots
-            .iter_mut()
-            .filter(|(_, slot)| slot.group.is_some());
-        let mut here: Vec<_> = here.collect();
-        here.sort_by_key(|(_, slot)| slot.due);
-        for (key, slot) in here {
-            if slot.due > now {
-                return slot.due.since(now).min(LOOK_EVERY);
-            }
-            if self.lent >= self.desk.settings.concurrency {
-                break;
-            }
-            let Some(group) = slot.group.take() else {
-                continue;
-            };
-            self.lent += 1;
-            let (desk, key, give_back) =
-                (Arc::clone(&self.desk), key.clone(), self.give_back.clone());
-            let (timing, at, stopped) = (slot.timing, slot.due, tasks.stopped());
-            tasks.spawn("rule_group", async move {
-                let evaluation = AssertUnwindSafe(desk.evaluate(&key.0, group, timing, at));
-                tokio::select! {
-                    biased;
-                    () = stopped => {}
-                    group = evaluation.catch_unwind() => {
-                        // Refused only when the loop has ended, and then nobody misses it.
-                        let _taken = give_back.send((key, group.ok())).await;
-                    }
+            (Some(wanted), Some(shown)) if *shown.group.spec() == wanted.spec => {}
+            (Some(Definition { spec, list }), shown) => {
+                let new = || Group::new(Arc::clone(spec));
+                let mut group = shown.map_or_else(new, |shown| shown.group.clone());
+                desk.deliver_last(&key.0, group.adopt(Arc::clone(spec), now, pace));
+                let timing = Timing::new(spec, &desk.settings);
+                board.put(key.clone(), group, list.clone(), timing.interval);
+                if timing != slot.timing {
+                    (slot.timing, slot.due) = (timing, timing.after(now));
                 }
-                Ok::<(), Infallible>(())
-            });
+            }
         }
-        LOOK_EVERY
+        let groups = i64::try_from(self.slots.len()).unwrap_or(i64::MAX);
+        desk.parts.metrics.groups.set(groups);
     }
 
-    fn take_back(&mut self, key: &Key, group: Option<Group>) {
-        self.lent -= 1;
-        let now = self.desk.now();
-        let group = group.or_else(|| {
-            tracing::error!(tenant = %key.0, group = key.1, "a rule group evaluation panicked; the group keeps its previous state");
-            self.board.0.read().get(key).map(|shown| shown.group.clone())
+    /// A group is due within one interval, unless the clock was set back. Its state then lies in the future, so it
+    /// starts again.
+    fn follow_clock(&mut self, now: UnixNano) {
+        for (key, slot) in &mut self.slots {
+            if !slot.is_running && slot.due > now.plus(slot.timing.interval) {
+                let reset = |group: &mut Group| *group = Group::new(Arc::clone(group.spec()));
+                self.desk.parts.board.update(key, reset);
+                slot.due = slot.timing.after(now);
+            }
+        }
+    }
+
+    /// Marks at most `room` due groups as running, the most overdue first, and returns them with their scheduled time.
+    fn start_due(&mut self, now: UnixNano, room: usize) -> Vec<(Key, Timing, UnixNano)> {
+        let slots = self.slots.iter_mut();
+        let due = slots.filter(|(_, slot)| !slot.is_running && slot.due <= now);
+        let mut due: Vec<_> = due.collect();
+        due.sort_by_key(|(_, slot)| slot.due);
+        let started = due.into_iter().take(room).map(|(key, slot)| {
+            slot.is_running = true;
+            (key.clone(), slot.timing, slot.due)
         });
+        started.collect()
+    }
+
+    /// Resends the alerts of groups that are waiting for a query or for their turn, once per interval.
+    fn resend_late(&mut self, now: UnixNano) {
+        for (key, slot) in &mut self.slots {
+            let latest = slot.timing.at_or_before(now);
+            if now.since(slot.due) >= LOOK_EVERY && slot.resent != latest {
+                slot.resent = latest;
+                self.desk.resend(key, slot.timing);
+            }
+        }
+    }
+
+    fn until_next(&self, now: UnixNano) -> Duration {
+        let coming = self.slots.values().filter(|slot| slot.due > now);
+        let waits = coming.map(|slot| slot.due.since(now));
+        waits.fold(LOOK_EVERY, Duration::min)
+    }
+
+    fn finish(&mut self, key: &Key) {
+        let now = self.desk.now();
         if let Some(slot) = self.slots.get_mut(key) {
             let (due, missed) = slot.timing.next(slot.due, now);
-            slot.due = due;
-            slot.group = group;
+            (slot.due, slot.is_running) = (due, false);
             self.desk.parts.metrics.missed.inc_by(missed);
         }
         self.settle(key, now);
     }
 }
 
+impl<E: Evaluator> Drop for Term<'_, E> {
+    fn drop(&mut self) {
+        self.desk.parts.board.deactivate(self.desk.now());
+        self.desk.parts.metrics.groups.set(0);
+    }
+}
+
 /// The groups of every tenant whose rules are evaluated.
-fn wanted(view: &View, multitenancy: bool) -> BTreeMap<Key, Arc<RuleGroup>> {
+fn wanted(view: &View, multitenancy: bool) -> BTreeMap<Key, Definition> {
     let of = |tenant: &TenantId| {
-        let tenant = tenant.clone();
-        let groups = view.limits(&tenant).rules.clone();
-        let keyed = move |group: &Arc<RuleGroup>| {
-            let key = (tenant.clone(), group.name.clone());
-            (key, Arc::clone(group))
+        let list = view.limits(tenant).rules.clone();
+        let keyed = |spec: &Arc<RuleGroup>| {
+            let key = (tenant.clone(), spec.name.clone());
+            let (spec, list) = (Arc::clone(spec), list.clone());
+            (key, Definition { spec, list })
         };
-        groups.iter().map(keyed).collect::<Vec<_>>()
+        list.iter().map(keyed).collect::<Vec<_>>()
     };
     if !multitenancy {
         return of(&TenantId::single()).into_iter().collect();

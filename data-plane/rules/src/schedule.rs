@@ -66,7 +66,8 @@ impl Timing {
         (1..=steps).rev().map(back)
     }
 
-    fn at_or_before(self, now: UnixNano) -> UnixNano {
+    /// The latest scheduled time that is not after `now`.
+    pub(crate) fn at_or_before(self, now: UnixNano) -> UnixNano {
         UnixNano(now.0 - now.0 % self.step())
     }
 

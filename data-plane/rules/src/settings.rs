@@ -19,6 +19,8 @@ pub struct Settings {
     pub concurrency: usize,
     /// How long after a notice the next one of the same alert follows.
     pub resend_delay: Duration,
+    /// Maximum time until another process replaces a failed ruler. Alertmanager must not expire an alert within it.
+    pub max_failover: Duration,
     /// Where people reach this server.
     pub external_url: Url,
     /// Without it, alerts are shown and not sent.
@@ -50,6 +52,7 @@ impl Default for Settings {
             evaluation_timeout: Duration::from_secs(30),
             concurrency: 4,
             resend_delay: Duration::from_secs(60),
+            max_failover: Duration::ZERO,
             external_url: Url::parse("http://127.0.0.1:3200").expect("a legal URL"),
             alertmanager: None,
             remote_write: None,

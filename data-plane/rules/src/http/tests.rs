@@ -18,6 +18,7 @@ const RULES: &str = r#"[
 /// The first group evaluated once, its alert found and its record failed; the second not yet.
 fn board(tenant: &TenantId) -> Board {
     let board = Board::default();
+    board.activate(UnixNano(1), |_, _, _| true);
     let groups: RuleGroups = RULES.parse().unwrap();
     for spec in groups.iter() {
         let mut group = Group::new(Arc::clone(spec));
@@ -36,10 +37,8 @@ fn board(tenant: &TenantId) -> Board {
             }
         }
         let interval = Duration::from_secs(30);
-        board.put(
-            (tenant.clone(), spec.name.clone()),
-            Shown { group, interval },
-        );
+        let key = (tenant.clone(), spec.name.clone());
+        board.put(key, group, groups.clone(), interval);
     }
     board
 }
@@ -129,7 +128,7 @@ async fn rules_are_chosen_by_type_name_and_group() {
     }
     let data = single("/prometheus/api/v1/rules?exclude_alerts=true").await;
     assert_eq!(data["groups"][0]["rules"][0]["alerts"], json!([]));
-    let router = router(Board::default(), ViewHandle::default(), false);
+    let router = router(board(&TenantId::single()), ViewHandle::default(), false);
     let (status, answer) = ask(router, "/prometheus/api/v1/rules?type=both", None).await;
     assert_eq!((status, &answer["status"]), (400, &json!("error")));
 }
@@ -152,4 +151,20 @@ async fn a_tenant_sees_its_own_rules_and_no_others() {
         let strict = router(board.clone(), ViewHandle::new(strict.clone()), true);
         assert_eq!(ask(strict, path, Some("a")).await.0, 403);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_is_served_until_it_is_outdated() {
+    let (active, copy) = (board(&TenantId::single()), Board::default());
+    let page = async |board: &Board| {
+        let router = router(board.clone(), ViewHandle::default(), false);
+        ask(router, "/prometheus/api/v1/rules", None).await
+    };
+    assert_eq!(page(&copy).await.0, 404);
+    copy.expect_ruler();
+    assert_eq!(page(&copy).await.0, 503);
+    assert!(copy.copy(active.snapshot(copy.version(), UnixNano(2))));
+    assert_eq!(page(&copy).await, page(&active).await);
+    sleep(Duration::from_secs(121)).await;
+    assert_eq!(page(&copy).await.0, 503);
 }

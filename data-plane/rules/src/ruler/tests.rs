@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use takt_follower::Tenant;
 use takt_model::{Limits, RuleGroups, TimeRange};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
+
+mod takeover;
 
 use super::*;
 use crate::alert::Notice;
@@ -105,12 +108,27 @@ impl World {
     }
 
     fn with(view: View, told: Told, settings: Settings) -> Self {
-        let (tasks, metrics) = (Tasks::default(), Metrics::default());
         let clock = Ticking {
             began: Instant::now(),
             set_back: Arc::default(),
         };
-        let view = ViewHandle::new(view);
+        Self::over(
+            ViewHandle::new(view),
+            told,
+            settings,
+            clock,
+            Board::default(),
+        )
+    }
+
+    fn over(
+        view: ViewHandle,
+        told: Told,
+        settings: Settings,
+        clock: Ticking,
+        board: Board,
+    ) -> Self {
+        let (tasks, metrics) = (Tasks::default(), Metrics::default());
         let (to_notices, notices) = Queue::pair("alertmanager", 3, &metrics.queues);
         let (to_points, points) = Queue::pair("remote_write", 3, &metrics.queues);
         let desk = Desk {
@@ -123,12 +141,19 @@ impl World {
                 view: view.clone(),
                 clock: Arc::new(clock.clone()),
                 metrics: metrics.clone(),
+                board: board.clone(),
             },
             notices: Some(to_notices),
             points: Some(to_points),
         };
-        let (ruler, board) = Ruler::at(desk);
-        tasks.spawn("ruler", ruler.run(tasks.clone()));
+        let (ruler, stopped) = (Ruler { desk }, tasks.stopped());
+        tasks.spawn("ruler", async move {
+            tokio::select! {
+                biased;
+                () = stopped => Ok(()),
+                never = ruler.run() => Err(never),
+            }
+        });
         Self {
             told,
             view,
@@ -299,6 +324,43 @@ async fn a_failed_or_partial_answer_changes_nothing_and_is_shown() {
     world.told.0.lock().fails = false;
     world.pass_to(41).await;
     assert_eq!(world.errors(), [None]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_firing_alert_is_resent_while_its_rule_fails_panics_or_hangs() {
+    let faults: [fn(&mut Knobs); 3] = [
+        |knobs| knobs.fails = true,
+        |knobs| knobs.panics = true,
+        |knobs| knobs.takes = Duration::from_secs(3600),
+    ];
+    // While one group hangs, the other waits for its turn.
+    let rules = r#"[{"name":"a","interval":"10s","rules":[{"alert":"A","expr":"x"}]},
+                    {"name":"b","interval":"10s","rules":[{"alert":"B","expr":"x"}]}]"#;
+    for fault in faults {
+        let settings = Settings {
+            concurrency: 1,
+            evaluation_timeout: Duration::from_secs(3600),
+            ..Settings::default()
+        };
+        let view = view(&[("single-tenant", rules, TenantState::Active)]);
+        let mut world = World::with(view, present(0..1000), settings);
+        world.pass_to(11).await;
+        assert_eq!(world.told(), [(10, 250); 2]);
+        fault(&mut world.told.0.lock());
+        for resent in [70, 130, 190, 250, 310] {
+            world.pass_to(resent + 2).await;
+            assert_eq!(world.told(), [(10, resent + 240); 2]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_evaluation_resolves_an_alert_that_was_resent_meanwhile() {
+    let mut world = World::start(ALERT, present(0..55));
+    world.pass_to(51).await;
+    world.told.0.lock().takes = Duration::from_secs(15);
+    world.pass_to(76).await;
+    assert_eq!(world.told(), [(10, 250), (10, 310), (10, 60)]);
 }
 
 #[tokio::test(start_paused = true)]

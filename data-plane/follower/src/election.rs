@@ -1,0 +1,277 @@
+//! Elects the one process of a cluster that performs a duty, such as evaluating rules (ADR 81).
+//!
+//! A named lease decides. While there is none, because the control plane is unreachable or grants it to no process,
+//! the candidates compare their [`Claim`]s instead, so that the duty does not depend on the control plane.
+
+use std::cmp::Reverse;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use prometheus_client::metrics::gauge::Gauge;
+use takt_kit::Tasks;
+use takt_wire::takt::control::v1::lease::Lease;
+use takt_wire::takt::control::v1::lease_service_client::LeaseServiceClient;
+use takt_wire::takt::control::v1::{AcquireLeaseRequest, ReleaseLeaseRequest};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tonic::Status;
+
+use crate::{Following, Replicas, Source};
+
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// Interval between requests to the control plane or the other candidates while no process has the lease.
+const ASK_EVERY: Duration = Duration::from_secs(2);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(2);
+/// How long a candidate waits for the lease before it starts without one, and for its predecessor to stop.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// The work stops unless its election is confirmed within this time, so a paused process checks before it continues.
+const ELECTED_FOR: Duration = Duration::from_secs(10);
+
+/// A candidate's status, as it reports it to the other candidates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Claim {
+    pub node: String,
+    pub has_lease: bool,
+    /// Whether it is performing the duty.
+    pub is_active: bool,
+}
+
+impl Claim {
+    fn rank(&self) -> (bool, bool, Reverse<&str>) {
+        (self.has_lease, self.is_active, Reverse(&self.node))
+    }
+}
+
+/// Starts an asynchronous action each time it is called.
+pub type Action<T> = Box<dyn Fn() -> BoxFuture<'static, T> + Send + Sync>;
+
+/// This process's part in the election for one duty.
+#[derive(Debug)]
+pub struct Election {
+    /// The name of the duty and of its lease.
+    pub duty: &'static str,
+    pub node: String,
+    /// The incarnation in this process's heartbeats.
+    pub incarnation: u64,
+    pub following: Following,
+    /// The claim to report to other candidates. It is `None` unless the election runs.
+    pub claim: watch::Sender<Option<Claim>>,
+    /// Set to 1 while this process performs the duty.
+    pub elected: Gauge,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Holder {
+    ThisProcess,
+    Another,
+    None,
+    /// The control plane has not responded lately, or has not confirmed the lease yet.
+    Unknown,
+}
+
+impl Election {
+    /// Runs `work` whenever this process is elected, and drops it when that ends. Releases the lease when `tasks` stop.
+    ///
+    /// `rivals` returns the claims of the other candidates that respond.
+    ///
+    /// # Errors
+    /// Never; the type is what [`Tasks::spawn`] takes.
+    pub async fn run<S: Source>(
+        self,
+        replicas: Replicas<S>,
+        rivals: Action<Vec<Claim>>,
+        work: Action<Infallible>,
+        tasks: Tasks,
+    ) -> Result<(), Infallible> {
+        self.claim.send_replace(Some(Claim {
+            node: self.node.clone(),
+            has_lease: false,
+            is_active: false,
+        }));
+        let (elect, elected_until) = watch::channel(None);
+        tokio::select! {
+            biased;
+            () = tasks.stopped() => {}
+            never = self.work_while_elected(&work, elected_until) => match never {},
+            never = self.campaign(&rivals, &elect) => match never {},
+            never = self.acquire_when_free(&replicas) => match never {},
+        }
+        self.claim.send_replace(None);
+        self.elected.set(0);
+        self.release(&replicas).await;
+        Ok(())
+    }
+
+    async fn work_while_elected(
+        &self,
+        work: &Action<Infallible>,
+        mut elected_until: watch::Receiver<Option<Instant>>,
+    ) -> Infallible {
+        let mut working: Option<BoxFuture<'static, Infallible>> = None;
+        loop {
+            let until = *elected_until.borrow_and_update();
+            let until = until.filter(|until| Instant::now() < *until);
+            if until.is_some() != working.is_some() {
+                working = until.map(|_| work());
+                self.set_active(working.is_some());
+            }
+            let Some((until, working)) = until.zip(working.as_mut()) else {
+                let _sender_lives = elected_until.changed().await;
+                continue;
+            };
+            tokio::select! {
+                biased;
+                () = sleep_until(until) => {}
+                _ = elected_until.changed() => {}
+                never = working => match never {},
+            }
+        }
+    }
+
+    fn set_active(&self, is_active: bool) {
+        let claim = self.update_claim(|claim| claim.is_active = is_active);
+        let (duty, has_lease) = (self.duty, claim.is_some_and(|claim| claim.has_lease));
+        self.elected.set(is_active.into());
+        match (is_active, has_lease) {
+            (true, true) => tracing::info!("this process now runs the {duty}"),
+            (true, false) => tracing::warn!(
+                "this process now runs the {duty} without a lease, because no other process does and the control plane has not granted one"
+            ),
+            (false, _) => tracing::info!("this process no longer runs the {duty}"),
+        }
+    }
+
+    fn update_claim(&self, change: impl Fn(&mut Claim)) -> Option<Claim> {
+        self.claim
+            .send_modify(|claim| claim.iter_mut().for_each(&change));
+        self.claim.borrow().clone()
+    }
+
+    /// Decides again and again until when this process is elected.
+    async fn campaign(
+        &self,
+        rivals: &Action<Vec<Claim>>,
+        elect: &watch::Sender<Option<Instant>>,
+    ) -> Infallible {
+        let (mut before, mut since) = (Holder::Unknown, Instant::now());
+        let mut compared: Option<Instant> = None;
+        loop {
+            let (holder, now) = (self.holder(), Instant::now());
+            if holder != before {
+                (before, since) = (holder, now);
+            }
+            let has_waited = now - since >= PATIENCE;
+            let own = self.update_claim(|claim| claim.has_lease = holder == Holder::ThisProcess);
+            let is_active = own.as_ref().is_some_and(|own| own.is_active);
+            let is_elected = match holder {
+                Holder::Another => Some(false),
+                Holder::ThisProcess if is_active || has_waited => Some(true),
+                Holder::ThisProcess => Some(!rivals().await.iter().any(|it| it.is_active)),
+                _ if !is_active && !has_waited => Some(false),
+                _ if compared.is_some_and(|at| now - at < ASK_EVERY) => None,
+                Holder::None | Holder::Unknown => {
+                    compared = Some(now);
+                    let rivals = rivals().await;
+                    Some(own.is_some_and(|own| outranks(&own, &rivals)))
+                }
+            };
+            if let Some(is_elected) = is_elected {
+                elect.send_replace(is_elected.then(|| now + ELECTED_FOR));
+            }
+            sleep(CHECK_EVERY).await;
+        }
+    }
+
+    fn holder(&self) -> Holder {
+        let Some(granted) = self.following.leases().current() else {
+            return Holder::Unknown;
+        };
+        let mut granted = granted.leases.iter();
+        let is_granted =
+            granted.any(|it| matches!(&it.lease, Some(Lease::Named(it)) if it.name == self.duty));
+        match self.following.view().load().holder_of(self.duty) {
+            None => Holder::None,
+            Some(node) if node != self.node => Holder::Another,
+            Some(_) if is_granted => Holder::ThisProcess,
+            // The view may show the lease of an earlier process with this name.
+            Some(_) => Holder::Unknown,
+        }
+    }
+
+    async fn acquire_when_free<S: Source>(&self, replicas: &Replicas<S>) -> Infallible {
+        loop {
+            sleep(CHECK_EVERY).await;
+            let view = self.following.view().load();
+            let is_eligible = view.node(&self.node).is_some_and(|it| !it.is_draining);
+            if !is_eligible || self.holder() != Holder::None {
+                continue;
+            }
+            let request = AcquireLeaseRequest {
+                command_id: takt_kit::ids::random().to_string(),
+                lease: self.duty.to_owned(),
+                node: self.node.clone(),
+                incarnation: self.incarnation,
+            };
+            let mut client = LeaseServiceClient::new(replicas.source());
+            let response = timeout(RESPONSE_WITHIN, client.acquire_lease(request)).await;
+            let response = response.unwrap_or_else(|_| Err(Status::unavailable("timed out")));
+            match replicas.heard(response) {
+                // The response to the next heartbeat confirms the lease.
+                Ok(_) => self.following.say(|_| {}),
+                Err(status) => {
+                    tracing::debug!(%status, duty = self.duty, "the lease was not granted")
+                }
+            }
+            sleep(ASK_EVERY).await;
+        }
+    }
+
+    /// If this fails, the lease ends when the control plane notices that the process is gone.
+    async fn release<S: Source>(&self, replicas: &Replicas<S>) {
+        let view = self.following.view().load();
+        let held = view
+            .leases(self.duty)
+            .find(|it| it.lease == self.duty && it.node == self.node);
+        let Some(held) = held else {
+            return;
+        };
+        let request = ReleaseLeaseRequest {
+            command_id: takt_kit::ids::random().to_string(),
+            lease: held.lease,
+            node: held.node,
+            fence: held.fence,
+        };
+        let mut client = LeaseServiceClient::new(replicas.source());
+        let _tried = timeout(RESPONSE_WITHIN, client.release_lease(request)).await;
+    }
+}
+
+fn outranks(own: &Claim, rivals: &[Claim]) -> bool {
+    rivals.iter().all(|rival| own.rank() > rival.rank())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lease_wins_then_the_active_process_then_the_lowest_name() {
+        let claim = |node: &str, has_lease, is_active| Claim {
+            node: node.to_owned(),
+            has_lease,
+            is_active,
+        };
+        let ranked = [
+            claim("d", true, false),
+            claim("b", false, true),
+            claim("c", false, true),
+            claim("a", false, false),
+            claim("e", false, false),
+        ];
+        for (at, own) in ranked.iter().enumerate() {
+            assert!(outranks(own, &ranked[at + 1..]), "{own:?}");
+            assert_eq!(outranks(own, &ranked[..at]), at == 0, "{own:?}");
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! The serialized state of all rule groups, as it is sent to other processes and saved to disk (ADR 81).
+//!
+//! Times are Unix nanoseconds. Processes of different releases read this format, so new fields must be optional.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use takt_model::{RuleGroups, TenantId, UnixNano};
+
+use crate::alert::{Alert, Phase};
+use crate::board::{Contents, Key, Shown};
+use crate::group::{Group, Health, Standing, State};
+use crate::labels::Labels;
+
+/// Identifies one state of a board. The default stands for an empty board.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Version {
+    /// The time at which the ruler that wrote the state became active.
+    pub term: u64,
+    /// Increases with every change within a term.
+    pub revision: u64,
+}
+
+/// The state of a board, or its changes since a version.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Snapshot {
+    pub(crate) version: Version,
+    /// Whether it comes directly from the active ruler.
+    pub is_active: bool,
+    pub(crate) current_at: u64,
+    groups: Vec<Entry>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Entry {
+    tenant: String,
+    name: String,
+    revision: u64,
+    /// Absent if the reader has this revision.
+    state: Option<StoredGroup>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct StoredGroup {
+    /// The group as in a rule file.
+    definition: Value,
+    interval: Duration,
+    rules: Vec<StoredRule>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct StoredRule {
+    applied_until: Option<u64>,
+    evaluated_at: Option<u64>,
+    took: Duration,
+    error: Option<String>,
+    alerts: Vec<StoredAlert>,
+    series: Vec<Labels>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct StoredAlert {
+    labels: Labels,
+    annotations: BTreeMap<String, String>,
+    /// The bits of the number, because JSON has no infinity.
+    value_bits: u64,
+    active_at: u64,
+    fired_at: Option<u64>,
+    missing_since: Option<u64>,
+    resolved_at: Option<u64>,
+}
+
+impl Snapshot {
+    pub(crate) fn new(contents: &Contents, known: Version) -> Self {
+        // The groups of a tenant share one list, which is serialized once.
+        let mut list = (RuleGroups::default(), Value::Null);
+        let mut store = |shown: &Shown| {
+            if list.0 != shown.definitions {
+                let json = serde_json::to_value(&shown.definitions);
+                list = (shown.definitions.clone(), json.unwrap_or_default());
+            }
+            let at = list.0.iter().position(|it| it == shown.group.spec());
+            let rules = shown.group.rules();
+            StoredGroup {
+                definition: at.map(|at| list.1[at].clone()).unwrap_or_default(),
+                interval: shown.interval,
+                rules: rules.map(|(_, rule)| StoredRule::new(rule)).collect(),
+            }
+        };
+        let groups = contents.groups.iter().map(|((tenant, name), shown)| {
+            let is_known = known.term == contents.version.term && shown.revision <= known.revision;
+            Entry {
+                tenant: tenant.to_string(),
+                name: name.clone(),
+                revision: shown.revision,
+                state: (!is_known).then(|| store(shown)),
+            }
+        });
+        Self {
+            groups: groups.collect(),
+            version: contents.version,
+            is_active: contents.is_active,
+            current_at: contents.current_at.0,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    /// Returns all groups, taking the omitted ones from `known`. Returns `None` if `known` lacks one of them.
+    pub(crate) fn into_groups(self, known: &Contents) -> Option<BTreeMap<Key, Arc<Shown>>> {
+        let is_same_term = self.version.term == known.version.term;
+        let groups = self.groups.into_iter().map(|entry| {
+            let key = (TenantId::new(&entry.tenant).ok()?, entry.name);
+            let shown = match entry.state {
+                Some(state) => Arc::new(state.into_shown(entry.revision)?),
+                None => {
+                    let shown = known.groups.get(&key);
+                    Arc::clone(shown.filter(|it| is_same_term && it.revision == entry.revision)?)
+                }
+            };
+            Some((key, shown))
+        });
+        groups.collect()
+    }
+}
+
+impl StoredGroup {
+    fn into_shown(self, revision: u64) -> Option<Shown> {
+        let definitions = Value::Array(vec![self.definition]);
+        let definitions: RuleGroups = serde_json::from_value(definitions).ok()?;
+        let spec = definitions.first()?;
+        let mut group = Group::new(Arc::clone(spec));
+        for (index, rule) in (0..spec.rules.len()).zip(self.rules) {
+            rule.restore(group.standing(index));
+        }
+        Some(Shown {
+            group,
+            interval: self.interval,
+            definitions,
+            revision,
+        })
+    }
+}
+
+impl StoredRule {
+    fn new(standing: &Standing) -> Self {
+        let (alerts, series) = match &standing.state {
+            State::Alerts(alerts) => (alerts.0.iter().map(StoredAlert::new).collect(), Vec::new()),
+            State::Recorded(recorded) => (Vec::new(), recorded.0.iter().cloned().collect()),
+        };
+        Self {
+            applied_until: standing.applied_until.map(|at| at.0),
+            evaluated_at: standing.health.evaluated_at.map(|at| at.0),
+            took: standing.health.took,
+            error: standing.health.error.clone(),
+            alerts,
+            series,
+        }
+    }
+
+    fn restore(self, standing: &mut Standing) {
+        standing.applied_until = self.applied_until.map(UnixNano);
+        standing.health = Health {
+            evaluated_at: self.evaluated_at.map(UnixNano),
+            took: self.took,
+            error: self.error,
+        };
+        match &mut standing.state {
+            State::Alerts(alerts) => {
+                let stored = self.alerts.into_iter();
+                alerts.0 = stored.map(StoredAlert::restore).collect();
+            }
+            State::Recorded(recorded) => recorded.0 = self.series.into_iter().collect(),
+        }
+    }
+}
+
+impl StoredAlert {
+    fn new((labels, alert): (&Labels, &Alert)) -> Self {
+        let (fired_at, missing_since, resolved_at) = match alert.phase {
+            Phase::Pending => (None, None, None),
+            Phase::Firing {
+                since,
+                missing_since,
+            } => (Some(since.0), missing_since.map(|at| at.0), None),
+            Phase::Resolved { since, at } => (Some(since.0), None, Some(at.0)),
+        };
+        Self {
+            labels: labels.clone(),
+            annotations: alert.annotations.clone(),
+            value_bits: alert.value.to_bits(),
+            active_at: alert.active_at.0,
+            fired_at,
+            missing_since,
+            resolved_at,
+        }
+    }
+
+    /// The alert counts as unsent, because the previous ruler may have lost its queue.
+    fn restore(self) -> (Labels, Alert) {
+        let phase = match (self.fired_at.map(UnixNano), self.resolved_at.map(UnixNano)) {
+            (None, _) => Phase::Pending,
+            (Some(since), None) => Phase::Firing {
+                since,
+                missing_since: self.missing_since.map(UnixNano),
+            },
+            (Some(since), Some(at)) => Phase::Resolved { since, at },
+        };
+        let alert = Alert {
+            annotations: self.annotations,
+            value: f64::from_bits(self.value_bits),
+            active_at: UnixNano(self.active_at),
+            phase,
+            sent_at: None,
+        };
+        (self.labels, alert)
+    }
+}
