@@ -13,6 +13,7 @@ use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 
 use crate::probe::{Probe, Told};
+use crate::usage::Usage;
 
 const PROTOBUF: &str = "application/x-protobuf";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,32 +104,26 @@ impl Client {
         Ok(answer["series"][0]["value"].as_f64().unwrap_or_default())
     }
 
-    pub(crate) async fn is_hidden(&self, probe: &Probe, from: &str) -> Result<(), String> {
-        match ask(self.about("traces", probe).header("x-scope-orgid", from))
-            .await?
-            .status()
-        {
-            StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(()),
-            status => Err(format!(
-                "tenant `{from}` requested another tenant's trace and got {status} instead of 403 or 404; check that `multitenancy.enabled` is set"
-            )),
+    /// Requests the trace as another tenant. A temporary failure says nothing about isolation, so it is an error.
+    pub(crate) async fn status_for(
+        &self,
+        tenant: &str,
+        probe: &Probe,
+    ) -> Result<StatusCode, String> {
+        let request = self.about("traces", probe).header("x-scope-orgid", tenant);
+        match ask(request).await?.status() {
+            status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => Err(
+                format!("the request as tenant `{tenant}` failed with {status}"),
+            ),
+            status => Ok(status),
         }
     }
 
-    /// Bytes that a tenant has sent, by `/usage_metrics`.
-    pub(crate) async fn metered(&self, tenant: &str) -> Result<u64, String> {
-        let page = body(ask(self.http.get(format!("{}/usage_metrics", self.api))).await?).await?;
-        let (page, label) = (
-            String::from_utf8_lossy(&page),
-            format!("tenant=\"{tenant}\""),
-        );
-        let own = page
-            .lines()
-            .filter(|line| line.split(['{', ',', '}']).any(|part| part == label));
-        let bytes = own
-            .filter_map(|line| line.rsplit(' ').next()?.parse().ok())
-            .reduce(u64::saturating_add);
-        bytes.ok_or_else(|| {
+    /// Returns a tenant's usage in all processes, because any of them may meter a trace.
+    pub(crate) async fn metered(&self, tenant: &str) -> Result<Usage, String> {
+        let url = format!("{}/usage_metrics?scope=cluster", self.api);
+        let page = body(ask(self.http.get(url)).await?).await?;
+        Usage::parse(&String::from_utf8_lossy(&page), tenant).ok_or_else(|| {
             "`/usage_metrics` has no usage for the tenant; set the tenant's `cost_attribution.dimensions`"
                 .to_owned()
         })

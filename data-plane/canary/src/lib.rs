@@ -6,12 +6,15 @@
 mod client;
 mod metrics;
 mod probe;
+mod usage;
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
+use reqwest::StatusCode;
 use takt_model::{UnixNano, named};
 use takt_policy::trace_state;
 use tokio::time::Instant;
@@ -23,6 +26,9 @@ use probe::Probe;
 
 /// How long to wait before asking again.
 const PAUSE: Duration = Duration::from_millis(250);
+/// How long to wait for a tenant to appear in `/usage_metrics`. Over Kafka, spans are metered after they become readable.
+const FIRST_USAGE_WITHIN: Duration = Duration::from_secs(5);
+const METERING_ATTEMPTS: u64 = 3;
 
 named! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,11 +91,7 @@ impl Canary {
         });
         let mut findings = join_all(probes).await.concat();
         if let Some(tenant) = &self.metered {
-            // Alone, and one that is dropped: that is billed, too.
-            let probe = Probe::new(Kind::Unlikely, !seed, now);
-            let mut checks = self.checks(&probe);
-            self.meter(tenant, &mut checks).await;
-            findings.extend(checks.findings);
+            findings.extend(self.check_metering(tenant, !seed, now).await);
         }
         findings
     }
@@ -103,23 +105,47 @@ impl Canary {
         }
     }
 
-    async fn meter(&self, tenant: &str, checks: &mut Checks<'_>) -> Option<()> {
+    /// Sends a trace that sampling drops, which is billed too, and compares its size with the growth of the usage.
+    ///
+    /// In a cluster, earlier traces may be metered late and add to that growth. So too much growth fails the check only
+    /// if it repeats.
+    async fn check_metering(&self, tenant: &str, seed: u64, now: UnixNano) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for attempt in 0..METERING_ATTEMPTS {
+            let probe = Probe::new(Kind::Unlikely, seed.wrapping_add(attempt), now);
+            let mut checks = self.checks(&probe);
+            let is_too_much = self.meter(tenant, &mut checks).await == Some(Ordering::Greater);
+            findings = checks.findings;
+            if !is_too_much {
+                break;
+            }
+        }
+        findings
+    }
+
+    /// Returns how the metered bytes compare with the bytes sent, or `None` if a request failed.
+    async fn meter(&self, tenant: &str, checks: &mut Checks<'_>) -> Option<Ordering> {
         let (client, request) = (&self.clients[0], probe::request(&checks.probe.spans));
         let sent = request.encoded_len() as u64;
-        let before = match client.metered(tenant).await {
+        let patience = self.patience.min(FIRST_USAGE_WITHIN);
+        let before = match retry(patience, || client.metered(tenant)).await {
             Ok(before) => before,
             Err(why) => return checks.note(Check::Metering, Err(why)),
         };
         checks.note(Check::Write, client.send(request).await)?;
+        let differs =
+            |grown| format!("the server metered {grown} bytes, but the canary sent {sent}");
         let grown = || async {
-            match client.metered(tenant).await?.saturating_sub(before) {
-                grown if grown == sent => Ok(()),
-                grown => Err(format!(
-                    "the server metered {grown} bytes, but the canary sent {sent}"
-                )),
+            match client.metered(tenant).await?.increase_since(&before) {
+                grown if grown >= sent => Ok(grown),
+                grown => Err(differs(grown)),
             }
         };
-        checks.until(Check::Metering, grown).await
+        let grown = retry(self.patience, grown).await;
+        let order = grown.as_ref().ok().map(|grown| grown.cmp(&sent));
+        let is_exact = |grown| (grown == sent).then_some(()).ok_or_else(|| differs(grown));
+        checks.note(Check::Metering, grown.and_then(is_exact));
+        order
     }
 
     /// Ends early where what follows would fail for the same reason.
@@ -151,7 +177,10 @@ impl Canary {
             .iter()
             .map(|threshold| threshold.map(|it| it.share()))
             .collect();
-        let weight = match client.decision(probe).await.transpose() {
+        let weight = match retry(self.patience, || client.decision(probe))
+            .await
+            .transpose()
+        {
             Some(told) => checks.note(
                 Check::Decision,
                 told.and_then(|told| told.weight(probe, &shares)),
@@ -176,10 +205,15 @@ impl Canary {
             })
         };
         checks.until(Check::Metrics, count).await;
-        checks.note(
-            Check::Isolation,
-            client.is_hidden(probe, self.stranger.as_ref()?).await,
-        )
+        let stranger = self.stranger.as_ref()?;
+        let status = retry(self.patience, || client.status_for(stranger, probe)).await;
+        let is_hidden = status.and_then(|status| match status {
+            StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(()),
+            status => Err(format!(
+                "tenant `{stranger}` requested another tenant's trace and got {status} instead of 403 or 404; check that `multitenancy.enabled` is set"
+            )),
+        });
+        checks.note(Check::Isolation, is_hidden)
     }
 }
 
@@ -197,18 +231,28 @@ impl Checks<'_> {
         result.ok()
     }
 
-    /// Not by `AsyncFn`, of whose futures the compiler cannot prove that they may go to another thread.
     async fn until<T, F: Future<Output = Result<T, String>>>(
         &mut self,
         check: Check,
         attempt: impl Fn() -> F,
     ) -> Option<T> {
-        let end = Instant::now() + self.patience;
-        loop {
-            match attempt().await {
-                Err(_) if Instant::now() < end => tokio::time::sleep(PAUSE).await,
-                result => return self.note(check, result),
-            }
+        let result = retry(self.patience, attempt).await;
+        self.note(check, result)
+    }
+}
+
+/// Repeats an attempt until it succeeds or `patience` has passed.
+///
+/// It does not take an `AsyncFn`, because the compiler cannot prove that those futures are `Send`.
+async fn retry<T, F: Future<Output = Result<T, String>>>(
+    patience: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, String> {
+    let end = Instant::now() + patience;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < end => tokio::time::sleep(PAUSE).await,
+            result => return result,
         }
     }
 }
