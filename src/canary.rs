@@ -9,11 +9,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use axum::Router;
 use axum::routing::get;
+use futures::FutureExt as _;
 use http::header::CONTENT_TYPE;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use takt_canary::{Canary, Client, Finding, Metrics};
-use takt_kit::{Clock as _, SystemClock, Tasks, ids};
+use takt_follower::Action;
+use takt_kit::{Clock as _, SystemClock, ids};
 use tokio::net::TcpListener;
 
 use crate::config::{self, Secret};
@@ -108,15 +110,14 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
     }
 }
 
-/// The canary as a role of a server, until `tasks` stop. What it finds stops nothing.
+/// Returns the action that runs the canary inside a server. A failed check stops nothing.
 ///
 /// # Errors
 /// When its token or its authority cannot be used.
-pub(crate) fn spawn(
+pub(crate) fn as_role(
     settings: &config::Canary,
     registry: &mut Registry,
-    tasks: &Tasks,
-) -> Result<()> {
+) -> Result<Action<Infallible>> {
     let bearer = |token: &Secret| {
         (
             "authorization".to_owned(),
@@ -127,6 +128,7 @@ pub(crate) fn spawn(
         endpoint: settings.api_url.to_string(),
         tenant: Some(settings.tenant.to_string()),
         headers: settings.token.iter().map(bearer).collect(),
+        token_file: None,
         ca: settings.ca_file.clone(),
     };
     let canary = Canary {
@@ -135,30 +137,26 @@ pub(crate) fn spawn(
         metered: server.tenant.filter(|_| settings.metered),
         patience: settings.patience,
     };
-    let (metrics, pause, stopped) = (Metrics::register(registry), settings.pause, tasks.stopped());
-    let rounds = async move {
-        loop {
-            // First, so that a server that is still reading its journal does not count as failing.
-            tokio::time::sleep(pause).await;
-            for Finding {
-                kind,
-                trace,
-                check,
-                outcome,
-            } in failures(&canary, &metrics).await
-            {
-                let (kind, check, why) = (kind.name(), check.name(), outcome.err());
-                tracing::warn!(kind, check, trace, why, "canary check failed");
-            }
+    let (shared, pause) = (
+        Arc::new((canary, Metrics::register(registry))),
+        settings.pause,
+    );
+    Ok(Box::new(move || {
+        let shared = Arc::clone(&shared);
+        async move { log_failures(&shared.0, &shared.1, pause).await }.boxed()
+    }))
+}
+
+async fn log_failures(canary: &Canary, metrics: &Metrics, pause: Duration) -> Infallible {
+    loop {
+        // First, so that a server that is still reading its journal does not count as failing.
+        tokio::time::sleep(pause).await;
+        for finding in failures(canary, metrics).await {
+            let (kind, check) = (finding.kind.name(), finding.check.name());
+            let (trace, why) = (finding.trace, finding.outcome.err());
+            tracing::warn!(kind, check, trace, why, "canary check failed");
         }
-    };
-    tasks.spawn("canary", async move {
-        tokio::select! {
-            () = stopped => Ok::<(), Infallible>(()),
-            never = rounds => never,
-        }
-    });
-    Ok(())
+    }
 }
 
 /// Two, so that each has a connection of its own.

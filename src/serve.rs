@@ -4,10 +4,12 @@ mod auth;
 mod cluster;
 mod control;
 mod cors;
+mod duties;
 mod edge;
 mod first_steps;
 mod generator;
 mod nodes;
+mod peer_http;
 mod receivers;
 mod ring;
 mod roles;
@@ -15,6 +17,7 @@ mod rules;
 mod shutdown;
 pub(crate) mod store;
 pub(crate) mod tls;
+mod usage;
 pub(crate) mod wire;
 
 use std::io::Write as _;
@@ -43,7 +46,6 @@ use takt_oidc::Keys;
 use takt_peers::Peers;
 use takt_query::{ApiState, Frontend, LiveService, QuerierService};
 use takt_receive::Receiver;
-use takt_rules::Ruler;
 use takt_server::auth::{Guard, HttpKeys};
 use takt_store::Catalogue;
 use tokio::net::TcpListener;
@@ -97,16 +99,14 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         Nodes::Elsewhere(channels) => server.afterwards(&storage, Replicas::new(channels)),
     }
     let frontend = server.frontend(&storage, &distributor)?.among(cells);
+    let duties = server.duties(&control, &storage, &frontend)?;
     server.serve_nodes(
         ports.nodes.take(),
         &control,
         &storage,
         (distributor, &frontend),
+        duties.for_nodes,
     )?;
-    let rules = server.ruler(&frontend, control.following.view())?;
-    if let Some(canary) = &settings.canary {
-        crate::canary::spawn(canary, &mut server.registry, &server.stages.receive)?;
-    }
     let membership = server.standing(&mut storage, &control.following).await;
     let Server {
         stages,
@@ -120,7 +120,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         control.following.clone(),
         membership,
         problems,
-        clock,
+        Arc::clone(&clock),
     );
     let registry = Arc::new(Mutex::new(registry));
     let pages = Arc::new(edge::pages(&config, &stages, registry, ready.clone()));
@@ -129,9 +129,10 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         pages,
     };
     let api = match settings.target.has(Role::QueryFrontend) {
-        true => takt_query::router(state).merge(rules),
+        true => takt_query::router(state).merge(duties.rules),
         false => takt_query::pages_router(state),
     };
+    let api = usage::with_cluster_scope(api, &storage, &clock);
     let api = api.merge(generator::router(&storage, settings));
     let ring = storage.roles.clone().map(ring::router);
     let (api, admin) = (api.merge(ring.unwrap_or_default()), control.admin.as_ref());
@@ -379,6 +380,7 @@ impl<'a> Server<'a> {
         control: &Control,
         storage: &Storage,
         (distributor, frontend): (Arc<Distributor>, &Frontend),
+        of_duties: Router,
     ) -> Result<()> {
         let Some(port) = port else {
             return Ok(());
@@ -388,7 +390,7 @@ impl<'a> Server<'a> {
                 return routes;
             };
             let receiving = self.stages.receive.clone();
-            routes
+            Routes::from(routes.into_axum_router().merge(of_duties))
                 .add_service(
                     IngestService {
                         distributor,
@@ -466,24 +468,6 @@ impl<'a> Server<'a> {
         let every = self.settings.storage.blocklist_poll;
         tasks.spawn("mender", frontend.clone().mend(every, tasks.clone()));
         Ok(frontend)
-    }
-
-    /// Evaluates rules where that is enabled. The pages that show them.
-    fn ruler(&mut self, frontend: &Frontend, view: &ViewHandle) -> Result<Router> {
-        let Some(settings) = self.settings.ruler.clone() else {
-            return Ok(Router::new());
-        };
-        let multitenancy = settings.multitenancy;
-        let parts = takt_rules::Parts {
-            evaluator: rules::Asking::new(frontend, settings.evaluation_timeout),
-            view: view.clone(),
-            clock: Arc::clone(&self.clock),
-            metrics: takt_rules::Metrics::register(&mut self.registry),
-        };
-        let tasks = &self.stages.api;
-        let (ruler, board) = Ruler::new(settings, parts, tasks)?;
-        tasks.spawn("ruler", ruler.run(tasks.clone()));
-        Ok(takt_rules::router(board, view.clone(), multitenancy))
     }
 }
 

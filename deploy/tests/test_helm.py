@@ -49,7 +49,6 @@ REFUSED = [
     ),
     ("roles", {"config": {"ingest": {"kafka": {"address": ""}}}}, "set both or neither"),
     ("roles", {"tls": {"nodeSecret": ""}}, "`tls.nodeSecret` is missing"),
-    ("roles", {"config": {"ruler": {"enabled": True}}}, "`roles.ruler.replicas: 1`"),
     ("roles", {"roles": {"canary": {"replicas": 1}}}, "needs `config.canary.tenant`"),
     ("roles", {"roles": {"ingester": {"replicas": 1}}}, "'ingester' not allowed"),
     ("roles", {"roles": {"control-plane": {"replicas": 2}}}, "one of 1, 3"),
@@ -82,6 +81,11 @@ class Values(unittest.TestCase):
                 done = helm("template", "takt", example=example, values=values)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(words, done.stderr)
+
+    def test_the_ruler_can_be_enabled_for_all_processes(self):
+        for example in "cluster", "roles":
+            done = helm("template", "takt", example=example, values={"config": {"ruler": {"enabled": True}}})
+            self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_a_release_whose_name_no_service_may_have_needs_another(self):
         for name in "1st", "eu.west":

@@ -308,6 +308,9 @@ fn rules_are_evaluated_only_where_that_is_enabled() {
     assert_eq!(ruler.external_url.as_str(), "http://127.0.0.1:3200/");
     assert_eq!(ruler.alertmanager.unwrap().url.as_str(), "http://am:9093/");
     assert!(ruler.remote_write.is_none());
+    let shared = "open_to_everybody: true\nserver: { http_listen_address: '0.0.0.0:3200' }\nruler: { enabled: true }";
+    let ruler = read(shared).unwrap().settings.ruler.unwrap();
+    assert_eq!(ruler.external_url.as_str(), "http://takt-7:3200/");
     let text = "ruler: { evaluation_interval: 10ms, concurrency: 0, queue_capacity: 1, alertmanager_url: 'ftp://x', remote_write_url: 'http://a:b@c' }";
     assert!(problems(text).contains("5 problems"), "{}", problems(text));
 }

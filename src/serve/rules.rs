@@ -1,24 +1,167 @@
-//! Rules ask their queries of the frontend of this process.
+//! The ruler of a process: it queries the local frontend, and in a cluster its state is copied to every frontend.
 
+use std::convert::Infallible;
 use std::slice;
+use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Result;
+use axum::extract::Query;
+use axum::routing::get;
+use axum::{Json, Router};
+use futures::FutureExt as _;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use takt_follower::{Action, ViewHandle};
 use takt_model::{TenantId, TimeRange, format_float};
+use takt_peers::{Peer, Peers};
 use takt_query::Frontend;
 use takt_query::request::Metrics;
-use takt_rules::{EvaluationError, Evaluator, Sample};
+use takt_rules::{
+    Availability, Board, EvaluationError, Evaluator, Ruler, Sample, Settings, Snapshot, Version,
+};
 use takt_wire::tempopb::PartialStatus;
+use tokio::time::sleep;
+
+use super::{Server, Storage, duties, peer_http};
+use crate::config::Role;
+
+/// The name of the ruler's lease.
+pub(super) const DUTY: &str = "ruler";
+const STATE_PATH: &str = "/takt/v1/ruler/state";
+const COPY_EVERY: Duration = Duration::from_secs(1);
+const STATE_WITHIN: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct Rules {
+    /// The rules and alerts APIs.
+    pub(super) api: Router,
+    /// Serves the state of the rules to other processes.
+    pub(super) for_nodes: Router,
+    /// Evaluates rules. `None` unless the ruler is enabled in this process.
+    pub(super) work: Option<Action<Infallible>>,
+}
+
+impl Server<'_> {
+    /// A frontend in a cluster serves the rules and alerts APIs even if only other processes have the ruler enabled.
+    pub(super) fn rules(&mut self, frontend: &Frontend, storage: &Storage) -> Result<Rules> {
+        let (settings, board) = (self.settings, Board::default());
+        let peers = storage.peers.clone();
+        let peers = peers.filter(|_| settings.target.has(Role::QueryFrontend));
+        let mut rules = Rules::default();
+        match &settings.ruler {
+            Some(ruler) => rules.work = Some(self.ruler(ruler, frontend, storage, &board)?),
+            None if peers.is_none() => return Ok(rules),
+            None => {}
+        }
+        if let Some(peers) = peers {
+            let copying = copy_from_active(board.clone(), peers, storage.view.clone());
+            let stopped = self.stages.api.stopped();
+            self.stages.api.spawn("ruler_copy", async move {
+                tokio::select! {
+                    () = stopped => Ok(()),
+                    never = copying => Err(never),
+                }
+            });
+            let (board, clock) = (board.clone(), Arc::clone(&self.clock));
+            let state = move |Query(known): Query<Version>| {
+                let (board, now) = (board.clone(), clock.now());
+                takt_kit::blocking(move || board.snapshot(known, now)).map(Json)
+            };
+            rules.for_nodes = Router::new().route(STATE_PATH, get(state));
+        }
+        let multitenancy = settings.multitenancy.enabled;
+        rules.api = takt_rules::router(board, storage.view.clone(), multitenancy);
+        Ok(rules)
+    }
+
+    fn ruler(
+        &mut self,
+        settings: &Settings,
+        frontend: &Frontend,
+        storage: &Storage,
+        board: &Board,
+    ) -> Result<Action<Infallible>> {
+        let (mut settings, peers) = (settings.clone(), storage.peers.clone());
+        if peers.is_some() {
+            settings.max_failover = 2 * self.settings.control.reconciler.waits.lost_after;
+        }
+        let parts = takt_rules::Parts {
+            evaluator: Asking::new(frontend, settings.evaluation_timeout),
+            view: storage.view.clone(),
+            clock: Arc::clone(&self.clock),
+            metrics: takt_rules::Metrics::register(&mut self.registry),
+            board: board.clone(),
+        };
+        let (tasks, board) = (&self.stages.api, board.clone());
+        let ruler = Arc::new(Ruler::new(settings, parts, tasks)?);
+        let file = self.settings.journal.dir.join("ruler.json");
+        board.load(&file);
+        let clock = Arc::clone(&self.clock);
+        let saving = board.clone().keep_saved(file, clock, tasks.clone());
+        tasks.spawn("ruler_state", saving);
+        Ok(Box::new(move || {
+            let (ruler, board, peers) = (Arc::clone(&ruler), board.clone(), peers.clone());
+            async move {
+                if let Some(peers) = peers {
+                    copy_newest(&board, &peers).await;
+                }
+                ruler.run().await
+            }
+            .boxed()
+        }))
+    }
+}
+
+fn state_path(board: &Board) -> String {
+    let Version { term, revision } = board.version();
+    format!("{STATE_PATH}?term={term}&revision={revision}")
+}
+
+/// Takes the newest state that any process has: the previous ruler's last state, or a copy of it.
+async fn copy_newest(board: &Board, peers: &Peers) {
+    let path = state_path(board);
+    for (_, snapshot) in peer_http::get_from_all(peers, &path, STATE_WITHIN).await {
+        board.copy(snapshot);
+    }
+}
+
+/// Keeps the board up to date while another process is the ruler.
+async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) -> Infallible {
+    let mut source: Option<Peer> = None;
+    loop {
+        if view.load().holder_of(DUTY).is_some() {
+            board.expect_ruler();
+        }
+        if board.is_active() || board.availability() == Availability::Disabled {
+            source = None;
+        } else if source.is_none() {
+            let claims = duties::claims(&peers, DUTY).await.into_iter();
+            let active = claims.filter(|(_, claim)| claim.is_active);
+            let best = active.max_by_key(|(_, claim)| claim.has_lease);
+            source = best.map(|(peer, _)| peer);
+        }
+        if let Some(peer) = source.take() {
+            match peer_http::get::<Snapshot>(&peer, &state_path(&board), STATE_WITHIN).await {
+                Ok(snapshot) => {
+                    source = snapshot.is_active.then_some(peer);
+                    board.copy(snapshot);
+                }
+                Err(error) => tracing::debug!(%error, "cannot copy the state of the rules"),
+            }
+        }
+        sleep(COPY_EVERY).await;
+    }
+}
 
 /// The frontend, asked by rules.
 #[derive(Debug)]
-pub(super) struct Asking(Frontend);
+struct Asking(Frontend);
 
 impl Asking {
     /// Nobody sits and waits for a rule, and a partial answer decides nothing. So a live store that lags
     /// may take half of the time that a rule has; then there still is time to say what was wrong.
-    pub(super) fn new(frontend: &Frontend, timeout: Duration) -> Self {
+    fn new(frontend: &Frontend, timeout: Duration) -> Self {
         Self(frontend.waiting(timeout / 2))
     }
 }

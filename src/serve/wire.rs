@@ -49,13 +49,7 @@ pub(super) fn follower(settings: &Settings, now: UnixNano) -> takt_follower::Set
         base: settings.overrides.clone(),
         unknown: settings.multitenancy.unknown_tenants,
         heartbeat: Heartbeat {
-            // A canary alone is nobody's concern.
-            node: settings
-                .control
-                .node
-                .clone()
-                .filter(|_| !roles.is_empty())
-                .unwrap_or_default(),
+            node: settings.control.node.clone().unwrap_or_default(),
             incarnation: now.0,
             roles: roles.into_iter().map(i32::from).collect(),
             zone: settings.control.zone.clone(),
@@ -93,7 +87,12 @@ pub(super) fn roles(settings: &Settings) -> Vec<NodeRole> {
     let played = roles
         .into_iter()
         .filter(|(of, _)| settings.target.has_any(of));
-    played.map(|(_, role)| role).collect()
+    let mut played: Vec<NodeRole> = played.map(|(_, role)| role).collect();
+    // A canary needs a node for its lease, and a node needs a role. No component acts on this one (ADR 81).
+    if played.is_empty() {
+        played.push(NodeRole::Gateway);
+    }
+    played
 }
 
 /// Where other nodes reach this process.

@@ -48,7 +48,7 @@ pub(super) async fn listen() -> anyhow::Result<(String, Arc<Mutex<Vec<Bytes>>>)>
 }
 
 /// Sends requests of the corpus as if its newest span were of this moment.
-async fn send_as_of_now(server: &Server, requests: usize) {
+pub(super) async fn send_as_of_now(server: &Server, requests: usize) {
     let corpus = shop();
     let shift = SystemClock.now().0.wrapping_sub(corpus.newest());
     let replay = Replay {
@@ -63,7 +63,7 @@ async fn send_as_of_now(server: &Server, requests: usize) {
 }
 
 /// The alerts that were told, by service.
-fn told(seen: &Mutex<Vec<Bytes>>) -> anyhow::Result<Vec<Value>> {
+pub(super) fn told(seen: &Mutex<Vec<Bytes>>) -> anyhow::Result<Vec<Value>> {
     let bodies = seen.lock();
     let parsed = bodies
         .iter()

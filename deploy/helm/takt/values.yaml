@@ -118,9 +118,10 @@ roles:
   querier: { replicas: 2 }
   backend-scheduler: { replicas: 1 }
   backend-worker: { replicas: 1 }
-  # A query frontend that evaluates the rules of `config.ruler`.
+  # Optional query frontends that only evaluate rules; one of them is elected. To evaluate rules in the
+  # regular query frontends instead, set `config.ruler.enabled`.
   ruler: { replicas: 0 }
-  # It needs `config.canary`.
+  # Requires `config.canary`. One replica is elected to run the checks.
   canary: { replicas: 0 }
 
 serviceAccount:

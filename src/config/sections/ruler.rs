@@ -1,5 +1,7 @@
 //! `ruler`: evaluates the rules of tenants. The rules themselves are decided while running (`rules.groups` of the overrides).
 
+use std::time::Duration;
+
 use http::HeaderValue;
 use reqwest::Url;
 use takt_model::rules::{MAX_LIMIT, MIN_INTERVAL};
@@ -17,15 +19,17 @@ pub(super) fn read(
 ) -> Option<Settings> {
     let doc = "Alerting and recording rules, which run TraceQL metrics queries on a schedule. Manage each tenant's rules at runtime with `takt ctl rules`.";
     fields.section("ruler", doc, |fields| {
-        let enabled: bool = fields.value("enabled", "false", "Whether this process evaluates rules. If several processes share a store, enable it on only one.");
+        let enabled: bool = fields.value("enabled", "false", "Whether to evaluate rules. In a cluster, one of the processes that have this enabled is elected to evaluate them, and another takes over if it fails.");
+        let own_url = own_url(server, fields.surroundings().host.as_deref());
         let settings = Settings {
+            max_failover: Duration::ZERO,
             multitenancy: multitenancy.enabled,
             evaluation_interval: fields.value("evaluation_interval", "1m", "How often a rule group is evaluated, unless the group sets `interval`. Evaluation times are whole multiples of the interval."),
             query_offset: fields.value("query_offset", "10s", "How far evaluation lags behind the current time, unless the group sets `query_offset`. The lag gives spans time to arrive."),
             evaluation_timeout: fields.value("evaluation_timeout", "30s", "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
             concurrency: fields.value("concurrency", "4", "Maximum number of rule groups evaluated at the same time."),
             resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. Alertmanager expires the alert after four times this interval without a resend."),
-            external_url: fields.value_or("external_url", at(server), "`http://` and `server.http_listen_address`", "URL at which users reach this server. Alerts use it to link to their query."),
+            external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use it to link to their query. In a cluster, set it to the load balancer's URL."),
             alertmanager: endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`."),
             remote_write: endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
             request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to Alertmanager or the remote write endpoint."),
@@ -45,10 +49,20 @@ pub(super) fn read(
     })
 }
 
-fn at(server: &Server) -> Url {
-    let url = format!("http://{}", server.http_listen_address);
-    url.parse()
-        .expect("a socket address is the authority of a URL")
+fn own_url(server: &Server, host: Option<&str>) -> Url {
+    let scheme = if server.tls.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let address = server.http_listen_address;
+    let host = host.filter(|_| address.ip().is_unspecified());
+    let named = host.and_then(|host| format!("{scheme}://{host}:{}", address.port()).parse().ok());
+    named.unwrap_or_else(|| {
+        let url = format!("{scheme}://{address}");
+        url.parse()
+            .expect("a socket address is the authority of a URL")
+    })
 }
 
 fn endpoint(

@@ -42,9 +42,6 @@
 {{- if and .Values.podMonitor.enabled .Values.auth.required (not .Values.podMonitor.tokenSecret) }}
   {{- fail "`podMonitor.tokenSecret` is missing: with `auth.required`, `/metrics` wants a token with the scope `control:read`" }}
 {{- end }}
-{{- if and (eq $deployment "roles") (dig "ruler" "enabled" false .Values.config) }}
-  {{- fail "with `config.ruler.enabled` every query frontend would evaluate the rules: set `roles.ruler.replicas: 1` instead" }}
-{{- end }}
 
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" (include "takt.name" .)) }}
   {{- fail (printf "`%s` cannot name a Service, which begins with a letter and has no dots: set `fullnameOverride`" (include "takt.name" .)) }}

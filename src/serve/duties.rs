@@ -1,0 +1,148 @@
+//! Work that only one process of a cluster does: the ruler and the canary (ADR 81).
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use anyhow::Result;
+use axum::routing::get;
+use axum::{Json, Router};
+use futures::FutureExt as _;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use serde::{Deserialize, Serialize};
+use takt_follower::{Action, Claim, Election, Replicas};
+use takt_peers::{Peer, Peers};
+use takt_query::Frontend;
+use tokio::sync::watch;
+
+use super::{Control, Nodes, Server, Storage, peer_http, rules, usage, wire};
+
+const CLAIM_WITHIN: Duration = Duration::from_secs(2);
+
+/// The routes that the ruler and the canary need.
+pub(super) struct DutyRoutes {
+    /// The rules and alerts APIs.
+    pub(super) rules: Router,
+    /// Routes for the other processes of the cluster.
+    pub(super) for_nodes: Router,
+}
+
+/// A [`Claim`] as it is sent between processes.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Claim")]
+struct ClaimFields {
+    node: String,
+    has_lease: bool,
+    is_active: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SentClaim(#[serde(with = "ClaimFields")] Claim);
+
+impl Server<'_> {
+    /// Starts the ruler and the canary where they are enabled. In a cluster, each waits until this process is elected.
+    pub(super) fn duties(
+        &mut self,
+        control: &Control,
+        storage: &Storage,
+        frontend: &Frontend,
+    ) -> Result<DutyRoutes> {
+        let elected = Family::<[(&'static str, &'static str); 1], Gauge>::default();
+        self.registry.register(
+            "takt_duty_active",
+            "1 while this process runs the ruler or the canary; the sum over a cluster should be 1 for each",
+            elected.clone(),
+        );
+        let rules = self.rules(frontend, storage)?;
+        let canary = match &self.settings.canary {
+            Some(canary) => Some(crate::canary::as_role(canary, &mut self.registry)?),
+            None => None,
+        };
+        let mut for_nodes = rules
+            .for_nodes
+            .merge(usage::for_nodes(storage, &self.clock));
+        for (duty, work) in [(rules::DUTY, rules.work), ("canary", canary)] {
+            let Some(work) = work else { continue };
+            let elected = elected.get_or_create_owned(&[("duty", duty)]);
+            match &storage.peers {
+                None => self.run_alone(duty, &work, &elected),
+                Some(peers) => {
+                    let claim = self.run_if_elected(duty, work, elected, control, peers);
+                    for_nodes = for_nodes.merge(claim);
+                }
+            }
+        }
+        Ok(DutyRoutes {
+            rules: rules.api,
+            for_nodes,
+        })
+    }
+
+    fn run_alone(&self, duty: &'static str, work: &Action<Infallible>, elected: &Gauge) {
+        let (work, stopped) = (work(), self.stages.receive.stopped());
+        elected.set(1);
+        self.stages.receive.spawn(duty, async move {
+            tokio::select! {
+                () = stopped => Ok(()),
+                never = work => Err(never),
+            }
+        });
+    }
+
+    /// Returns the route at which other candidates read this process's claim.
+    fn run_if_elected(
+        &self,
+        duty: &'static str,
+        work: Action<Infallible>,
+        elected: Gauge,
+        control: &Control,
+        peers: &Peers,
+    ) -> Router {
+        let (claim, own) = watch::channel(None);
+        let election = Election {
+            duty,
+            node: wire::node(self.settings).to_owned(),
+            incarnation: self.started.0,
+            following: control.following.clone(),
+            claim,
+            elected,
+        };
+        let peers = peers.clone();
+        let rivals: Action<Vec<Claim>> = Box::new(move || {
+            let peers = peers.clone();
+            async move {
+                let claims = claims(&peers, duty).await.into_iter();
+                claims.map(|(_, claim)| claim).collect()
+            }
+            .boxed()
+        });
+        // The first stage to stop, so that another process takes over while this one drains.
+        let tasks = &self.stages.receive;
+        match control.replicas.clone() {
+            Nodes::Here(router) => {
+                let replicas = Replicas::new(vec![router]);
+                tasks.spawn(duty, election.run(replicas, rivals, work, tasks.clone()));
+            }
+            Nodes::Elsewhere(channels) => {
+                let replicas = Replicas::new(channels);
+                tasks.spawn(duty, election.run(replicas, rivals, work, tasks.clone()));
+            }
+        }
+        let claim = move || std::future::ready(Json(own.borrow().clone().map(SentClaim)));
+        Router::new().route(&claim_path(duty), get(claim))
+    }
+}
+
+fn claim_path(duty: &str) -> String {
+    format!("/takt/v1/claims/{duty}")
+}
+
+/// Returns the other candidates for a duty that respond, with their claims.
+pub(super) async fn claims(peers: &Peers, duty: &str) -> Vec<(Peer, Claim)> {
+    let path = claim_path(duty);
+    let all = peer_http::get_from_all::<Option<SentClaim>>(peers, &path, CLAIM_WITHIN).await;
+    let claims = all.into_iter();
+    claims
+        .filter_map(|(peer, claim)| Some((peer, claim?.0)))
+        .collect()
+}

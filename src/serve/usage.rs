@@ -1,0 +1,103 @@
+//! `/usage_metrics?scope=cluster`: the usage series of all processes, each with the label `takt_node`.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::{Deserialize, Serialize};
+use takt_follower::ViewHandle;
+use takt_ingest::Lanes;
+use takt_kit::Clock;
+use takt_peers::Peers;
+use takt_query::PARTIAL_HEADER;
+
+use super::{Storage, peer_http};
+
+const NODE_PATH: &str = "/takt/v1/usage";
+const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+struct ClusterUsage {
+    lanes: Lanes,
+    peers: Peers,
+    view: ViewHandle,
+    clock: Arc<dyn Clock>,
+}
+
+/// One process's `/usage_metrics`.
+#[derive(Serialize, Deserialize)]
+struct NodeUsage {
+    node: String,
+    page: String,
+}
+
+impl ClusterUsage {
+    fn new(storage: &Storage, clock: &Arc<dyn Clock>) -> Option<Self> {
+        Some(Self {
+            lanes: storage.lanes.clone(),
+            peers: storage.peers.clone()?,
+            view: storage.view.clone(),
+            clock: Arc::clone(clock),
+        })
+    }
+
+    fn own(&self) -> NodeUsage {
+        let page = self.lanes.meter().map(|it| it.costs(self.clock.now()));
+        NodeUsage {
+            node: self.peers.own().node.clone(),
+            page: page.unwrap_or_default(),
+        }
+    }
+}
+
+/// Serves this process's series to the other processes.
+pub(super) fn for_nodes(storage: &Storage, clock: &Arc<dyn Clock>) -> Router {
+    let Some(usage) = ClusterUsage::new(storage, clock) else {
+        return Router::new();
+    };
+    let own = move || std::future::ready(Json(usage.own()));
+    Router::new().route(NODE_PATH, get(own))
+}
+
+/// Adds `scope=cluster` to the API's `/usage_metrics`. A single process ignores the parameter.
+pub(super) fn with_cluster_scope(api: Router, storage: &Storage, clock: &Arc<dyn Clock>) -> Router {
+    match ClusterUsage::new(storage, clock) {
+        Some(usage) => api.layer(from_fn_with_state(usage, gather)),
+        None => api,
+    }
+}
+
+async fn gather(State(usage): State<ClusterUsage>, request: Request, next: Next) -> Response {
+    let is_wanted = request.uri().path() == "/usage_metrics"
+        && (request.uri().query())
+            .is_some_and(|query| query.split('&').any(|pair| pair == "scope=cluster"));
+    if !is_wanted {
+        return next.run(request).await;
+    }
+    let others = peer_http::get_from_all(&usage.peers, NODE_PATH, RESPONSE_WITHIN).await;
+    let mut all = vec![usage.own()];
+    all.extend(others.into_iter().map(|(_, usage)| usage));
+    let comments = all[0].page.lines().filter(|line| line.starts_with('#'));
+    let mut text: String = comments.flat_map(|line| [line, "\n"]).collect();
+    for NodeUsage { node, page } in &all {
+        let series = page.lines().filter(|line| !line.starts_with('#'));
+        for (name, rest) in series.filter_map(|line| line.split_once('{')) {
+            let _infallible = writeln!(text, "{name}{{takt_node=\"{node}\",{rest}");
+        }
+    }
+    let view = usage.view.load();
+    let nodes = view.nodes.iter().map(|member| member.node.as_str());
+    let missing: Vec<&str> = nodes
+        .filter(|node| all.iter().all(|usage| usage.node != *node))
+        .collect();
+    let partial = (!missing.is_empty()).then(|| {
+        let why = format!("no usage received from {}", missing.join(", "));
+        [(PARTIAL_HEADER, why)]
+    });
+    (partial, text).into_response()
+}
