@@ -81,6 +81,9 @@ pub(crate) struct Server {
     /// Extra header for every request, as `name: value`. Can be repeated.
     #[arg(long = "header", global = true, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     pub(crate) headers: Vec<(String, String)>,
+    /// File that contains the access token. An `authorization` header in `--header` takes precedence.
+    #[arg(long, global = true, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
+    pub(crate) token_file: Option<PathBuf>,
     /// CA certificate (PEM) used to verify the server's certificate.
     #[arg(long, global = true, env = "TAKT_CA", value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,

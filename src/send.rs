@@ -14,7 +14,7 @@ mod read;
 mod replay;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -40,6 +40,9 @@ pub(crate) struct Args {
     /// Extra header for every request, as `name: value`. Can be repeated.
     #[arg(long = "header", value_name = "NAME: VALUE", value_parser = header)]
     headers: Vec<(String, String)>,
+    /// File that contains the access token. An `authorization` header in `--header` takes precedence.
+    #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<PathBuf>,
     /// CA certificate (PEM) used to verify the server's certificate.
     #[arg(long, env = "TAKT_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -74,8 +77,8 @@ pub(crate) struct Args {
 /// # Errors
 /// When a file cannot be read, the endpoint makes no sense, or spans were refused for good.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let bar = progress();
-    let summary = replay(args.into_replay(), {
+    let (asked, bar) = (args.into_replay()?, progress());
+    let summary = replay(asked, {
         let bar = bar.clone();
         move |spans| bar.inc(spans)
     })
@@ -93,12 +96,13 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 impl Args {
-    fn into_replay(self) -> Replay {
-        let mut headers: BTreeMap<String, String> = self.headers.into_iter().collect();
+    fn into_replay(self) -> anyhow::Result<Replay> {
+        let headers = with_token(self.headers, self.token_file.as_deref())?;
+        let mut headers: BTreeMap<String, String> = headers.into_iter().collect();
         if let Some(tenant) = self.tenant {
             headers.insert("x-scope-orgid".to_owned(), tenant);
         }
-        Replay {
+        Ok(Replay {
             files: self.files,
             endpoint: self.endpoint,
             headers,
@@ -111,7 +115,7 @@ impl Args {
             fresh_ids: self.fresh_ids,
             end_now: self.now,
             retry_for: Duration::from_secs(self.retry_for),
-        }
+        })
     }
 }
 
@@ -138,6 +142,29 @@ pub(crate) fn header(text: &str) -> anyhow::Result<(String, String)> {
         .split_once([':', '='])
         .with_context(|| format!("`{text}` is not of the form `name: value`"))?;
     Ok((name.trim().to_ascii_lowercase(), value.trim().to_owned()))
+}
+
+/// Adds the token in `file` as the `authorization` header, unless that header is given.
+///
+/// # Errors
+/// When the file cannot be read or does not contain a token.
+pub(crate) fn with_token(
+    mut headers: Vec<(String, String)>,
+    file: Option<&Path>,
+) -> anyhow::Result<Vec<(String, String)>> {
+    let is_given = headers.iter().any(|(name, _)| name == "authorization");
+    if let Some(file) = file.filter(|_| !is_given) {
+        let name = file.display();
+        let text = std::fs::read_to_string(file)
+            .with_context(|| format!("cannot read the token file `{name}`"))?;
+        let token = text.trim();
+        anyhow::ensure!(
+            !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()),
+            "the token file `{name}` must contain one token and nothing else"
+        );
+        headers.push(("authorization".to_owned(), format!("Bearer {token}")));
+    }
+    Ok(headers)
 }
 
 #[cfg(test)]

@@ -60,6 +60,9 @@ pub(super) struct Args {
     /// HTTP header to send only to Takt, such as `authorization: Bearer …`; can be repeated.
     #[arg(long, value_name = "NAME: VALUE", value_parser = crate::send::header)]
     takt_header: Vec<(String, String)>,
+    /// File that contains the access token for Takt. It is not sent to Tempo.
+    #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<PathBuf>,
     /// PEM file with the CA certificates that verify both servers.
     #[arg(long, env = "TAKT_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -170,17 +173,18 @@ impl<'a> Both<'a> {
             args.tempo.trim_end_matches('/') != args.takt.trim_end_matches('/'),
             "`--tempo` and `--takt` point to the same server; use two different addresses"
         );
-        let client = |endpoint: &str, headers: &[(String, String)]| {
+        let client = |endpoint: &str, headers: &[(String, String)], token_file| {
             Client::new(&Server {
                 endpoint: endpoint.to_owned(),
                 tenant: args.tenant.clone(),
                 headers: headers.to_vec(),
+                token_file,
                 ca: args.ca.clone(),
             })
         };
         let clients = [
-            client(&args.tempo, &args.tempo_header)?,
-            client(&args.takt, &args.takt_header)?,
+            client(&args.tempo, &args.tempo_header, None)?,
+            client(&args.takt, &args.takt_header, args.token_file.clone())?,
         ];
         Ok(Self { clients, args })
     }

@@ -40,7 +40,8 @@ impl Client {
                 )?,
             );
         }
-        for (name, value) in &args.headers {
+        let given = crate::send::with_token(args.headers.clone(), args.token_file.as_deref())?;
+        for (name, value) in given {
             let name: HeaderName = name
                 .parse()
                 .context("`--header` has an invalid header name")?;
