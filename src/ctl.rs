@@ -12,19 +12,23 @@ mod explain;
 mod flags;
 mod focus;
 mod licence;
+mod money;
 mod policies;
+mod renamed;
 mod rules;
 mod schema;
 mod show;
 mod table;
 mod text;
 mod update;
+mod usage;
 mod watch;
 
 use std::io::Write as _;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand as _, value_parser};
+use clap_complete::Shell;
 use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
 
@@ -92,6 +96,16 @@ impl clap::Args for Args {
                             .required(true),
                     ),
             )
+            .subcommand(
+                Command::new("completion")
+                    .about("Print a shell completion script; the same as `takt completion`")
+                    .arg(
+                        Arg::new("shell")
+                            .required(true)
+                            .value_parser(value_parser!(Shell))
+                            .help("Shell to generate the script for"),
+                    ),
+            )
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -141,6 +155,10 @@ async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<
         .context("a subcommand is required; see `--help`")?;
     match noun {
         "explain" => return tell(&explain::explain(&schema, word(inner, "what"))?),
+        "completion" => {
+            let shell = inner.get_one("shell").context("a shell is required")?;
+            return tell(&crate::help::completion_script(*shell));
+        }
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
             return tell(&backup::restore(matches).await?);
         }

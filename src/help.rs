@@ -42,6 +42,7 @@ const EXAMPLES: &[&str] = &[
     "ctl rules check rules.yaml",
     "ctl rules set shop --file rules.yaml",
     "ctl ledger get-usage shop",
+    "ctl billing set-terms shop --from 2027-01 --card standard --minimum 5.00 --tax-ppm 19%",
     "ctl job list --kinds redaction",
     "ctl node drain takt-3",
     "ctl log restore --from control.backup --config takt.yaml",
@@ -93,9 +94,13 @@ fn with_examples(command: Command, path: &str) -> Command {
 
 /// Prints the script by which `shell` completes commands.
 pub(crate) fn completion(shell: Shell) -> Result<()> {
+    Ok(std::io::stdout().write_all(completion_script(shell).as_bytes())?)
+}
+
+pub(crate) fn completion_script(shell: Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command(), "takt", &mut script);
-    Ok(std::io::stdout().write_all(&script)?)
+    String::from_utf8_lossy(&script).into_owned()
 }
 
 /// Writes `takt.1`, `takt-serve.1` and so on into `dir`.

@@ -17,7 +17,7 @@ use documents::Document;
 
 use super::call::Client;
 use super::schema::{CHANGE, Noun, Schema, Verb};
-use super::{flags, show};
+use super::{flags, money, show, update};
 
 /// A request that is ready to be made.
 struct Step<'a> {
@@ -155,6 +155,7 @@ async fn step<'a>(
     };
     // What is wrong with it is said before anything is tried.
     flags::message(verb.method.input(), step.json.clone())?;
+    money::warn(&verb.method.input(), &step.json);
     Ok((step, left_out))
 }
 
@@ -287,12 +288,18 @@ async fn try_out(client: &Client, step: &Step<'_>) -> Result<Vec<String>> {
         Err(error) if step.verb.name == "delete" && already_gone(&error) => return Ok(Vec::new()),
         Err(error) => return Err(error.context(step.title.clone())),
     };
-    let answer = show::json(&answer)?;
-    let events = answer["outcome"]["events"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    Ok(events.iter().map(Value::to_string).collect())
+    changes(&answer)
+}
+
+/// Returns the lines that describe a dry run: its events, then its warnings.
+pub(super) fn changes(answer: &DynamicMessage) -> Result<Vec<String>> {
+    let Some(outcome) = update::part(answer, "outcome") else {
+        return Ok(Vec::new());
+    };
+    let json = show::json(&outcome)?;
+    let events = json["events"].as_array().into_iter().flatten();
+    let events = events.map(Value::to_string);
+    Ok(events.chain(show::warnings(&outcome)).collect())
 }
 
 /// A dry run knows nothing of those before it, so what needs one of the things to be `made` is refused. Says so, if that is why.

@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::schema::{Noun, Schema, Verb, is_recursive};
-use super::{policies, text};
+use super::{money, policies, renamed, text};
 
 /// How deep fields of fields become flags of their own.
 const DEPTH_MAX: usize = 2;
@@ -44,6 +44,18 @@ fn command_of_verb(schema: &Schema, verb: &Verb) -> Command {
             command = command.arg(by_flag(&flag));
         }
     }
+    for field in renamed::of(&verb.method.input()) {
+        let (old, help) = (
+            field.old,
+            format!("Earlier name of `--{}`", dashed(field.new)),
+        );
+        command = command.arg(
+            Arg::new(old)
+                .long(dashed(old))
+                .value_name("TEXT")
+                .help(help),
+        );
+    }
     if verb.reads() {
         command = command.arg(
             Arg::new(WATCH)
@@ -79,10 +91,14 @@ fn with_doc(command: Command, doc: &str) -> Command {
 fn arg(schema: &Schema, verb: &Verb, flag: &Flag) -> Arg {
     let field = flag.field();
     let doc = schema.doc_of(field);
-    let mut help = doc.replace('\n', " ");
-    if field.kind() == Kind::Fixed64 && !field.is_list() {
-        help.push_str(" Also accepts a time such as `2027-01-31T12:00:00Z`.");
-    }
+    let unit = money::Unit::of(field);
+    let is_time = field.kind() == Kind::Fixed64 && !field.is_list();
+    let time = is_time.then_some("Also accepts a time such as `2027-01-31T12:00:00Z`.");
+    let help = match unit.map(money::Unit::help).or(time) {
+        Some(more) => format!("{doc} {more}"),
+        None => doc.to_owned(),
+    };
+    let help = help.trim().replace('\n', " ");
     let arg = Arg::new(flag.name.clone()).help(help);
     if is_positional(verb, flag) {
         let arg = arg.value_name(field.name().to_uppercase());
@@ -105,7 +121,8 @@ fn arg(schema: &Schema, verb: &Verb, flag: &Flag) -> Arg {
             .require_equals(true)
             .default_missing_value("true"),
         kind => {
-            let arg = arg.value_name(text::hint(&kind)).allow_hyphen_values(true);
+            let hint = unit.map_or_else(|| text::hint(&kind), |unit| unit.hint().to_owned());
+            let arg = arg.value_name(hint).allow_hyphen_values(true);
             if field.is_list() {
                 arg.action(ArgAction::Append)
             } else {
@@ -213,7 +230,15 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
         let value = value(flag.field(), &values).with_context(|| format!("--{}", flag.name))?;
         put(&mut json, &flag.path, value)?;
     }
+    for field in renamed::of(&verb.method.input()) {
+        if let (Some(value), Value::Object(fields)) =
+            (matches.get_one::<String>(field.old), &mut json)
+        {
+            fields.insert(field.old.to_owned(), value.clone().into());
+        }
+    }
     policies::fit(verb.method.name(), &mut json)?;
+    money::warn(&verb.method.input(), &json);
     message(verb.method.input(), json)
 }
 
@@ -221,6 +246,7 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
 /// When the document has other fields or values than the message.
 pub(super) fn message(descriptor: MessageDescriptor, mut json: Value) -> Result<DynamicMessage> {
     let name = descriptor.name().to_owned();
+    renamed::upgrade(&descriptor, &mut json);
     text::spell_out(&descriptor, &mut json)?;
     DynamicMessage::deserialize(descriptor, json)
         .with_context(|| format!("the request is not a valid `{name}`"))
@@ -228,10 +254,7 @@ pub(super) fn message(descriptor: MessageDescriptor, mut json: Value) -> Result<
 
 fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {
     if field.is_map() {
-        let kind = match field.kind() {
-            Kind::Message(entry) => entry.map_entry_value_field().kind(),
-            other => other,
-        };
+        let kind = text::value_kind(field);
         let mut map = Map::new();
         for pair in values {
             let Some((key, value)) = pair.split_once('=') else {
@@ -249,7 +272,12 @@ fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {
         let items = values.iter().map(|text| one(&field.kind(), text));
         return Ok(Value::Array(items.collect::<Result<_>>()?));
     }
-    one(&field.kind(), values.last().copied().unwrap_or_default())
+    let text = values.last().copied().unwrap_or_default();
+    match money::Unit::of(field) {
+        // It stays as written, so that the warning about small values can tell `5` from `0.000005`.
+        Some(unit) => unit.parse(text).map(|_| text.into()),
+        None => one(&field.kind(), text),
+    }
 }
 
 /// What is wrong with a message is said here, where its flag is known.

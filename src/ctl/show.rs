@@ -9,12 +9,12 @@ use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _,
     SerializeOptions, Value,
 };
-
+use takt_domain::ledger::Currency;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
-use super::table::{Columns, obeyed, table};
-use super::text;
+use super::table::{Columns, harmless, obeyed, table};
+use super::{money, text, usage};
 
 /// What names a thing, see resources.proto.
 const SUBJECT: &str = "takt.admin.v1.Subject";
@@ -87,7 +87,10 @@ fn people(message: &DynamicMessage) -> String {
             // Behind something else, nobody could tell of what there is none.
             (Value::List(items), _) if items.is_empty() && !text.is_empty() => {}
             (Value::Message(_), _) => {}
-            (Value::List(items), Kind::Message(of)) => text.push_str(&many(&of, items)),
+            (Value::List(items), Kind::Message(of)) if of.full_name() == usage::USAGE => {
+                text.push_str(&usage::show(items));
+            }
+            (Value::List(items), Kind::Message(of)) => text.push_str(&many(&of, items, None)),
             _ if value.is_default_for_field(&field) => {}
             _ => scalars.push([heading(&field), whole(&field, &value)]),
         }
@@ -189,7 +192,23 @@ fn outcome(outcome: &DynamicMessage) -> String {
             let _infallible = writeln!(text, "  {event}");
         }
     }
+    for warning in warnings(outcome) {
+        let _infallible = writeln!(text, "{warning}");
+    }
     text
+}
+
+/// Returns a line for each warning of an outcome.
+pub(super) fn warnings(outcome: &DynamicMessage) -> Vec<String> {
+    let warnings = outcome.get_field_by_name("warnings");
+    let warnings = warnings.as_deref().and_then(Value::as_list);
+    let texts = warnings
+        .unwrap_or_default()
+        .iter()
+        .filter_map(Value::as_str);
+    texts
+        .map(|text| format!("warning: {}", harmless(text, "")))
+        .collect()
 }
 
 /// Its fields line by line, then the tables that it has.
@@ -199,9 +218,10 @@ fn one(message: &DynamicMessage) -> String {
         .fields()
         .filter(|field| message.has_field(field))
         .partition(is_table);
+    let currency = money::currency(message);
     let rows: Vec<[String; 2]> = lines
         .iter()
-        .map(|field| [heading(field), whole(field, &message.get_field(field))])
+        .map(|field| [heading(field), cell(message, field, currency)])
         .collect();
     let mut text = table(&rows);
     for field in tables {
@@ -209,7 +229,7 @@ fn one(message: &DynamicMessage) -> String {
             continue;
         };
         let _infallible = writeln!(text, "{}", heading(&field));
-        for line in many(&of, value.as_list().unwrap_or_default()).lines() {
+        for line in many(&of, value.as_list().unwrap_or_default(), currency).lines() {
             let _infallible = writeln!(text, "  {line}");
         }
     }
@@ -262,8 +282,8 @@ impl Rows {
     }
 }
 
-/// A column for every field that any of them has.
-fn many(of: &MessageDescriptor, items: &[Value]) -> String {
+/// A column for every field that any of them has. `currency` applies to items that name none.
+fn many(of: &MessageDescriptor, items: &[Value], currency: Option<Currency>) -> String {
     let items: Vec<&DynamicMessage> = items.iter().filter_map(Value::as_message).collect();
     let mut columns: Vec<FieldDescriptor> = for_people(of)
         .filter(|field| items.iter().any(|item| item.has_field(field)))
@@ -276,12 +296,13 @@ fn many(of: &MessageDescriptor, items: &[Value]) -> String {
     let mut rows = vec![columns.iter().map(heading).collect::<Vec<String>>()];
     let last = columns.len() - 1;
     for item in items {
+        let currency = money::currency(item).or(currency);
         let cells = columns.iter().enumerate().map(|(place, field)| {
             let value = item.get_field(field);
             // A table within a table is no reading; other forms have it.
             let text = match value.as_list().filter(|_| is_table(field)) {
                 Some(items) => items.len().to_string(),
-                None => whole(field, &value),
+                None => cell(item, field, currency),
             };
             // Nothing stands behind the last one.
             if place == last { text } else { cut(text) }
@@ -300,6 +321,12 @@ fn for_people(of: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor> {
 
 fn heading(field: &FieldDescriptor) -> String {
     field.name().to_uppercase()
+}
+
+/// Shows a field of a message. An amount of money is shown with its currency.
+fn cell(message: &DynamicMessage, field: &FieldDescriptor, currency: Option<Currency>) -> String {
+    money::show_amount(message, field, currency)
+        .unwrap_or_else(|| whole(field, &message.get_field(field)))
 }
 
 /// A value in a line.
@@ -331,6 +358,9 @@ fn cut(text: String) -> String {
 
 /// Lists with commas, maps and messages as `a=b`.
 fn compact(field: &FieldDescriptor, value: &Value) -> String {
+    if let Some(text) = money::show(field, value) {
+        return text;
+    }
     match value {
         Value::List(items) => {
             let items: Vec<String> = items.iter().map(|item| whole(field, item)).collect();

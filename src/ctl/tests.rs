@@ -14,7 +14,9 @@ use tokio_stream::wrappers::TcpListenerStream;
 
 use super::*;
 
+mod aliases;
 mod billing;
+mod output;
 
 #[derive(Debug, Parser)]
 struct Cli {

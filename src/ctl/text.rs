@@ -4,8 +4,10 @@ use std::io::Read as _;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use chrono::{DateTime, SecondsFormat, Utc};
-use prost_reflect::{Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
+
+use super::money;
 
 /// What stands for a value in help.
 pub(super) fn hint(kind: &Kind) -> String {
@@ -57,55 +59,87 @@ pub(super) fn parse(kind: &Kind, text: &str) -> Result<Value> {
     })
 }
 
-/// Puts what people write anywhere in a document, short names of enums and times, into its proto3 JSON form.
+/// The place of one value in a document.
+pub(super) struct Leaf<'a> {
+    pub(super) field: &'a FieldDescriptor,
+    /// The kind of the value; in a map, of the map's values.
+    pub(super) kind: &'a Kind,
+    /// The field's name as written, or the key in a map.
+    pub(super) name: &'a str,
+}
+
+/// Calls `visit` for every value of a known field that is not a message, at any depth.
 ///
 /// # Errors
-/// When a value of such a field is none.
-pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Result<()> {
+/// The first error of `visit`.
+pub(super) fn each_leaf(
+    message: &MessageDescriptor,
+    document: &mut Value,
+    visit: &mut dyn FnMut(&Leaf<'_>, &mut Value) -> Result<()>,
+) -> Result<()> {
     let Value::Object(fields) = document else {
         return Ok(());
     };
     for (name, value) in fields {
         let field = message.get_field_by_name(name);
-        let Some(field) = field.or_else(|| message.get_field_by_json_name(name)) else {
+        let Some(field) = &field.or_else(|| message.get_field_by_json_name(name)) else {
             continue;
         };
-        let entry = match field.kind() {
-            Kind::Message(entry) if field.is_map() => Some(entry.map_entry_value_field().kind()),
-            _ => None,
+        let kind = &value_kind(field);
+        let values: Vec<(&String, &mut Value)> = match value {
+            Value::Array(items) if field.is_list() => {
+                items.iter_mut().map(|item| (name, item)).collect()
+            }
+            Value::Object(entries) if field.is_map() => entries.iter_mut().collect(),
+            value => vec![(name, value)],
         };
-        let kind = entry.unwrap_or_else(|| field.kind());
-        let values: Vec<&mut Value> = match value {
-            Value::Array(items) if field.is_list() => items.iter_mut().collect(),
-            Value::Object(entries) if field.is_map() => entries.values_mut().collect(),
-            value => vec![value],
-        };
-        for value in values {
-            match (&kind, &*value) {
-                (Kind::Message(inner), _) => spell_out(inner, value)?,
-                (Kind::Enum(_) | Kind::Fixed64, Value::String(text)) => {
-                    *value = parse(&kind, text).with_context(|| format!("`{name}`"))?;
-                }
-                (Kind::Uint32 | Kind::Uint64, Value::String(text))
-                    if text.parse::<u64>().is_err() =>
-                {
-                    *value = with_unit(field.name(), text)
-                        .with_context(|| format!("`{name}`"))?
-                        .into();
-                }
-                // Who writes 0.3 or 30 does not mean billionths, and would keep nothing.
-                (Kind::Uint32, Value::Number(_) | Value::String(_)) if is_share(field.name()) => {
-                    let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
-                    ensure!(
-                        billionths.is_some_and(|billionths| !(1..=100).contains(&billionths)),
-                        "`{name}`: write a percentage, such as `30%`; {value} without `%` would be read as billionths"
-                    );
-                }
-                _ => {}
+        for (name, value) in values {
+            match kind {
+                Kind::Message(inner) => each_leaf(inner, value, visit)?,
+                _ => visit(&Leaf { field, kind, name }, value)?,
             }
         }
     }
     Ok(())
+}
+
+/// Returns the kind of a field; for a map, the kind of its values.
+pub(super) fn value_kind(field: &FieldDescriptor) -> Kind {
+    match field.kind() {
+        Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
+        kind => kind,
+    }
+}
+
+/// Converts the short names of enums, times, amounts and percentages in a document to their proto3 JSON form.
+///
+/// # Errors
+/// When a value of such a field is invalid.
+pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Result<()> {
+    each_leaf(message, document, &mut |leaf, value| {
+        let Leaf { field, kind, name } = *leaf;
+        money::convert(leaf, value).with_context(|| format!("`{name}`"))?;
+        match (kind, &*value) {
+            (Kind::Enum(_) | Kind::Fixed64, Value::String(text)) => {
+                *value = parse(kind, text).with_context(|| format!("`{name}`"))?;
+            }
+            (Kind::Uint32 | Kind::Uint64, Value::String(text)) if text.parse::<u64>().is_err() => {
+                *value = with_unit(field.name(), text)
+                    .with_context(|| format!("`{name}`"))?
+                    .into();
+            }
+            // Who writes 0.3 or 30 does not mean billionths, and would keep nothing.
+            (Kind::Uint32, Value::Number(_) | Value::String(_)) if is_share(field.name()) => {
+                let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+                ensure!(
+                    billionths.is_some_and(|billionths| !(1..=100).contains(&billionths)),
+                    "`{name}`: write a percentage, such as `30%`; {value} without `%` would be read as billionths"
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    })
 }
 
 fn is_share(field: &str) -> bool {

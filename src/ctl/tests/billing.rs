@@ -74,14 +74,32 @@ async fn what_is_not_named_of_prices_and_terms_stays() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn decimal_amounts_and_percentages_are_accepted() {
+    let server = Server::start().await;
+    server.ctl("tenant create a").await;
+    let prices = INGEST.replace(r#""unitPrice":"1""#, r#""unitPrice":0.25"#);
+    let card = format!(
+        "billing update-rate-card standard --currency EUR --from 2023-11 --minimum 5.00 {prices}"
+    );
+    let list = &last(&server, &card, "card.prices").await["list"];
+    assert_eq!(list["minimum"], 5_000_000);
+    assert_eq!(list["prices"]["ingest"]["tiers"][0]["unit_price"], 250_000);
+    let terms = "billing set-terms a --from 2023-11 --card standard --tax-ppm 19%";
+    let terms = last(&server, terms, "account.terms").await;
+    assert_eq!(terms["terms"]["tax_ppm"], 190_000);
+    let budget = server
+        .ctl("overrides change --tenant a --set budget.amount=200.00")
+        .await;
+    assert!(budget.contains("budget.amount=200000000"), "{budget}");
+    server.stop().await;
+}
+
 #[tokio::test]
-async fn an_amount_that_is_not_in_millionths_is_named() {
-    let credit = "billing grant-credit a --currency EUR --amount 2.50";
+async fn an_invalid_amount_is_named_by_its_flag() {
+    let credit = "billing grant-credit a --currency EUR --amount 2,50";
     let refused = super::ask("http://127.0.0.1:1", credit).await.unwrap_err();
     assert_eq!(exit_code(&refused), WRONG_ARGUMENTS);
     let told = format!("{refused:#}");
-    assert!(
-        told.contains("--amount: `2.50` is not a whole number"),
-        "{told}"
-    );
+    assert!(told.contains("--amount: `2,50` is not an amount"), "{told}");
 }

@@ -1,0 +1,310 @@
+//! Amounts of money and tax rates. The API counts both in millionths; people read and write `5.95` and `19%`.
+
+use std::io::Write as _;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value as Reflected};
+use serde_json::Value;
+use takt_domain::ledger::Currency;
+
+use super::text::{self, Leaf};
+use super::update::part;
+
+/// Its quantities are money if `of` is a currency, and bytes otherwise.
+const BUDGET: &str = "takt.admin.v1.Budget";
+/// The one override that is an amount of money.
+const BUDGET_OVERRIDE: &str = "budget.amount";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unit {
+    Money,
+    TaxRate,
+}
+
+impl Unit {
+    /// Every signed 64-bit field of the billing API is an amount of money.
+    pub(super) fn of(field: &FieldDescriptor) -> Option<Self> {
+        let file = field.parent_file();
+        let is_billing = ["/ledger.proto", "/costs.proto"].map(|end| file.name().ends_with(end));
+        match text::value_kind(field) {
+            _ if !is_billing.contains(&true) => None,
+            Kind::Int64 => Some(Self::Money),
+            Kind::Uint32 if field.name().ends_with("ppm") => Some(Self::TaxRate),
+            _ => None,
+        }
+    }
+
+    fn of_leaf(leaf: &Leaf<'_>) -> Option<Self> {
+        let is_override = leaf
+            .field
+            .parent_file()
+            .name()
+            .ends_with("/overrides.proto");
+        let is_budget = is_override && leaf.name == BUDGET_OVERRIDE;
+        Self::of(leaf.field).or(is_budget.then_some(Self::Money))
+    }
+
+    pub(super) fn hint(self) -> &'static str {
+        match self {
+            Self::Money => "AMOUNT",
+            Self::TaxRate => "RATE",
+        }
+    }
+
+    pub(super) fn help(self) -> &'static str {
+        match self {
+            Self::Money => {
+                "Also accepts an amount with a decimal point: `5.00` is the same as `5000000`."
+            }
+            Self::TaxRate => "Also accepts a percentage: `19%` is the same as `190000`.",
+        }
+    }
+
+    /// Returns the millionths that a text stands for. A whole number is already in millionths.
+    ///
+    /// # Errors
+    /// When the text is not such a value, or is more precise than a millionth.
+    pub(super) fn parse(self, text: &str) -> Result<i64> {
+        if let Ok(millionths) = text.parse() {
+            return Ok(millionths);
+        }
+        match self {
+            Self::Money => scaled(text, 6).with_context(|| {
+                format!("`{text}` is not an amount; write one such as `5.00`, with at most 6 decimal places")
+            }),
+            Self::TaxRate => {
+                let percent = text.strip_suffix('%').map(str::trim_end);
+                percent.and_then(|percent| scaled(percent, 4)).with_context(|| {
+                    format!("`{text}` is not a tax rate; write a percentage such as `19%`, with at most 4 decimal places")
+                })
+            }
+        }
+    }
+
+    /// Whether a whole number is more likely meant in whole units or in percent than in millionths.
+    fn is_implausible(self, leaf: &Leaf<'_>, millionths: i64) -> bool {
+        let min = match self {
+            Self::Money if leaf.field.name() == "unit_price" => 100,
+            Self::Money => 10_000,
+            Self::TaxRate => 1_000,
+        };
+        (1..min).contains(&millionths.unsigned_abs())
+    }
+}
+
+/// Multiplies a decimal number by ten to the power of `places`. Returns `None` unless the result is a whole number.
+fn scaled(text: &str, places: usize) -> Option<i64> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    let is_number = is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction);
+    let fraction = fraction.trim_end_matches('0');
+    (is_number && fraction.len() <= places).then_some(())?;
+    format!("{whole}{fraction:0<places$}").parse().ok()
+}
+
+/// Divides by ten to the power of `places`, and shows at least `min_places` decimal places.
+fn decimal(number: i128, places: usize, min_places: usize) -> String {
+    let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - places);
+    let (sign, fraction) = (
+        if number < 0 { "-" } else { "" },
+        fraction.trim_end_matches('0'),
+    );
+    let text = format!("{sign}{whole}.{fraction:0<min_places$}");
+    text.trim_end_matches('.').to_owned()
+}
+
+/// Always with a decimal point, so that it means the same when it is pasted into a command.
+fn amount(millionths: i128) -> String {
+    decimal(millionths, 6, 2)
+}
+
+fn percentage(millionths: i128) -> String {
+    format!("{}%", decimal(millionths, 4, 0))
+}
+
+/// Returns a value as text. YAML and JSON do not tell `5.00` from `5.0`, and both come out as `5`.
+fn written(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(number) if number.is_f64() => number.as_f64().map(|it| it.to_string()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
+    }
+}
+
+/// Replaces an amount or a percentage in a request by its millionths. Other values stay as they are.
+///
+/// # Errors
+/// When the value is invalid or ambiguous.
+pub(super) fn convert(leaf: &Leaf<'_>, value: &mut Value) -> Result<()> {
+    let (Some(unit), Some(text)) = (Unit::of_leaf(leaf), written(value)) else {
+        return Ok(());
+    };
+    // The server checks overrides.
+    if *leaf.kind == Kind::String && !text.contains('.') {
+        return Ok(());
+    }
+    let millionths = unit.parse(&text)?;
+    // Programs write whole numbers of millionths as `5.0`, and people write amounts as `5.00`.
+    if unit == Unit::Money && value.is_f64() && !text.contains('.') {
+        ensure!(
+            !unit.is_implausible(leaf, millionths),
+            "`{value}` without quotes is ambiguous; write `\"{text}.00\"` for an amount, or `{text}` for millionths"
+        );
+    }
+    if millionths < 0 && *leaf.kind != Kind::Int64 {
+        bail!("`{text}` must not be negative");
+    }
+    *value = millionths.to_string().into();
+    Ok(())
+}
+
+/// Prints a warning for each whole number in a request that is probably not meant in millionths.
+pub(super) fn warn(request: &MessageDescriptor, document: &Value) {
+    for warning in warnings(request, document) {
+        // Standard output may be read by a program.
+        let _unimportant = writeln!(std::io::stderr(), "warning: {warning}");
+    }
+}
+
+fn warnings(request: &MessageDescriptor, document: &Value) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let _infallible = text::each_leaf(request, &mut document.clone(), &mut |leaf, value| {
+        let number = written(value).and_then(|text| text.parse::<i64>().ok());
+        let (Some(unit), Some(number)) = (Unit::of_leaf(leaf), number) else {
+            return Ok(());
+        };
+        let (name, is_small) = (leaf.name, unit.is_implausible(leaf, number));
+        match unit {
+            // A small number with a decimal point and without quotes is rejected instead.
+            Unit::Money if is_small != value.is_f64() => warnings.push(format!(
+                "`{name}` is {number} millionths, which is {}; for {number} whole units, write \"{number}.00\"",
+                amount(number.into())
+            )),
+            Unit::TaxRate if is_small => warnings.push(format!(
+                "`{name}` is {number} parts per million, which is {}; for {number} percent, write {number}%",
+                percentage(number.into())
+            )),
+            Unit::Money | Unit::TaxRate => {}
+        }
+        Ok(())
+    });
+    warnings
+}
+
+/// Shows an amount without its currency, or a tax rate. Returns `None` for other values.
+pub(super) fn show(field: &FieldDescriptor, value: &Reflected) -> Option<String> {
+    match Unit::of(field)? {
+        Unit::Money => Some(amount(value.as_i64()?.into())),
+        Unit::TaxRate => Some(percentage(value.as_u32()?.into())),
+    }
+}
+
+/// Returns the currency of a message's amounts, if the message names it.
+pub(super) fn currency(message: &DynamicMessage) -> Option<Currency> {
+    let named = |name| Currency::new(message.get_field_by_name(name)?.as_str()?).ok();
+    let own = named("currency").or_else(|| named("of"));
+    own.or_else(|| currency(&part(message, "grant")?))
+}
+
+/// Shows a field that is an amount, as `EUR 5.95`. Returns `None` for other fields.
+pub(super) fn show_amount(
+    message: &DynamicMessage,
+    field: &FieldDescriptor,
+    currency: Option<Currency>,
+) -> Option<String> {
+    let is_budget = field.parent_message().full_name() == BUDGET && currency.is_some();
+    let millionths = match *message.get_field(field) {
+        Reflected::I64(number) if Unit::of(field) == Some(Unit::Money) => i128::from(number),
+        Reflected::U64(number) if is_budget => i128::from(number),
+        _ => return None,
+    };
+    Some(match currency {
+        _ if field.supports_presence() && !message.has_field(field) => String::new(),
+        Some(currency) => format!("{currency} {}", amount(millionths)),
+        None => amount(millionths),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn request(name: &str) -> MessageDescriptor {
+        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let found = pool.get_message_by_name(&format!("takt.admin.v1.{name}"));
+        found.unwrap()
+    }
+
+    #[test]
+    fn amounts_and_percentages_are_read_exactly() {
+        for (unit, text, millionths) in [
+            (Unit::Money, "5", Some(5)),
+            (Unit::Money, "5.00", Some(5_000_000)),
+            (Unit::Money, "-0.07", Some(-70_000)),
+            (Unit::Money, "0.0000010", Some(1)),
+            (Unit::Money, "999999999.999999", Some(999_999_999_999_999)),
+            (Unit::Money, "0.0000001", None),
+            (Unit::Money, "99999999999999999999", None),
+            (Unit::Money, "5,00", None),
+            (Unit::Money, "5.", None),
+            (Unit::Money, "", None),
+            (Unit::Money, "5%", None),
+            (Unit::TaxRate, "19", Some(19)),
+            (Unit::TaxRate, "19%", Some(190_000)),
+            (Unit::TaxRate, "8.875 %", Some(88_750)),
+            (Unit::TaxRate, "0.19", None),
+        ] {
+            assert_eq!(unit.parse(text).ok(), millionths, "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_shown_reads_back_as_the_same_value() {
+        let amounts = [0, 5, -70_000, 5_950_000, 500_000_000];
+        let shown = amounts.map(|it: i64| amount(it.into()));
+        assert_eq!(shown, ["0.00", "0.000005", "-0.07", "5.95", "500.00"]);
+        assert_eq!(shown.map(|it| Unit::Money.parse(&it).unwrap()), amounts);
+        assert_eq!(
+            [0, 88_750, 100_000].map(percentage),
+            ["0%", "8.875%", "10%"]
+        );
+    }
+
+    #[test]
+    fn only_whole_numbers_that_are_implausible_are_warned_of() {
+        let terms = request("SetTermsRequest");
+        let count = |terms_json: Value| warnings(&terms, &json!({ "terms": terms_json })).len();
+        assert_eq!(count(json!({ "minimum": "5", "tax_ppm": 19 })), 2);
+        assert_eq!(
+            count(json!({ "minimum": "0.000005", "tax_ppm": "0.01%" })),
+            0
+        );
+        assert_eq!(count(json!({ "minimum": 0, "tax_ppm": 190_000 })), 0);
+        assert_eq!(count(json!({ "minimum": 5_000_000 })), 0);
+        assert_eq!(count(json!({ "minimum": 5_000_000.0 })), 1);
+        let tiers = json!([{ "unitPrice": 2 }, { "unit_price": 500 }]);
+        assert_eq!(
+            count(json!({ "overrides": { "a": { "tiers": tiers } } })),
+            1
+        );
+    }
+
+    #[test]
+    fn a_number_in_a_file_never_changes_its_meaning() {
+        let commitment = request("CreateCommitmentRequest");
+        let read = |amount: Value| {
+            let mut document = json!({ "amount": amount });
+            text::spell_out(&commitment, &mut document).map(|()| document["amount"].take())
+        };
+        assert_eq!(read(json!(5)).unwrap(), "5");
+        assert_eq!(read(json!(5.95)).unwrap(), "5950000");
+        assert_eq!(read(json!(5_950_000.0)).unwrap(), "5950000");
+        assert_eq!(read(json!("5.00")).unwrap(), "5000000");
+        let error = format!("{:#}", read(json!(5.0)).unwrap_err());
+        assert!(error.contains("write `\"5.00\"` for an amount"), "{error}");
+    }
+}

@@ -1,0 +1,40 @@
+//! Request fields that an earlier release called differently. Their flags and their keys in request files keep working.
+
+use prost_reflect::MessageDescriptor;
+use serde_json::Value;
+
+/// A text field that became a list.
+pub(super) struct Renamed {
+    request: &'static str,
+    pub(super) old: &'static str,
+    pub(super) new: &'static str,
+}
+
+const RENAMED: [Renamed; 1] = [Renamed {
+    request: "takt.admin.v1.ListEntriesRequest",
+    old: "resource",
+    new: "resources",
+}];
+
+/// Returns the renamed fields of a request.
+pub(super) fn of(request: &MessageDescriptor) -> impl Iterator<Item = &'static Renamed> {
+    RENAMED
+        .iter()
+        .filter(|it| it.request == request.full_name())
+}
+
+/// Moves the values of old fields to the new ones. An empty text means no value.
+pub(super) fn upgrade(request: &MessageDescriptor, document: &mut Value) {
+    let Value::Object(fields) = document else {
+        return;
+    };
+    for field in of(request) {
+        let Some(old) = fields.remove(field.old).filter(|old| old != "") else {
+            continue;
+        };
+        let new = fields.entry(field.new);
+        if let Value::Array(values) = new.or_insert_with(|| Value::Array(Vec::new())) {
+            values.push(old);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Tables and warnings for responses that are built in the test.
+
+use serde_json::json;
+
+use super::*;
+
+fn response(name: &str, json: serde_json::Value) -> DynamicMessage {
+    let pool = Schema::built_in().unwrap().pool;
+    let descriptor = pool.get_message_by_name(&format!("takt.admin.v1.{name}"));
+    DynamicMessage::deserialize(descriptor.unwrap(), json).unwrap()
+}
+
+fn table(message: &DynamicMessage) -> String {
+    show::show(message, Output::Table).unwrap()
+}
+
+#[test]
+fn tables_show_money_as_money_and_json_shows_millionths() {
+    let lines = json!([
+        { "name": "ingest", "unit_price": 500, "amount": 5_000_000 },
+        { "name": "tax", "amount": 950_000, "tax_ppm": 190_000 },
+    ]);
+    let invoice = json!({ "currency": "EUR", "total": 5_950_000, "lines": lines });
+    let one = response("GetInvoiceResponse", json!({ "invoice": invoice }));
+    expect_test::expect![[r"
+        CURRENCY  EUR
+        TOTAL     EUR 5.95
+        LINES
+          NAME    UNIT_PRICE  AMOUNT    TAX_PPM
+          ingest  EUR 0.0005  EUR 5.00  0%
+          tax     EUR 0.00    EUR 0.95  19%
+    "]]
+    .assert_eq(&table(&one));
+    assert_eq!(show::json(&one).unwrap()["invoice"], invoice);
+    let list = json!({ "invoices": [invoice], "total": 1, "sums": { "EUR": 5_950_000 } });
+    expect_test::expect![[r"
+        CURRENCY  LINES  TOTAL
+        EUR       2      EUR 5.95
+        TOTAL  1
+        SUMS   EUR=5.95
+    "]]
+    .assert_eq(&table(&response("ListInvoicesResponse", list)));
+}
+
+#[test]
+fn usage_has_a_row_for_every_quantity() {
+    let quantities = json!({
+        "received_bytes": 30, "received_spans": 2, "kept_bytes": 20, "queried_cpu_nanoseconds": 123_456_789,
+    });
+    let parts = json!([
+        { "dimension": "received_bytes", "labels": { "team": "a" }, "quantity": 25 },
+        { "dimension": "received_bytes", "quantity": 5 },
+    ]);
+    let usage = json!({
+        "usage": [{ "period": "2026-11", "quantities": quantities, "parts": parts }],
+        "budgets": [
+            { "of": "received_bytes", "budget": 1000, "used": 30 },
+            { "of": "EUR", "budget": 200_000_000, "used": 1_500_000 },
+        ],
+    });
+    expect_test::expect![[r"
+        PERIOD   CLOSED  DIMENSION                QUANTITY   LABELS
+        2026-11  false   kept_bytes               20         (total)
+        2026-11  false   queried_cpu_nanoseconds  123456789  (total)
+        2026-11  false   received_bytes           30         (total)
+        2026-11  false   received_bytes           25         team=a
+        2026-11  false   received_bytes           5          (none)
+        2026-11  false   received_spans           2          (total)
+        OF              BUDGET      USED
+        received_bytes  1000        30
+        EUR             EUR 200.00  EUR 1.50
+    "]]
+    .assert_eq(&table(&response("GetUsageResponse", usage)));
+}
+
+#[test]
+fn the_warnings_of_a_dry_run_are_shown_by_commands_and_by_apply() {
+    let outcome =
+        json!({ "dry_run": true, "sentences": ["set"], "warnings": ["3 blocks would be deleted"] });
+    let dry_run = response("ChangeOverridesResponse", json!({ "outcome": outcome }));
+    let warning = "warning: 3 blocks would be deleted";
+    assert_eq!(
+        table(&dry_run),
+        format!("1 event would be written:\n  set\n{warning}\n")
+    );
+    assert_eq!(apply::changes(&dry_run).unwrap(), [warning]);
+}
