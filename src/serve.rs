@@ -7,6 +7,7 @@ mod cors;
 mod duties;
 mod edge;
 mod first_steps;
+mod first_view;
 mod generator;
 mod nodes;
 mod peer_http;
@@ -254,6 +255,7 @@ impl<'a> Server<'a> {
             true => self.control(settings.control.log.clone(), None).await?.0,
             false => self.control_elsewhere().await?,
         };
+        self.require_view(&control.following).await;
         let parts = self.blocks(control.following.view().clone());
         let logs = Local::new(settings.journal.clone(), self.journal.clone());
         let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
@@ -291,9 +293,10 @@ impl<'a> Server<'a> {
                 control
             }
         };
+        self.require_view(&control.following).await;
         let generators = self.generators(control.following.view()).await?;
         if let Some(kafka) = self.settings.ingest.kafka.clone() {
-            let storage = self.over_kafka(kafka, entered.bucket, (&control, &generators))?;
+            let storage = self.over_kafka(kafka, cluster, entered.bucket, (&control, &generators))?;
             return Ok((control, storage));
         }
         let parts = self.blocks(control.following.view().clone());
@@ -439,6 +442,7 @@ impl<'a> Server<'a> {
         let parts = (storage.view.clone(), Arc::clone(&self.clock));
         tasks.spawn("refusals", refusals.keep(file, parts, tasks.clone()));
         let distributor = distributor.with_read_only(self.settings.storage.read_only);
+        let distributor = distributor.with_first_view(self.stages.pipeline.first_view.clone());
         Arc::new(distributor.among(storage.peers.clone()))
     }
 

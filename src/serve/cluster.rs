@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use takt_follower::{Following, View, ViewHandle};
-use takt_ingest::keeper::{self, Keeper};
+use takt_ingest::keeper::{self, Isolation, Keeper};
 use takt_ingest::{Lanes, Spool, pipeline};
 use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
+use takt_kit::{Problem, Problems};
 use takt_log::Handle;
 use takt_peers::{Census, Identity, Journals, Peers};
 use takt_reconcile::generation::{Generation, Place};
@@ -26,6 +27,11 @@ use crate::config::{Ack, Cluster, Role};
 /// How long a process with a view of an earlier run waits for the control plane before it serves without.
 const JOINED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How long an isolated process stays unready. After that it offers to serve again, because the others may be gone.
+const ISOLATED_UNREADY_FOR: Duration = Duration::from_secs(300);
+/// How long a process may be isolated before it reports a problem. After a pause it reconnects sooner.
+const ISOLATION_REPORTED_AFTER: Duration = Duration::from_secs(5);
+const ISOLATION_CHECK: Duration = Duration::from_secs(1);
 /// How long a voter that stops waits for another to get its vote.
 const RELIEVED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -41,6 +47,7 @@ pub(super) struct Entered {
 pub(super) struct Membership {
     node: String,
     following: Following,
+    isolation: Option<Isolation>,
     is_introduced: Arc<AtomicBool>,
 }
 
@@ -120,7 +127,7 @@ impl Server<'_> {
         });
     }
 
-    /// Begins a log in the bucket. The keeper is to run once the others have been greeted.
+    /// Prepares the lanes of journals in the bucket. No journal is opened before [`Server::join`].
     pub(super) async fn lanes_in(
         &mut self,
         bucket: Bucket,
@@ -151,14 +158,13 @@ impl Server<'_> {
             pipeline: wire::pipeline(settings),
         };
         let spool = self.spool(cluster).await?;
-        let (keeper, lanes) = Keeper::start(keeping, parts).await?;
+        let isolation = Isolation::new(control.following.clone());
+        let (keeper, lanes) = Keeper::new(keeping, parts, isolation, settings.journal.max_record_bytes);
         let lanes = lanes.behind(spool.clone());
         if let Some(spool) = spool {
             let tasks = &self.stages.pipeline.sample;
-            tasks.spawn(
-                "spool",
-                spool.run(lanes.clone(), view, clock, tasks.clone()),
-            );
+            let sending = spool.run(lanes.clone(), view, clock, tasks.clone());
+            self.stages.pipeline.first_view.spawn(tasks, "spool", sending);
         }
         Ok((lanes, peers, keeper))
     }
@@ -198,16 +204,21 @@ impl Server<'_> {
         stages
             .cluster
             .spawn("peers", peers.clone().run(stages.cluster.clone()));
-        build.spawn("keeper", keeper.run(build.clone()));
         let membership = Membership {
             node: peers.own().node.clone(),
             following: following.clone(),
+            isolation: keeper.isolation(),
             is_introduced: Arc::default(),
         };
-        let (introduce, stopped) = (
-            membership.clone().introduce(peers.clone()),
-            stages.receive.stopped(),
-        );
+        let lanes = keeper.lanes();
+        let first_view = &stages.pipeline.first_view;
+        first_view.spawn(build, "keeper", keeper.run(build.clone()));
+        let (own, peers, problems) = (membership.clone(), peers.clone(), self.problems.clone());
+        let introduce = async move {
+            own.introduce(&peers, &lanes).await;
+            own.report_isolation(&problems).await;
+        };
+        let stopped = stages.receive.stopped();
         stages.receive.spawn("introduction", async move {
             tokio::select! {
                 () = stopped => {}
@@ -222,7 +233,10 @@ impl Server<'_> {
 impl Membership {
     /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, and it
     /// stores without delay.
-    async fn introduce(self, peers: Peers) {
+    async fn introduce(&self, peers: &Peers, lanes: &Lanes) {
+        while lanes.own().is_none() {
+            sleep(LOOK_EVERY).await;
+        }
         let (following, deadline) = (&self.following, Instant::now() + JOINED_WITHIN);
         sleep(LISTING_HOLDS).await;
         let view = || following.view().load();
@@ -238,6 +252,26 @@ impl Membership {
         }
         self.is_introduced.store(true, Ordering::Relaxed);
     }
+
+    fn isolated_for(&self) -> Option<Duration> {
+        self.isolation.as_ref()?.duration()
+    }
+
+    /// Reports a problem whenever this process is isolated. Never returns.
+    async fn report_isolation(&self, problems: &Problems) {
+        let problem = Problem::critical(
+            format!("Process `{}` is isolated from its cluster", self.node),
+            "Another process took over its journal, and it cannot reach the control plane. The cluster's results are \
+             partial whenever it accepts spans. Check the network, `control.tls` and `control.advertise_address`.",
+        );
+        let mut is_isolated = false;
+        loop {
+            // A repeated takeover restarts the duration without ending the isolation.
+            is_isolated = self.isolated_for().is_some_and(|it| is_isolated || it >= ISOLATION_REPORTED_AFTER);
+            problems.set("isolated", is_isolated.then(|| problem.clone()));
+            sleep(ISOLATION_CHECK).await;
+        }
+    }
 }
 
 impl Standing for Membership {
@@ -246,6 +280,9 @@ impl Standing for Membership {
             return Err(
                 "Joining the cluster; see this process's log for what it is waiting for".to_owned(),
             );
+        }
+        if self.isolated_for().is_some_and(|it| it < ISOLATED_UNREADY_FOR) {
+            return Err("Isolated from the cluster: another process took over this process's journal, and the control plane is unreachable".to_owned());
         }
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }

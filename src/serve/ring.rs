@@ -15,8 +15,10 @@ use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use takt_follower::View;
+use takt_journal::OpenError;
 use takt_journal::bucket::Duty;
 use takt_model::UnixNano;
+use takt_peers::Loss;
 use takt_policy::shards::Standing;
 use tokio::time::{sleep, timeout};
 
@@ -31,10 +33,13 @@ type Shared = State<Arc<Roles>>;
 pub(super) fn router(roles: Arc<Roles>) -> Router {
     let by_hand = "partition states cannot be changed here, because the control plane manages them; set the number of partitions with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
     let ring = get(ring).post(move || async move { (StatusCode::CONFLICT, by_hand) });
+    let losses = get(async |State(roles): Shared| show_losses(roles.losses.list().await))
+        .delete(async |State(roles): Shared| show_losses(roles.losses.dismiss().await));
     // Tempo's live stores have the first, its generators the second.
     let mut router = Router::new()
         .route("/partition-ring", ring.clone())
-        .route("/partition/ring", ring);
+        .route("/partition/ring", ring)
+        .route("/partition/losses", losses);
     if roles.has(Role::LiveStore) {
         let partitions = get(async |State(roles): Shared| Json(downscale(&roles)))
             .post(async |State(roles): Shared| drain(&roles, true).await)
@@ -91,6 +96,20 @@ async fn ring(State(roles): Shared, headers: HeaderMap) -> Response {
          <tr><th>Partition<th>State<th>Since<th>Live stores<th>Taking over<th>Block builder<th>Sampler<th>Metrics generator</tr>\n{rows}</table>\n"
     );
     Html(page).into_response()
+}
+
+fn show_losses(losses: Result<Vec<Loss>, OpenError>) -> Response {
+    let show = |loss: &Loss| {
+        let topic = match loss.log.duty() {
+            Some(Duty::Sample) => "arrivals",
+            _ => "spans",
+        };
+        json!({ "topic": topic, "partition": loss.log.slot, "detected": time(loss.detected) })
+    };
+    match losses {
+        Ok(losses) => Json(json!({ "losses": Vec::from_iter(losses.iter().map(show)) })).into_response(),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    }
 }
 
 /// How those of its partitions stand that are furthest from being done with.

@@ -11,13 +11,13 @@ use takt_follower::{Following, Replicas, Source, View};
 use takt_generator::Generators;
 use takt_ingest::keeper::{self, ControlPlane};
 use takt_ingest::partitions::{self, Keeper};
-use takt_ingest::{Lanes, OverKafka, pipeline};
+use takt_ingest::{FirstView, Lanes, OverKafka, pipeline};
 use takt_journal::bucket::Bucket;
 use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::Kafka;
 use takt_kit::Tasks;
 use takt_meter::Meter;
-use takt_peers::{Journals, Partitions, Peers};
+use takt_peers::{Journals, Losses, Partitions, Peers};
 use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
 use takt_wire::takt::admin::v1::{Change, Resource, RingPurpose, UpdateRingRequest};
 use tokio::time::sleep;
@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use super::edge::Standing;
 use super::{Control, Nodes, Server, Storage, wire};
-use crate::config::{Role, Target};
+use crate::config::{Cluster, Role, Target};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Those that read or write it.
@@ -43,6 +43,8 @@ pub(super) struct Roles {
     target: Target,
     pub(super) node: String,
     pub(super) following: Following,
+    pub(super) losses: Losses,
+    first_view: FirstView,
     kafka: Kafka,
     keeper: Arc<Keeper>,
     /// Once: balancers are not to lose all processes because Kafka is away.
@@ -56,29 +58,19 @@ impl Server<'_> {
     pub(super) fn over_kafka(
         &mut self,
         kafka: takt_kafka::Settings,
+        cluster: &Cluster,
         notes: Bucket,
         (control, generators): (&Control, &Generators),
     ) -> Result<Storage> {
         let (settings, following) = (self.settings, &control.following);
         let parts = self.blocks(following.view().clone());
         let catalogues = vec![parts.kept.clone(), parts.dropped.clone()];
+        let (losses, first_view) = (self.losses(cluster)?, self.stages.pipeline.first_view.clone());
         let partitions =
-            Partitions::new(kafka.topic.clone(), notes, parts.view.clone(), catalogues);
+            Partitions::new(kafka.topic.clone(), notes, losses.clone(), parts.view.clone(), catalogues);
         let peers = self.peers(Journals::Kafka(partitions.clone()), &parts.view);
         let kafka = self.kafka(kafka, following)?;
-        let dir = &settings.journal.dir;
-        std::fs::create_dir_all(dir).with_context(|| {
-            format!(
-                "cannot create the directory `{}` (`journal.dir`)",
-                dir.display()
-            )
-        })?;
-        let meter = Meter::open(
-            &dir.join("usage.json"),
-            LogId(Uuid::nil()),
-            Offset(0),
-            &mut self.registry,
-        );
+        let meter = self.meter_without_journal()?;
         let lanes = Lanes::from(OverKafka {
             kafka: kafka.clone(),
             meter: meter.clone(),
@@ -89,6 +81,7 @@ impl Server<'_> {
             kafka: kafka.clone(),
             partitions,
             following: following.clone(),
+            first_view: first_view.clone(),
             control: match control.replicas.clone() {
                 Nodes::Here(router) => self.control_plane(vec![router], &peers, &parts),
                 Nodes::Elsewhere(channels) => self.control_plane(channels, &peers, &parts),
@@ -113,6 +106,8 @@ impl Server<'_> {
             target: settings.target.clone(),
             node,
             following: following.clone(),
+            losses,
+            first_view,
             kafka,
             was_ready: AtomicBool::new(false),
             goes_for_good: AtomicBool::new(false),
@@ -124,6 +119,23 @@ impl Server<'_> {
             roles: Some(Arc::new(roles)),
             ..Storage::new(parts, lanes, generators)
         })
+    }
+
+    /// Returns the meter for usage that is in no partition, such as queries and rejected requests.
+    fn meter_without_journal(&mut self) -> Result<Meter> {
+        let dir = &self.settings.journal.dir;
+        std::fs::create_dir_all(dir)
+            .with_context(|| format!("cannot create the directory `{}` (`journal.dir`)", dir.display()))?;
+        let file = dir.join("usage.json");
+        Ok(Meter::open(&file, LogId(Uuid::nil()), Offset(0), &mut self.registry))
+    }
+
+    fn losses(&self, cluster: &Cluster) -> Result<Losses> {
+        let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
+        // A loss concerns the whole cluster, so only the processes that operators look at report it.
+        let reports = self.settings.target.has_any(&[Role::ControlPlane, Role::QueryFrontend]);
+        let problems = reports.then(|| self.problems.clone());
+        Ok(Losses::new(store, root.join("kafka").join("losses"), problems))
     }
 
     /// Makes no call for a process that neither reads nor writes it.
@@ -244,6 +256,9 @@ impl Standing for Roles {
         // Without a view, that is what it lacks.
         if !self.was_ready.load(Ordering::Relaxed) && self.following.status().confirmed_at.is_some()
         {
+            if !self.first_view.is_received() {
+                return Err("Joining the cluster".to_owned());
+            }
             self.has_all_it_needs(&view)?;
             self.was_ready.store(true, Ordering::Relaxed);
         }

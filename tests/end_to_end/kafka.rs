@@ -1,6 +1,7 @@
 //! Roles apart over a real broker. What they do under faults is `make cluster-test`.
 
 mod foreign_topic;
+mod lost_records;
 
 use std::path::Path;
 use std::slice;

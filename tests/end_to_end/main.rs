@@ -11,6 +11,7 @@ mod duties;
 mod focus;
 mod generator;
 mod golden;
+mod joining;
 mod kafka;
 mod maintenance;
 mod migrate;

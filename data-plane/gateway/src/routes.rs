@@ -62,6 +62,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/status/*", OPERATES),
     ("/partition-ring", OPERATES),
     ("/partition/ring", OPERATES),
+    ("/partition/losses", Rule::Needs(Scope::ControlNode)),
     ("/live-store/*", Rule::Needs(Scope::ControlNode)),
     ("/admin/api/v3/*", Rule::Guarded),
     ("/adaptive-traces/api/v1/*", Rule::Guarded),

@@ -23,7 +23,7 @@ use takt_trace::scan::{Scan, room, scan};
 use tokio::time::Instant;
 
 use crate::metrics::DistributorMetrics;
-use crate::{Lanes, Refusals};
+use crate::{FirstView, Lanes, Refusals};
 use homes::{LeftOut, Refusal};
 use verdict::Verdict;
 
@@ -76,6 +76,7 @@ pub struct Distributor {
     /// Where else traces live, in a cluster.
     peers: Option<Peers>,
     view: ViewHandle,
+    first_view: FirstView,
     clock: Arc<dyn Clock>,
     rates: RateLimiter<TenantId>,
     span_rates: RateLimiter<TenantId>,
@@ -95,6 +96,7 @@ impl Distributor {
             lanes,
             peers: None,
             view,
+            first_view: FirstView::default(),
             clock,
             rates: RateLimiter::default(),
             span_rates: RateLimiter::default(),
@@ -119,12 +121,23 @@ impl Distributor {
         }
     }
 
-    fn ensure_writable(&self) -> Result<(), Reject> {
-        let text = "this process accepts no spans, because `storage.read_only` is set";
-        match self.is_read_only {
-            true => Err(Reject::new(Code::Denied, "STORE_READ_ONLY", text)),
-            false => Ok(()),
+    /// Rejects all spans, with a retry hint, until there is a view.
+    #[must_use]
+    pub fn with_first_view(self, first_view: FirstView) -> Self {
+        Self { first_view, ..self }
+    }
+
+    /// Returns the view that decides about incoming spans.
+    fn received_view(&self) -> Result<Arc<View>, Reject> {
+        if self.is_read_only {
+            let message = "this process accepts no spans, because `storage.read_only` is set";
+            return Err(Reject::new(Code::Denied, "STORE_READ_ONLY", message));
         }
+        if self.first_view.is_received() {
+            return Ok(self.view.load());
+        }
+        let message = "this process has not received tenants, limits and sampling policies from the control plane yet; retry later";
+        Err(Reject::new(Code::Unavailable, "NOT_JOINED", message).retry_after(RETRY_AFTER))
     }
 
     /// What was refused lately, for those who ask.
@@ -174,8 +187,7 @@ impl Distributor {
     /// # Errors
     /// When the tenant may not write, or has used up its rate.
     pub fn check(&self, tenant: &TenantId, bytes: u64) -> Result<(), Reject> {
-        self.ensure_writable()?;
-        let view = self.view.load();
+        let view = self.received_view()?;
         view.admit_write(tenant)?;
         let now = Instant::now();
         within_rate(tenant, &view, (bytes, bytes.min(1)), |of, amount, rate| {
@@ -189,11 +201,9 @@ impl Distributor {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<Accepted, Refused> {
-        self.ensure_writable()
-            .map_err(|reject| Refused { reject, spans: 0 })?;
-        let view = self.view.load();
-        view.admit_write(tenant)
-            .map_err(|reject| Refused { reject, spans: 0 })?;
+        let unread = |reject| Refused { reject, spans: 0 };
+        let view = self.received_view().map_err(unread)?;
+        view.admit_write(tenant).map_err(unread)?;
         let bytes = request.len() as u64;
         let mut examined = self.examine(tenant, request).await?;
         self.metrics.tenant(tenant).ingress_bytes.inc_by(bytes);

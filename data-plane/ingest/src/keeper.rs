@@ -8,6 +8,7 @@
 //! Whatever is cut short leaves the log open, and somebody begins at "nobody answers" again.
 
 mod control;
+mod isolation;
 mod metrics;
 
 use std::collections::BTreeSet;
@@ -27,11 +28,14 @@ use takt_peers::{Census, Tenure};
 use tokio::time::sleep;
 
 pub use self::control::{Control, ControlPlane};
+pub use self::isolation::Isolation;
 pub use self::metrics::Metrics;
 use crate::pipeline::{self, LaneSettings, Stages, Topics};
 use crate::{Lane, Lanes};
 
 const TICK: Duration = Duration::from_millis(500);
+/// How often an isolated process checks whether it needs a journal.
+const ISOLATED_TICK: Duration = Duration::from_millis(20);
 /// A log that nobody has answered for so long is taken, if its lease can be had: that ends with its holder.
 pub const UNANSWERED_FOR: Duration = Duration::from_secs(5);
 /// Between two attempts at what the bucket or the control plane did not do.
@@ -66,7 +70,8 @@ pub struct Parts {
 #[derive(Debug)]
 pub struct Keeper {
     shared: Shared,
-    own: Running,
+    /// `None` if [`Keeper::run`] is to open the journal.
+    own: Option<Running>,
     lanes: Lanes,
 }
 
@@ -79,6 +84,7 @@ pub struct LaneFailed(Name);
 struct Shared {
     settings: Settings,
     parts: Parts,
+    isolation: Option<Isolation>,
     /// The logs that are being taken over, or about to be.
     taking: Mutex<BTreeSet<Name>>,
 }
@@ -125,21 +131,43 @@ impl Keeper {
     /// # Errors
     /// When the bucket cannot be asked.
     pub async fn start(settings: Settings, parts: Parts) -> Result<(Self, Lanes), OpenError> {
-        let shared = Shared {
-            settings,
-            parts,
-            taking: Mutex::default(),
-        };
+        let shared = Shared::new(settings, parts, None);
         let own = shared.begin().await?;
         let lanes = Lanes::from(Lane::clone(&own.lane));
-        Ok((
-            Self {
-                shared,
-                own,
-                lanes: lanes.clone(),
-            },
-            lanes,
-        ))
+        let keeper = Self {
+            shared,
+            own: Some(own),
+            lanes: lanes.clone(),
+        };
+        Ok((keeper, lanes))
+    }
+
+    /// Returns a keeper that opens its journal only when it runs. Results are partial while an unreachable process has an
+    /// open journal, so a process should run its keeper only after it has joined the cluster.
+    #[must_use]
+    pub fn new(
+        settings: Settings,
+        parts: Parts,
+        isolation: Isolation,
+        max_request_bytes: usize,
+    ) -> (Self, Lanes) {
+        let lanes = Lanes::empty(max_request_bytes);
+        let keeper = Self {
+            shared: Shared::new(settings, parts, Some(isolation)),
+            own: None,
+            lanes: lanes.clone(),
+        };
+        (keeper, lanes)
+    }
+
+    #[must_use]
+    pub fn lanes(&self) -> Lanes {
+        self.lanes.clone()
+    }
+
+    #[must_use]
+    pub fn isolation(&self) -> Option<Isolation> {
+        self.shared.isolation.clone()
     }
 
     /// Keeps until stopped. Then brings everything into blocks and ends its logs, as long as the process is given time.
@@ -148,6 +176,13 @@ impl Keeper {
     /// When the own lane has failed, though its log is still its own.
     pub async fn run(self, tasks: Tasks) -> Result<(), LaneFailed> {
         let Self { shared, own, lanes } = self;
+        let own = match own {
+            Some(own) => Some(own),
+            None => Box::pin(shared.open_own(&lanes, &tasks)).await,
+        };
+        let Some(own) = own else {
+            return Ok(());
+        };
         let keep = async {
             let kept = shared.keep_own(own, &lanes, &tasks).await;
             tasks.stop();
@@ -163,6 +198,39 @@ impl Keeper {
 }
 
 impl Shared {
+    fn new(settings: Settings, parts: Parts, isolation: Option<Isolation>) -> Self {
+        Self {
+            settings,
+            parts,
+            isolation,
+            taking: Mutex::default(),
+        }
+    }
+
+    /// Opens a journal and makes it the own lane. Returns `None` if `tasks` stop first.
+    ///
+    /// An isolated process opens a journal only when it has spans to write.
+    async fn open_own(&self, lanes: &Lanes, tasks: &Tasks) -> Option<Running> {
+        let is_isolated = || self.isolation.as_ref().and_then(Isolation::duration).is_some();
+        while is_isolated() && !lanes.is_own_awaited() {
+            if tasks.is_stopped() {
+                return None;
+            }
+            sleep(ISOLATED_TICK).await;
+        }
+        let own = loop {
+            match self.begin().await {
+                Ok(own) => break own,
+                Err(_) if tasks.is_stopped() => return None,
+                Err(error) => tracing::warn!(%error, "cannot start a new journal; retrying"),
+            }
+            sleep(RETRY).await;
+        };
+        self.parts.control.announce().await;
+        lanes.set_own(Some(Arc::clone(&own.lane)));
+        Some(own)
+    }
+
     async fn begin(&self) -> Result<Running, OpenError> {
         let (groups, now) = (Groups::default(), self.parts.pipeline.clock.now());
         let held = self
@@ -261,21 +329,19 @@ impl Shared {
                     return Ok(());
                 }
             }
-            tracing::warn!(%log, "another process took over this process's journal; starting a new journal");
+            tracing::warn!(%log, "another process took over this process's journal");
             self.parts.metrics.fenced.inc();
             census.let_go(&log);
-            let next = loop {
-                match self.begin().await {
-                    Ok(next) => break next,
-                    Err(_) if tasks.is_stopped() => return Ok(()),
-                    Err(error) => tracing::warn!(%error, "cannot start a new journal; retrying"),
-                }
-                sleep(RETRY).await;
-            };
-            self.parts.control.announce().await;
-            lanes.replace_own(Arc::clone(&next.lane));
+            self.isolation.iter().for_each(Isolation::note_takeover);
+            lanes.set_own(None);
             // Requests whose entry is under way hear what became of it: in the next log they might be a second time.
-            let _settled = tokio::time::timeout(LEAVE_FOR, own.held.stop_intake()).await;
+            let settle = async move {
+                let _settled = tokio::time::timeout(LEAVE_FOR, own.held.stop_intake()).await;
+                drop(own);
+            };
+            let (Some(next), ()) = futures::join!(self.open_own(lanes, tasks), settle) else {
+                return Ok(());
+            };
             own = next;
         }
     }

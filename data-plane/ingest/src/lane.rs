@@ -16,6 +16,7 @@ use takt_peers::Tenure;
 use takt_store::Catalogue;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::FirstView;
 use crate::builder::{self, BlockBuilder};
 use crate::sampler::Arrivals;
 
@@ -94,6 +95,18 @@ impl Lane {
         parts: Parts,
         stages: Stages<'_>,
     ) -> Self {
+        Self::start_after(&FirstView::default(), taken, live, builder, parts, stages)
+    }
+
+    /// Like [`Lane::start`], but reads the log only once there is a view.
+    pub(crate) fn start_after(
+        first_view: &FirstView,
+        taken: Taken,
+        live: takt_live::Settings,
+        builder: builder::Settings,
+        parts: Parts,
+        stages: Stages<'_>,
+    ) -> Self {
         let Taken { log, intake, cuts } = taken;
         let live = Live::new(
             live,
@@ -120,11 +133,9 @@ impl Lane {
             store_away: builder.store_away(),
             ..Self::new(live.clone(), intake)
         };
-        stages
-            .live
-            .spawn("live_store", live.run(stages.live.clone()));
+        first_view.spawn(stages.live, "live_store", live.run(stages.live.clone()));
         let building = builder.run(cuts, stages.build.clone());
-        stages.build.spawn("block_builder", building);
+        first_view.spawn(stages.build, "block_builder", building);
         this
     }
 

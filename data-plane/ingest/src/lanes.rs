@@ -40,12 +40,19 @@ impl Flushed {
 /// Clones are the same.
 #[derive(Debug, Clone, Default)]
 pub struct Lanes {
-    /// The own one first, where there is one.
-    held: watch::Sender<Vec<Arc<Lane>>>,
+    /// Only requests that wait for an own lane subscribe to this.
+    held: watch::Sender<Held>,
+    max_request_bytes: usize,
     spool: Option<Spool>,
     over: Option<OverKafka>,
     unread: Arc<Mutex<Vec<Name>>>,
     restoring: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
+}
+
+#[derive(Debug, Default)]
+struct Held {
+    own: Option<Arc<Lane>>,
+    others: Vec<Arc<Lane>>,
 }
 
 /// What stands in the place of an own lane.
@@ -60,22 +67,29 @@ pub struct OverKafka {
 
 impl From<Lane> for Lanes {
     fn from(own: Lane) -> Self {
-        Self::new(vec![Arc::new(own)], None)
+        let lanes = Self::empty(own.intake.max_record_bytes());
+        lanes.set_own(Some(Arc::new(own)));
+        lanes
     }
 }
 
 impl From<OverKafka> for Lanes {
     fn from(over: OverKafka) -> Self {
-        Self::new(Vec::new(), Some(over))
+        let lanes = Self::empty(over.max_request_bytes);
+        Self {
+            over: Some(over),
+            ..lanes
+        }
     }
 }
 
 impl Lanes {
-    fn new(held: Vec<Arc<Lane>>, over: Option<OverKafka>) -> Self {
+    pub(crate) fn empty(max_request_bytes: usize) -> Self {
         Self {
-            held: watch::Sender::new(held),
+            held: watch::Sender::default(),
+            max_request_bytes,
             spool: None,
-            over,
+            over: None,
             unread: Arc::default(),
             restoring: Arc::default(),
         }
@@ -87,11 +101,29 @@ impl Lanes {
         Self { spool, ..self }
     }
 
-    /// The one that takes new spans; none over Kafka.
+    /// Returns the lane that accepts new spans. There is none with Kafka, or while this process has no journal.
     #[must_use]
     pub fn own(&self) -> Option<Arc<Lane>> {
-        let held = self.held.borrow();
-        held.first().filter(|_| self.over.is_none()).cloned()
+        self.held.borrow().own.clone()
+    }
+
+    /// Waits for an own lane other than `failed`.
+    async fn next_own(&self, failed: Option<&Arc<Lane>>) -> Result<Arc<Lane>, AppendError> {
+        let is_next = |own: &Arc<Lane>| failed.is_none_or(|failed| !Arc::ptr_eq(failed, own));
+        let own = match self.own().filter(is_next) {
+            None if self.over.is_none() => {
+                let mut held = self.held.subscribe();
+                let held = held.wait_for(|held| held.own.as_ref().is_some_and(is_next)).await;
+                held.ok().and_then(|held| held.own.clone())
+            }
+            own => own,
+        };
+        own.ok_or(AppendError::Closed)
+    }
+
+    /// Whether a request is waiting for this process to open a journal.
+    pub(crate) fn is_own_awaited(&self) -> bool {
+        self.held.receiver_count() > 0
     }
 
     /// Logs that have records and are in no ring, as a live store has found them: an answer needs them, too.
@@ -118,9 +150,7 @@ impl Lanes {
     }
 
     pub(crate) fn max_request_bytes(&self) -> usize {
-        let own = self.own().map(|own| own.intake.max_record_bytes());
-        let over = self.over.as_ref().map(|over| over.max_request_bytes);
-        own.or(over).unwrap_or_default()
+        self.max_request_bytes
     }
 
     /// Held by whoever brings a tenant's traces back or takes them out: else one could be brought back twice, or when it is to be gone.
@@ -133,7 +163,8 @@ impl Lanes {
 
     #[must_use]
     pub fn all(&self) -> Vec<Arc<Lane>> {
-        self.held.borrow().clone()
+        let held = self.held.borrow();
+        held.own.iter().chain(&held.others).cloned().collect()
     }
 
     /// Takes spans in. `Ok`: they are as durable as is promised.
@@ -158,8 +189,8 @@ impl Lanes {
         now: UnixNano,
         body: Bytes,
     ) -> Result<(), AppendError> {
+        let mut own = self.next_own(None).await?;
         loop {
-            let own = self.own().ok_or(AppendError::Closed)?;
             let sampler = own
                 .arrivals
                 .as_ref()
@@ -167,11 +198,10 @@ impl Lanes {
             let intake = sampler.map_or(&own.intake, |sampler| &sampler.intake);
             match intake.append(tenant, now, body.clone()).await {
                 Err(AppendError::Fenced) => {}
-                Err(AppendError::Closed) if !Arc::ptr_eq(&own, &self.held.borrow()[0]) => {}
+                Err(AppendError::Closed) if self.own().is_none_or(|now| !Arc::ptr_eq(&own, &now)) => {}
                 appended => return appended,
             }
-            let mut held = self.held.subscribe();
-            let _never_closed = held.wait_for(|held| !Arc::ptr_eq(&held[0], &own)).await;
+            own = self.next_own(Some(&own)).await?;
         }
     }
 
@@ -236,17 +266,17 @@ impl Lanes {
         Flushed(there.into_iter().flatten().chain(here).collect())
     }
 
-    pub(crate) fn replace_own(&self, own: Arc<Lane>) {
-        self.held.send_modify(|held| held[0] = own);
+    pub(crate) fn set_own(&self, own: Option<Arc<Lane>>) {
+        self.held.send_modify(|held| held.own = own);
     }
 
     pub(crate) fn add(&self, lane: Arc<Lane>) {
-        self.held.send_modify(|held| held.push(lane));
+        self.held.send_modify(|held| held.others.push(lane));
     }
 
     pub(crate) fn remove(&self, lane: &Arc<Lane>) {
         self.held
-            .send_modify(|held| held.retain(|it| !Arc::ptr_eq(it, lane)));
+            .send_modify(|held| held.others.retain(|it| !Arc::ptr_eq(it, lane)));
     }
 
     /// Writes what waits for the logs and refuses everything after.

@@ -11,6 +11,7 @@
 
 pub mod builder;
 mod distributor;
+mod first_view;
 pub mod keeper;
 pub mod lane;
 mod lanes;
@@ -26,6 +27,7 @@ mod uncopied;
 
 pub use builder::BlockBuilder;
 pub use distributor::{Accepted, Distributor, RETRY_AFTER, Refused};
+pub use first_view::FirstView;
 pub use lane::Lane;
 pub use lanes::{Lanes, OverKafka};
 pub use refusals::Refusals;

@@ -12,6 +12,7 @@
 mod lanes;
 mod metrics;
 mod plan;
+mod rescue;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -36,7 +37,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use self::lanes::Ended;
 pub use self::metrics::Metrics;
 use crate::keeper::Control;
-use crate::{Lane, Lanes, pipeline};
+use crate::{FirstView, Lane, Lanes, pipeline};
 
 const TICK: Duration = Duration::from_millis(250);
 /// Between two attempts at what Kafka, the bucket or the control plane did not do.
@@ -63,6 +64,7 @@ pub struct Parts {
     pub kafka: Kafka,
     pub partitions: Partitions,
     pub following: Following,
+    pub first_view: FirstView,
     pub control: Arc<dyn Control>,
     pub pipeline: pipeline::Parts,
     pub generators: Generators,
@@ -128,7 +130,8 @@ impl Keeper {
             tasks: tasks.clone(),
         });
         let running = Arc::clone(&keeper);
-        tasks.spawn("partitions", async move {
+        let first_view = &keeper.parts.first_view;
+        first_view.spawn(tasks, "partitions", async move {
             tokio::select! {
                 () = running.run() => running.release().await,
                 () = running.tend_leases() => {}

@@ -14,7 +14,7 @@ use takt_model::TenantId;
 use takt_store::Catalogue;
 
 use crate::sampler::Arrivals;
-use crate::{Lane, Sampler, builder, lane, sampler};
+use crate::{FirstView, Lane, Sampler, builder, lane, sampler};
 
 /// What one lane is told at start.
 #[derive(Debug, Clone)]
@@ -118,9 +118,8 @@ impl Topics {
         let (mut generator, handle) = generators.add(instance, logs.take(Topic::SERIES).await?);
         generator.share(&mut self.spans);
         generator.share(&mut self.arrivals);
-        stages
-            .live
-            .spawn("metrics_generator", generator.run(stages.live.clone()));
+        let generating = generator.run(stages.live.clone());
+        stages.first_view.spawn(&stages.live, "metrics_generator", generating);
         Ok(handle)
     }
 }
@@ -131,6 +130,8 @@ pub struct Stages {
     pub sample: Tasks,
     pub build: Tasks,
     pub live: Tasks,
+    /// No part starts before this.
+    pub first_view: FirstView,
 }
 
 /// Starts to follow the logs. Does not wait for the object store.
@@ -176,7 +177,8 @@ pub(crate) fn start_building(
         meter: Some(meter),
         ..parts.of_lane(&parts.kept, &parts.metrics.kept)
     };
-    Lane::start(
+    Lane::start_after(
+        &stages.first_view,
         spans,
         settings.live,
         settings.builder,
@@ -232,15 +234,14 @@ fn sample(
             metrics: parts.metrics.sampler.clone(),
         },
     );
-    stages
-        .sample
-        .spawn("sampler", sampler.run(stages.sample.clone()));
+    let sampling = sampler.run(stages.sample.clone());
+    stages.first_view.spawn(&stages.sample, "sampler", sampling);
     let LaneSettings { live, builder } = settings.dropped;
     let of_lane = lane::Parts {
         has_formats: false,
         ..parts.of_lane(&parts.dropped, &parts.metrics.dropped)
     };
-    let mut dropped = Lane::start(topics.dropped, live, builder, of_lane, stages.of_lane());
+    let mut dropped = Lane::start_after(&stages.first_view, topics.dropped, live, builder, of_lane, stages.of_lane());
     dropped.topic = Topic::DROPPED;
     (arrivals, dropped)
 }

@@ -6,14 +6,16 @@
 //!   whoever takes the topic over.
 //! - Nobody joins a consumer group: who reads which partition is the control plane's word.
 //!
-//! Start reading at [`Kafka`], then `record`, `producer` and `partition`.
+//! Start reading at [`Kafka`], then `record`, `producer`, `resume` and `partition`.
 
 mod client;
+mod generations;
 mod intake;
 mod metrics;
 mod partition;
 mod producer;
 mod record;
+mod resume;
 mod subscription;
 mod topics;
 
@@ -30,8 +32,9 @@ use takt_journal::{AppendError, Topic};
 use takt_kit::{Clock, Tasks};
 
 use client::{Client, Context};
+pub use generations::{Generations, kafka_offset};
 pub use metrics::Metrics;
-pub use partition::Opened;
+pub use resume::{Opened, Resume};
 pub use subscription::Subscription;
 
 /// What the engine is told at start.
@@ -100,7 +103,7 @@ pub enum Error {
         "the partition no longer contains the records that Takt read earlier: the topic was recreated or has lost records"
     )]
     Replaced,
-    #[error("the end offset of the partition moved backwards")]
+    #[error("the end offset of the partition moved backwards: the topic was recreated or has lost records")]
     Shorter,
     #[error("cannot write the partition's checkpoints: {0}")]
     Notes(#[from] AppendError),

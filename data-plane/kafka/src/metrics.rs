@@ -13,6 +13,7 @@ pub struct Metrics {
     pub(crate) read_bytes: Counter,
     pub(crate) unreadable: Counter,
     pub(crate) expired: Counter,
+    pub(crate) resets: Counter,
 }
 
 impl Metrics {
@@ -49,6 +50,11 @@ impl Metrics {
                 "takt_kafka_expired_records",
                 "Records that Kafka deleted before this process read them",
                 &metrics.expired,
+            ),
+            (
+                "takt_kafka_partition_resets",
+                "Times that this process resumed a partition after its topic was recreated or its last records were truncated",
+                &metrics.resets,
             ),
         ];
         for (name, help, counter) in counters {

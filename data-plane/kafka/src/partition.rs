@@ -12,34 +12,34 @@ use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset as Position};
 use takt_journal::{
-    AppendError, Batch, Cuts, Log, LogId, Note, Offset, ReadError, Seen, Taken, Topic,
+    AppendError, Batch, Log, LogId, Note, Offset, ReadError, Seen, Taken, Topic,
 };
 use takt_kit::Tasks;
 use takt_model::UnixNano;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::{self, Client, Context};
+use crate::client::{self, ANSWER_WITHIN, Client, Context};
+use crate::generations::{Generations, in_generation_of, kafka_offset};
+use crate::resume::{Resume, VERIFIED_WITHIN};
 use crate::{Error, Kafka, record, topics};
 
 /// How often the broker is asked where a partition ends while no question makes it.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+pub(crate) const ASK_EVERY: Duration = Duration::from_millis(250);
 /// A read waits so long for its first record.
 const FETCH_WITHIN: Duration = Duration::from_millis(500);
-/// A broker that has not noticed yet that another leads says for a while that a partition ends earlier than it does.
-const SHRUNK_AFTER: Duration = Duration::from_secs(20);
-const VERIFIED_WITHIN: Duration = Duration::from_secs(5);
 /// A sampler reads each record twice, and some a third time.
 const CURSORS: usize = 3;
 
-/// What is known of a partition from its notes.
-#[derive(Debug)]
-pub enum Opened {
-    /// This process has them.
-    Own(Taken),
-    /// Another writes them.
-    Followed(LogId, Cuts),
-}
+/// Fetch errors after which the partition may have other records than before.
+const RESET_ERRORS: [RDKafkaErrorCode; 6] = [
+    RDKafkaErrorCode::AutoOffsetReset,
+    RDKafkaErrorCode::LogTruncation,
+    RDKafkaErrorCode::UnknownPartition,
+    RDKafkaErrorCode::UnknownTopic,
+    RDKafkaErrorCode::UnknownTopicId,
+    RDKafkaErrorCode::UnknownTopicOrPartition,
+];
 
 struct Partition {
     kafka: Kafka,
@@ -47,6 +47,7 @@ struct Partition {
     number: u32,
     id: LogId,
     notes: Option<Arc<dyn Log>>,
+    generations: Generations,
     end: watch::Sender<Offset>,
     /// When the broker was asked that has last said where it ends.
     asked: watch::Sender<Instant>,
@@ -58,7 +59,16 @@ struct Partition {
     read: Mutex<(Offset, UnixNano)>,
     /// That record.
     seen: Mutex<Option<Seen>>,
+    continuity: Mutex<Continuity>,
     tasks: Tasks,
+}
+
+/// Tracks whether the partition could have been reset unnoticed.
+struct Continuity {
+    /// When the broker last reported an end offset that continues the known records.
+    confirmed: Instant,
+    /// When something last indicated a reset, unless the partition has been verified since.
+    doubted: Option<Instant>,
 }
 
 impl fmt::Debug for Partition {
@@ -67,9 +77,9 @@ impl fmt::Debug for Partition {
     }
 }
 
-type Consumer = Client<StreamConsumer<Context>>;
+pub(crate) type Consumer = Client<StreamConsumer<Context>>;
 
-fn seen_of(message: &BorrowedMessage<'_>) -> Seen {
+pub(crate) fn seen_of(message: &BorrowedMessage<'_>) -> Seen {
     Seen {
         offset: message.offset().cast_unsigned(),
         timestamp: message.timestamp().to_millis().unwrap_or_default(),
@@ -82,115 +92,54 @@ struct Cursor {
     next: Offset,
 }
 
+/// Starts to follow a partition in `tasks`.
+pub(crate) fn open(resume: Resume, tasks: &Tasks) -> Taken {
+    let (seen, generations) = (resume.seen(), Generations::of(&resume.cuts));
+    let Resume {
+        kafka, at, cuts, ..
+    } = resume;
+    let intake = kafka.intake(at, None);
+    let partition = Arc::new(Partition {
+        topic: at.0,
+        number: at.1,
+        id: resume.id,
+        notes: resume.notes,
+        end: watch::Sender::new(generations.current(resume.end)),
+        generations,
+        asked: watch::Sender::new(resume.asked),
+        wanted: Notify::new(),
+        cursors: Mutex::default(),
+        read: Mutex::new((cuts.mark(), kafka.0.clock.now())),
+        seen: Mutex::new(seen),
+        continuity: Mutex::new(Continuity {
+            confirmed: resume.asked,
+            doubted: None,
+        }),
+        tasks: tasks.clone(),
+        kafka,
+    });
+    tasks.spawn("kafka_partition", Arc::clone(&partition).follow());
+    Taken {
+        log: partition,
+        intake,
+        cuts,
+    }
+}
+
+pub(crate) fn log_expiry(partition: u32, records: u64) {
+    tracing::error!(
+        partition,
+        records,
+        "Kafka deleted records before they were read; set the topic's retention longer than the longest expected outage"
+    );
+}
+
 impl Kafka {
-    /// A partition from where its notes say; without any, from where the consumer group has come to. It is followed by `tasks`, which fail if it
-    /// loses records.
-    ///
-    /// # Errors
-    /// When Kafka or the bucket cannot be asked.
-    pub async fn open(
+    pub(crate) fn consumer(
         &self,
         (topic, number): (Topic, u32),
-        opened: Opened,
-        tasks: &Tasks,
-    ) -> Result<Taken, Error> {
-        if number >= self.partitions(topic) {
-            return Err(Error::Absent(self.name(topic)));
-        }
-        let (id, notes, mut cuts) = match opened {
-            Opened::Own(Taken { log, cuts, .. }) => (log.id(), Some(log), cuts),
-            Opened::Followed(id, cuts) => (id, None, cuts),
-        };
-        let asked = Instant::now();
-        let mut new = Vec::new();
-        match self.verify((topic, number), cuts.seen()).await {
-            Err(replaced @ Error::Replaced) if notes.is_some() => {
-                tracing::error!(partition = number, %replaced, "reading the Kafka partition again from the beginning");
-                self.commit(topic, number, Offset(0)).await?;
-                cuts = Cuts::default();
-                new.push(Note::All(Cuts::default()));
-            }
-            verified => verified?,
-        }
-        let end = self.offset((topic, number), Position::End).await?;
-        let first = self.offset((topic, number), Position::Beginning).await?;
-        let mut from = cuts.mark();
-        if cuts.end().0 == 0 && end.0 > 0 {
-            let committed = self.committed(topic, &[number]).await?[0];
-            from = Some(committed).filter(|it| *it <= end).unwrap_or_default();
-        }
-        if (from.0 > 0 || cuts.seen().is_some()) && notes.is_some() {
-            self.expired(number, from, first);
-        }
-        if from.max(first) > cuts.mark() {
-            new.push(Note::Mark(from.max(first)));
-        }
-        new.iter().for_each(|note| cuts.apply(note));
-        if let Some(notes) = notes.as_ref().filter(|_| !new.is_empty()) {
-            notes.note(new).await?;
-        }
-        let partition = Arc::new(Partition {
-            kafka: self.clone(),
-            topic,
-            number,
-            id,
-            notes,
-            end: watch::Sender::new(end),
-            asked: watch::Sender::new(asked),
-            wanted: Notify::new(),
-            cursors: Mutex::default(),
-            read: Mutex::new((cuts.mark(), self.0.clock.now())),
-            seen: Mutex::new(cuts.seen()),
-            tasks: tasks.clone(),
-        });
-        tasks.spawn("kafka_partition", Arc::clone(&partition).follow());
-        Ok(Taken {
-            log: partition,
-            intake: self.intake((topic, number), None),
-            cuts,
-        })
-    }
-
-    async fn offset(
-        &self,
-        (topic, number): (Topic, u32),
-        which: Position,
-    ) -> Result<Offset, Error> {
-        Ok(self.offsets(topic, &[number], which).await?[0])
-    }
-
-    /// Whether a partition still has a record that was seen in it, or has deleted it by its rules. Offsets alone do not tell: those of
-    /// a topic that is made anew begin at 0, and soon reach those of its notes.
-    async fn verify(&self, at: (Topic, u32), seen: Option<Seen>) -> Result<(), Error> {
-        let (Some(seen), began) = (seen, Instant::now()) else {
-            return Ok(());
-        };
-        while self.offset(at, Position::End).await?.0 <= seen.offset {
-            if began.elapsed() >= SHRUNK_AFTER {
-                return Err(Error::Replaced);
-            }
-            sleep(ASK_EVERY).await;
-        }
-        if self.offset(at, Position::Beginning).await?.0 > seen.offset {
-            return Ok(());
-        }
-        let consumer = self.consumer(at, Offset(seen.offset))?;
-        let found = async {
-            loop {
-                // Errors are of other brokers, too.
-                if let Ok(seen) = consumer.recv().await.map(|message| seen_of(&message)) {
-                    return seen;
-                }
-            }
-        };
-        match timeout(VERIFIED_WITHIN, found).await {
-            Ok(found) if found == seen => Ok(()),
-            Ok(_) => Err(Error::Replaced),
-            Err(_) => Err(Error::Silent),
-        }
-    }
-
-    fn consumer(&self, (topic, number): (Topic, u32), from: Offset) -> KafkaResult<Consumer> {
+        from: Offset,
+    ) -> KafkaResult<Consumer> {
         let consumer = Consumer::new(
             &client::consumer(&self.0.settings.connection, &self.1),
             &self.0.context,
@@ -199,35 +148,21 @@ impl Kafka {
         consumer.assign(&self.list(topic, &[number], from)?)?;
         Ok(consumer)
     }
-
-    fn expired(&self, partition: u32, from: Offset, first: Offset) {
-        if let Some(records) = first.0.checked_sub(from.0).filter(|it| *it > 0) {
-            self.0.metrics.expired.inc_by(records);
-            tracing::error!(
-                partition,
-                records,
-                "Kafka deleted records before they were read; set the topic's retention longer than the longest expected outage"
-            );
-        }
-    }
 }
 
 impl Partition {
     /// Asks where it ends, once for all questions that wait.
     async fn follow(self: Arc<Self>) -> Result<(), Error> {
         let follow = async {
-            // What was read last before the broker failed to answer: the topic may have been away.
-            let mut doubted = None;
             loop {
                 let _due = timeout(ASK_EVERY, self.wanted.notified()).await;
-                let (known, seen) = (*self.end.borrow(), *self.seen.lock());
-                match self.ask(known, doubted).await {
-                    Ok(()) => doubted = None,
+                match self.ask().await {
+                    Ok(()) => {}
                     // The next lane finds out what is left.
                     Err(failed @ (Error::Replaced | Error::Shorter)) => return Err(failed),
                     Err(error) => {
                         tracing::debug!(%error, partition = self.number, "cannot get the end offset of the Kafka partition");
-                        doubted = doubted.or(seen);
+                        self.doubt();
                         sleep(ASK_EVERY).await;
                     }
                 }
@@ -239,14 +174,20 @@ impl Partition {
         }
     }
 
-    async fn ask(&self, known: Offset, doubted: Option<Seen>) -> Result<(), Error> {
+    async fn ask(&self) -> Result<(), Error> {
         let at = (self.topic, self.number);
-        self.kafka.verify(at, doubted).await?;
-        let asked = Instant::now();
-        let end = self.kafka.offset(at, Position::End).await?;
-        if end < known {
-            return Err(Error::Shorter);
+        let (asked, known) = (Instant::now(), kafka_offset(*self.end.borrow()));
+        let mut end = self.kafka.offset(at, Position::End).await?;
+        if end < known || !self.is_continuous() {
+            let (doubted, seen) = (self.doubt(), *self.seen.lock());
+            end = self.kafka.wait_for_end(at, known).await?;
+            if let Some(seen) = seen {
+                self.kafka.verify(at, seen).await?;
+            }
+            self.continuity.lock().doubted.take_if(|at| *at == doubted);
         }
+        self.continuity.lock().confirmed = Instant::now();
+        let end = self.generations.current(end);
         self.reaches(end);
         self.asked.send_replace(asked);
         let mut read = self.read.lock();
@@ -254,6 +195,21 @@ impl Partition {
             read.1 = self.kafka.0.clock.now();
         }
         Ok(())
+    }
+
+    /// Pauses reading until the last record that was read has been verified.
+    fn doubt(&self) -> Instant {
+        *self.continuity.lock().doubted.insert(Instant::now())
+    }
+
+    /// Whether fetched records can be assumed to follow those that were read before.
+    fn is_continuous(&self) -> bool {
+        let continuity = self.continuity.lock();
+        continuity.doubted.is_none() && continuity.confirmed.elapsed() < ANSWER_WITHIN
+    }
+
+    async fn becomes_continuous(&self, within: Duration) -> bool {
+        self.is_continuous() || timeout(within, self.end()).await.is_ok()
     }
 
     fn reaches(&self, end: Offset) {
@@ -269,32 +225,68 @@ impl Partition {
         if cursors.len() >= CURSORS {
             cursors.remove(0);
         }
-        let consumer = self.kafka.consumer((self.topic, self.number), next)?;
+        let at = (self.topic, self.number);
+        let consumer = self.kafka.consumer(at, kafka_offset(next))?;
         Ok(Cursor { consumer, next })
     }
 
-    /// What has been fetched, or comes soon. The cursor is kept unless Kafka does not have what it stands at.
-    async fn fetch(&self, from: Offset, max_bytes: usize) -> Result<Batch, Error> {
+    /// Fetches records, and returns them only if the partition has not been reset since the previous records.
+    async fn read_verified(&self, from: Offset, max_bytes: usize) -> Result<Batch, Error> {
+        let next = self.generations.skip_lost(from, Offset(0));
+        if next > from || !self.becomes_continuous(FETCH_WITHIN).await {
+            let records = Vec::new();
+            return Ok(Batch { records, next });
+        }
+        let (batch, last) = self.fetch(from, max_bytes).await?;
+        if !self.becomes_continuous(VERIFIED_WITHIN).await {
+            return Err(Error::Silent);
+        }
+        // Without a record in the checkpoints, the next owner could not detect a reset.
+        if last.is_some_and(|last| self.see(last)) && self.notes.is_some() {
+            self.note(Vec::new()).await?;
+        }
+        Ok(batch)
+    }
+
+    /// Remembers the furthest record that was read. Returns true for the first one.
+    fn see(&self, record: Seen) -> bool {
+        let mut seen = self.seen.lock();
+        let is_first = seen.is_none();
+        if seen.is_none_or(|seen| seen.offset < record.offset) {
+            *seen = Some(record);
+        }
+        is_first
+    }
+
+    /// Returns the records that are fetched already or arrive soon, and the identity of the last one.
+    async fn fetch(&self, from: Offset, max_bytes: usize) -> Result<(Batch, Option<Seen>), Error> {
         let Cursor { consumer, next } = self.cursor(from)?;
-        let (mut batch, mut bytes) = (
-            Batch {
-                records: Vec::new(),
-                next,
-            },
-            0,
-        );
+        let records = Vec::new();
+        let (mut batch, mut bytes, mut last) = (Batch { records, next }, 0, None);
+        let limit = self.generations.limit(from).unwrap_or(Offset(u64::MAX));
         let mut is_out_of_range = false;
         // Whether there is room for more.
         let mut take = |fetched: KafkaResult<BorrowedMessage<'_>>| {
             match fetched {
-                Ok(message) => bytes += self.take(&message, &mut batch),
+                Ok(message) => {
+                    let found = seen_of(&message);
+                    let Offset(offset) = in_generation_of(from, Offset(found.offset));
+                    if offset < limit.0 {
+                        last = Some(Seen { offset, ..found });
+                        bytes += self.take(&message, Offset(offset), &mut batch);
+                    }
+                    batch.next = limit.min(Offset(offset + 1));
+                }
                 Err(error) => {
                     tracing::debug!(%error, partition = self.number, "fetch from the Kafka partition failed; retrying");
-                    is_out_of_range |=
-                        error.rdkafka_error_code() == Some(RDKafkaErrorCode::AutoOffsetReset);
+                    let code = error.rdkafka_error_code();
+                    is_out_of_range |= code == Some(RDKafkaErrorCode::AutoOffsetReset);
+                    if code.is_some_and(|code| RESET_ERRORS.contains(&code)) {
+                        self.doubt();
+                    }
                 }
             }
-            bytes < max_bytes.max(1)
+            bytes < max_bytes.max(1) && batch.next < limit
         };
         if timeout(FETCH_WITHIN, consumer.recv())
             .await
@@ -303,37 +295,47 @@ impl Partition {
             while consumer.recv().now_or_never().is_some_and(&mut take) {}
         }
         if is_out_of_range {
-            let first = self
-                .kafka
-                .offset((self.topic, self.number), Position::Beginning)
-                .await?;
-            self.kafka.expired(self.number, batch.next, first);
-            batch.next = batch.next.max(first);
-            return Ok(batch);
+            batch.next = self.skip_expired(batch.next).await?;
+            return Ok((batch, last));
         }
         // What ends a transaction of another producer has an offset, and is no record.
         if batch.next == from
             && let [Some(stands)] = topics::offsets(&consumer.position()?)?[..]
         {
-            batch.next = from.max(stands);
+            batch.next = from.max(in_generation_of(from, stands).min(limit));
         }
         let next = batch.next;
-        self.cursors.lock().push(Cursor { consumer, next });
-        Ok(batch)
+        if next < limit {
+            self.cursors.lock().push(Cursor { consumer, next });
+        }
+        Ok((batch, last))
+    }
+
+    /// Returns the position at which to continue if Kafka's retention has deleted the record at `from`.
+    async fn skip_expired(&self, from: Offset) -> Result<Offset, Error> {
+        let at = (self.topic, self.number);
+        let first = self.kafka.offset(at, Position::Beginning).await?;
+        let records = first.0.saturating_sub(kafka_offset(from).0);
+        if records == 0 {
+            return Ok(from);
+        }
+        // The owner must report the loss before it skips anything, which it does when it reopens the partition.
+        if self.notes.is_some() {
+            self.tasks.stop();
+            return Ok(from);
+        }
+        self.kafka.0.metrics.expired.inc_by(records);
+        log_expiry(self.number, records);
+        Ok(self.generations.skip_lost(from, first))
     }
 
     /// How many bytes it counts as.
-    fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> usize {
+    fn take(&self, message: &BorrowedMessage<'_>, offset: Offset, batch: &mut Batch) -> usize {
         let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
         metrics.read_bytes.inc_by(length as u64);
-        batch.next = Offset(message.offset().cast_unsigned() + 1);
-        let mut seen = self.seen.lock();
-        if seen.is_none_or(|seen| seen.offset < batch.next.0 - 1) {
-            *seen = Some(seen_of(message));
-        }
-        drop(seen);
         match record::decode(message) {
             Ok(mut record) => {
+                record.offset = offset;
                 // It is the word of whoever wrote it, and what is from the future would never be due.
                 record.received = record.received.min(self.kafka.0.clock.now());
                 batch.records.push(record);
@@ -392,7 +394,7 @@ impl Log for Partition {
         if self.tasks.is_stopped() {
             return Err(ReadError::Closed);
         }
-        let batch = match self.fetch(from, max_bytes).await {
+        let batch = match self.read_verified(from, max_bytes).await {
             Ok(batch) => batch,
             Err(error) => {
                 tracing::debug!(%error, partition = self.number, "cannot read the Kafka partition; retrying");
@@ -420,14 +422,20 @@ impl Log for Partition {
     async fn forget(&self, before: Offset) -> Result<(), AppendError> {
         self.note(vec![Note::Mark(before)]).await?;
         self.notes()?.forget(before).await?;
-        let committed = self.kafka.commit(self.topic, self.number, before).await;
+        // The offset could belong to records that the partition no longer has.
+        if !self.becomes_continuous(FETCH_WITHIN).await {
+            return Ok(());
+        }
+        let next = kafka_offset(self.generations.skip_lost(before, Offset(0)));
+        let committed = self.kafka.commit(self.topic, self.number, next).await;
         committed.map_err(|error| AppendError::Failed(error.to_string()))
     }
 
     /// Kafka deletes by its own rules.
     async fn part(&self) -> Result<Offset, AppendError> {
         let end = timeout(self.kafka.0.settings.write_timeout, self.end()).await;
-        end.map_err(|_| AppendError::Failed(Error::Silent.to_string()))
+        let end = end.map_err(|_| AppendError::Failed(Error::Silent.to_string()))?;
+        Ok(self.generations.after_last_record(end))
     }
 
     async fn close(&self) {}

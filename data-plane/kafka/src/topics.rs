@@ -6,11 +6,12 @@ use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicRe
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{Offset as Position, TopicPartitionList};
-use takt_journal::{Offset, Topic};
+use takt_journal::{Log, Offset, Topic};
 use takt_model::UnixNano;
 use tokio::time::{Instant, sleep};
 
 use crate::client::{self, ANSWER_WITHIN, BATCH_MARGIN, Client, Context, apart};
+use crate::generations::in_generation_of;
 use crate::{Error, Kafka};
 
 const TICK: Duration = Duration::from_millis(250);
@@ -235,19 +236,37 @@ impl Kafka {
         .await
     }
 
-    /// The first record of a partition that was written at a time or later, or else its end.
+    pub(crate) async fn offset(
+        &self,
+        (topic, number): (Topic, u32),
+        which: Position,
+    ) -> Result<Offset, Error> {
+        Ok(self.offsets(topic, &[number], which).await?[0])
+    }
+
+    /// Returns the position in `log` of the partition's first record that was written at `time` or later, or else its end.
     ///
     /// # Errors
     /// When its broker does not answer.
     pub async fn first_since(
         &self,
-        (topic, partition): (Topic, u32),
+        at: (Topic, u32),
+        log: &dyn Log,
         time: UnixNano,
     ) -> Result<Offset, Error> {
+        let found = self.offset_at_time(at, millis(time)).await?;
+        Ok(in_generation_of(*log.watch().borrow(), found))
+    }
+
+    /// Returns the offset of the first record whose timestamp is at least `millis`, or else the end offset.
+    pub(crate) async fn offset_at_time(
+        &self,
+        at: (Topic, u32),
+        millis: i64,
+    ) -> Result<Offset, Error> {
         // First: what comes meanwhile is behind it.
-        let end = self.offsets(topic, &[partition], Position::End).await?[0];
-        let milliseconds = Position::Offset((time.0 / 1_000_000).cast_signed());
-        let list = self.list(topic, &[partition], milliseconds)?;
+        let end = self.offset(at, Position::End).await?;
+        let list = self.list(at.0, &[at.1], Position::Offset(millis.max(0)))?;
         let found = self.ask(move |asker| offsets(&asker.offsets_for_times(list, ANSWER_WITHIN)?));
         Ok(found.await?[0].unwrap_or(end))
     }
@@ -299,6 +318,11 @@ impl Kafka {
         let asker = self.connected()?;
         Ok(takt_kit::blocking(move || ask(&asker)).await?)
     }
+}
+
+/// Converts a time to a Kafka timestamp.
+pub(crate) fn millis(time: UnixNano) -> i64 {
+    (time.0 / 1_000_000).cast_signed()
 }
 
 /// By partition.

@@ -7,9 +7,10 @@
 //! Start reading at [`Peers`], then [`Census`]; over Kafka, [`Partitions`].
 
 mod census;
+mod losses;
 mod partitions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 pub use census::{Account, Census, Tenure};
+pub use losses::{Loss, Losses};
 pub use partitions::Partitions;
 
 pub const GREET_EVERY: Duration = Duration::from_secs(2);
@@ -113,6 +115,8 @@ struct Known {
     peers: BTreeMap<String, (Peer, Instant)>,
     /// Those of the view that was looked at last.
     members: Arc<[Member]>,
+    /// The addresses at which the last greeting from this process failed.
+    unreachable: BTreeSet<String>,
 }
 
 /// Another process.
@@ -236,8 +240,16 @@ impl Peers {
     /// Another process has greeted. What to answer.
     #[must_use]
     pub fn greeted(&self, greeting: &GreetRequest) -> GreetResponse {
-        self.meet(&mut self.0.known.lock(), &greeting.address);
-        self.heard(&greeting.address, &greeting.logs);
+        let mut logs = parse_names(&greeting.logs);
+        let mut known = self.0.known.lock();
+        self.meet(&mut known, &greeting.address);
+        let is_unreachable = known.unreachable.contains(&greeting.address);
+        drop(known);
+        // Queries cannot read the journals of a peer that only connects outwards, so its claim must not prevent a takeover.
+        if let Some(census) = self.0.journals.census().filter(|_| is_unreachable) {
+            logs.retain(|log| !census.is_open(log));
+        }
+        self.heard(&greeting.address, &logs);
         GreetResponse { logs: self.held() }
     }
 
@@ -265,7 +277,10 @@ impl Peers {
             loop {
                 match &self.0.journals {
                     Journals::Bucket(census) => census.tend().await,
-                    Journals::Kafka(partitions) => partitions.tend(),
+                    Journals::Kafka(partitions) => {
+                        partitions.tend();
+                        partitions.losses().refresh_if_due().await;
+                    }
                 }
                 tokio::time::sleep(GREET_EVERY / 2).await;
             }
@@ -288,11 +303,15 @@ impl Peers {
             Instant::now(),
         );
         let why = match timeout(ANSWER_WITHIN, client.greet(greeting)).await {
-            Ok(Ok(answer)) => return self.heard(&peer.address, &answer.into_inner().logs),
+            Ok(Ok(answer)) => {
+                self.0.known.lock().unreachable.remove(&*peer.address);
+                return self.heard(&peer.address, &parse_names(&answer.get_ref().logs));
+            }
             Ok(Err(status)) => status.message().to_owned(),
             Err(_) => "request timed out".to_owned(),
         };
-        let known = self.0.known.lock();
+        let mut known = self.0.known.lock();
+        known.unreachable.insert(peer.address.to_string());
         // It has been started anew meanwhile, or this process was asleep.
         let is_back = known
             .peers
@@ -308,10 +327,9 @@ impl Peers {
         }
     }
 
-    fn heard(&self, address: &str, logs: &[String]) {
-        let logs: Vec<Name> = logs.iter().filter_map(|log| log.parse().ok()).collect();
+    fn heard(&self, address: &str, logs: &[Name]) {
         if let Some(census) = self.0.journals.census() {
-            census.heard(&logs);
+            census.heard(logs);
         }
         if let Some((peer, heard)) = self.0.known.lock().peers.get_mut(address) {
             *heard = Instant::now();
@@ -335,6 +353,10 @@ impl Peers {
             let is_member = members.any(|it| it.address == *address);
             is_member || peer.answers() || heard.elapsed() < FORGET_AFTER
         });
+        let Known {
+            peers, unreachable, ..
+        } = &mut *known;
+        unreachable.retain(|address| peers.contains_key(address));
         let all: Vec<Peer> = known.peers.values().map(|(peer, _)| peer.clone()).collect();
         let count = |answers| all.iter().filter(|peer| peer.answers() == answers).count();
         self.0
@@ -381,4 +403,8 @@ impl Peers {
                 .insert(address.to_owned(), (peer, Instant::now()));
         }
     }
+}
+
+fn parse_names(logs: &[String]) -> Vec<Name> {
+    logs.iter().filter_map(|log| log.parse().ok()).collect()
 }

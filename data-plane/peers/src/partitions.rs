@@ -9,9 +9,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use takt_follower::{View, ViewHandle};
 use takt_journal::bucket::{Bucket, Duty, Name};
+use takt_model::{TenantId, UnixNano};
 use takt_store::Catalogue;
 
-use crate::Tenure;
+use crate::losses::describe;
+use crate::{Losses, Tenure};
 
 /// So many readers of a partition are remembered: more than there are zones.
 const TERMS: usize = 32;
@@ -24,6 +26,7 @@ pub struct Partitions(Arc<Inner>);
 struct Inner {
     topic: String,
     notes: Bucket,
+    losses: Losses,
     view: ViewHandle,
     catalogues: Vec<Catalogue>,
     /// Of those who have answered for each log lately.
@@ -34,10 +37,11 @@ struct Inner {
 
 impl Partitions {
     #[must_use]
-    pub fn new(topic: String, notes: Bucket, view: ViewHandle, catalogues: Vec<Catalogue>) -> Self {
+    pub fn new(topic: String, notes: Bucket, losses: Losses, view: ViewHandle, catalogues: Vec<Catalogue>) -> Self {
         Self(Arc::new(Inner {
             topic,
             notes,
+            losses,
             view,
             catalogues,
             terms: Mutex::default(),
@@ -49,6 +53,24 @@ impl Partitions {
     #[must_use]
     pub fn notes(&self) -> &Bucket {
         &self.0.notes
+    }
+
+    #[must_use]
+    pub fn losses(&self) -> &Losses {
+        &self.0.losses
+    }
+
+    /// Returns why a result for `tenants` whose time range begins at `start` may lack spans that Kafka has lost. Call this
+    /// after the live stores have responded.
+    pub async fn lost_since(&self, tenants: &[TenantId], start: UnixNano) -> Option<String> {
+        let Some(mut losses) = self.0.losses.current().await else {
+            return Some("the bucket is not responding, so it is unknown whether Kafka has lost spans".to_owned());
+        };
+        let view = self.0.view.load();
+        let samples = tenants.iter().any(|it| view.sampling.weighs(it));
+        losses.retain(|loss| loss.detected >= start && (samples || loss.log.duty() != Some(Duty::Sample)));
+        let logs = describe(&losses)?;
+        Some(format!("Kafka lost records of {logs}, so spans may be missing"))
     }
 
     #[must_use]
@@ -108,5 +130,6 @@ impl Partitions {
 
     pub(crate) fn outdate(&self) {
         self.0.catalogues.iter().for_each(Catalogue::outdate);
+        self.0.losses.outdate();
     }
 }

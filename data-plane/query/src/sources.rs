@@ -8,6 +8,7 @@ use futures::future::join_all;
 use takt_block::Meta;
 use takt_live::Segment;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
+use takt_peers::{Journals, Peers};
 
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -115,6 +116,11 @@ impl Frontend {
         running: &RunningQuery,
     ) -> Vec<Sources> {
         let snapshot = Box::pin(self.recent(tenants, about, running)).await;
+        if let Some(Journals::Kafka(partitions)) = self.peers().map(Peers::journals)
+            && let Some(why) = Box::pin(partitions.lost_since(tenants, window.start)).await
+        {
+            running.lacks(why);
+        }
         let listed = tenants.iter().zip(&snapshot.news);
         let listed =
             join_all(listed.map(|(tenant, news)| self.catalogue().blocks_with(tenant, news))).await;

@@ -194,7 +194,13 @@ async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it
         sent.await.expect("it is taken");
     }
     builder.run().await.expect("it starts again");
-    finds(&one, "", spans(&[2, 3, 4, 5, 6])).await;
+    let recovered = eventually(SOON, || async {
+        call(&one, Method::DELETE, "/partition/losses").await;
+        let found = count(&one, "").await?;
+        ensure!(found == (spans(&[2, 3, 4, 5, 6]), None), "{found:?}");
+        Ok(())
+    });
+    recovered.await.expect("it reads the new topic");
 
     let _open = others.begin_transaction().await;
     send(&one, &corpus, [7]).await;

@@ -147,6 +147,12 @@ impl Broker {
         }
     }
 
+    /// Returns the file that holds the first records of a partition, which is named like `tempo-0`.
+    #[must_use]
+    pub fn first_segment(&self, partition: &str) -> PathBuf {
+        self.dir.join(format!("data/{partition}/{:020}.log", 0))
+    }
+
     /// Starts it again, with what it had.
     ///
     /// # Errors

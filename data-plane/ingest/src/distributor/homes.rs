@@ -161,7 +161,8 @@ impl Distributor {
         tenant: &TenantId,
         mut spans: Bytes,
     ) -> Result<LeftOut, Refusal> {
-        let view = self.view.load();
+        let view = self.received_view();
+        let view = view.map_err(|why| Refusal::Journal(AppendError::Failed(why.to_string())))?;
         if self.has_too_many_traces(tenant, view.limits(tenant)) {
             return Err(Refusal::TooManyTraces);
         }

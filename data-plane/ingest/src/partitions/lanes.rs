@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use takt_journal::bucket::{Duty, Follower, Held, Missed, Name};
 use takt_journal::{Log, Logs as _, Note, OpenError, Taken, Topic};
-use takt_kafka::Opened;
+use takt_kafka::{Generations, Opened};
 use takt_kit::Tasks;
 use takt_live::Live;
 use takt_meter::Meter;
 use takt_peers::Tenure;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Job, Keeper, Work};
+use super::{Job, Keeper, Work, rescue};
 use crate::Lane;
 use crate::keeper::Groups;
 use crate::pipeline::{self, Topics};
@@ -26,6 +26,8 @@ const SEGMENT_TIMES: usize = 4;
 const LINGER: Duration = Duration::from_secs(2);
 /// So long a stage is given to write what it has. What it does not write, the next one reads again.
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
+/// How long a live store leaves it to the block builder to store spans that Kafka has lost.
+const RESCUE_AFTER: Duration = Duration::from_secs(15);
 /// A generator that is the first on its partition begins so long ago: the topic may hold days.
 const GENERATE_FROM: Duration = Duration::from_secs(60);
 
@@ -42,22 +44,45 @@ pub(super) enum Ended {
     Fenced,
     #[error("ingestion from the partition failed")]
     Failed,
+    #[error("Kafka has lost records of the partition")]
+    RecordsLost,
+}
+
+/// The result of following a partition that has to be reopened.
+struct Reopen {
+    /// Whether the block builder has skipped records whose spans this live store may hold.
+    needs_rescue: bool,
+    /// A redaction that waits until this is dropped.
+    _purge: Option<oneshot::Sender<()>>,
 }
 
 impl Keeper {
+    /// Opens the partition that a block builder, live store or sampler reads. `source` stops if it loses records later.
+    async fn open_partition(
+        &self,
+        name: &Name,
+        topic: Topic,
+        opened: Opened,
+        source: &Tasks,
+    ) -> Result<Taken, Ended> {
+        let resume = self.parts.kafka.resume((topic, name.slot), opened).await?;
+        if resume.has_lost_records() {
+            self.report_loss(name).await?;
+        }
+        Ok(resume.open(source).await?)
+    }
+
     /// Has a partition's spans at hand for questions, and lets go of those that are in blocks.
     pub(super) async fn read(&self, partition: u32, stop: &Tasks) -> Result<(), Ended> {
         let (groups, name) = (
             Groups::default(),
             self.parts.partitions.name(Duty::Build, partition),
         );
+        let source = groups.logs.child();
         let open = async {
             let notes = self.parts.partitions.notes().follow(&name).await?;
             let opened = Opened::Followed(name.id(Topic::SPANS), notes.cuts().clone());
-            let taken = self
-                .parts
-                .kafka
-                .open((Topic::SPANS, partition), opened, &groups.logs);
+            let taken = self.open_partition(&name, Topic::SPANS, opened, &source);
             Ok::<_, Ended>((taken.await?, notes))
         };
         let (taken, notes) = tokio::select! {
@@ -69,14 +94,30 @@ impl Keeper {
         settings.max_segment_bytes = settings.max_segment_bytes.saturating_mul(SEGMENT_TIMES);
         let mut lane =
             pipeline::start_reading(taken, settings, &self.parts.pipeline, &groups.stages);
-        let (live, (purge, purges)) = (lane.live.clone(), mpsc::channel(1));
+        let (live, (purge, mut purges)) = (lane.live.clone(), mpsc::channel(1));
         lane.purge = Some(purge);
-        self.add((Work::Read, partition), name, lane);
-        tokio::select! {
-            () = self.relieved(stop) => Ok(()),
-            () = groups.failed() => Err(Ended::Failed),
-            followed = self.follow(notes, &live, purges) => Ok(followed?),
+        self.add((Work::Read, partition), name.clone(), lane);
+        let failed = async {
+            groups.failed().await;
+            // The consumer fails when records are lost, and the spans that it has read must stay.
+            if source.is_stopped() {
+                std::future::pending::<()>().await;
+            }
+        };
+        let ended = tokio::select! {
+            () = self.relieved(stop) => Ok(None),
+            () = failed => Err(Ended::Failed),
+            followed = self.follow(notes, &live, &mut purges, &source) => followed.map(Some).map_err(Ended::from),
+        };
+        let is_lost = source.is_stopped();
+        if is_lost || matches!(&ended, Ok(Some(reopen)) if reopen.needs_rescue) {
+            stop_consumer(&groups).await;
+            self.rescue(&live).await;
         }
+        if is_lost {
+            self.report_loss_with_retries(&name).await;
+        }
+        ended.map(drop)
     }
 
     /// Ends when the partition is to be read anew.
@@ -84,13 +125,23 @@ impl Keeper {
         &self,
         mut notes: Follower,
         live: &Live,
-        mut purges: mpsc::Receiver<oneshot::Sender<()>>,
-    ) -> Result<(), Missed> {
+        purges: &mut mpsc::Receiver<oneshot::Sender<()>>,
+        source: &Tasks,
+    ) -> Result<Reopen, Missed> {
+        // The checkpoints up to a loss. After a loss, the builder's mark also passes records that are in no block.
+        let mut cuts = notes.cuts().clone();
+        let (at_start, mut lost_at) = (Generations::of(&cuts), None);
         // Whether spans may be here, or may yet be read, that the notes have in blocks.
         let mut is_due = false;
         loop {
             let purge = timeout(FOLLOW_EVERY, purges.recv()).await.ok().flatten();
+            let mut after_loss = None;
             while let Some(new) = notes.next().await? {
+                after_loss = Some(Generations::of(notes.cuts())).filter(|now| *now != at_start);
+                if after_loss.is_some() {
+                    break;
+                }
+                new.iter().for_each(|note| cuts.apply(note));
                 new.into_iter().for_each(|note| match note {
                     Note::Stored(tenant, block) => {
                         self.parts.pipeline.kept.tell(tenant, block);
@@ -101,13 +152,22 @@ impl Keeper {
                 });
             }
             if is_due {
-                let (live, cuts) = (live.clone(), notes.cuts().clone());
+                let (live, cuts) = (live.clone(), cuts.clone());
                 is_due = live.consumed() < cuts.end();
                 takt_kit::blocking(move || live.release_covered(&cuts)).await;
             }
+            let held = live.low_watermark()..live.consumed();
+            let has_waited = source.is_stopped()
+                && (purge.is_some()
+                    || held.is_empty()
+                    || lost_at.get_or_insert_with(Instant::now).elapsed() >= RESCUE_AFTER);
             // A trace that has grown stays whole, and a redaction must not leave its earlier spans here.
-            if purge.is_some() && live.low_watermark() < notes.cuts().mark() {
-                return Ok(());
+            let must_purge = purge.is_some() && held.start < cuts.mark();
+            if after_loss.is_some() || has_waited || must_purge {
+                return Ok(Reopen {
+                    needs_rescue: after_loss.is_some_and(|now| !now.retains(&held)),
+                    _purge: purge,
+                });
             }
         }
     }
@@ -115,14 +175,15 @@ impl Keeper {
     /// Fences whoever had a duty before, and does it.
     pub(super) async fn own(&self, job: Job, name: Name, stop: &Tasks) -> Result<(), Ended> {
         let groups = Groups::default();
+        let source = groups.logs.child();
         let open = async {
             let notes = self.parts.partitions.notes();
             let held = notes
                 .take_notes(name.clone(), &self.node, &groups.logs)
                 .await?;
             let started = match job.0 {
-                Work::Sample => self.sample(&held, &groups).await?,
-                _ => self.build(&held, &groups).await?,
+                Work::Sample => self.sample(&held, &groups, &source).await?,
+                _ => self.build(&held, &groups, &source).await?,
             };
             Ok::<_, Ended>((held, started))
         };
@@ -132,10 +193,15 @@ impl Keeper {
         };
         let control = &self.parts.control;
         control.report(meter.clone(), &groups.stages.build);
+        let built = (job.0 == Work::Build).then(|| lane.live.clone());
         self.add(job, name.clone(), lane);
         tokio::select! {
             biased;
             () = held.lost() => return Err(Ended::Fenced),
+            () = source.stopped() => {
+                self.end_after_loss(&held, built, &groups).await;
+                return Err(Ended::RecordsLost);
+            }
             () = groups.failed() => return Err(Ended::Failed),
             () = stop.stopped() => {}
         }
@@ -157,16 +223,29 @@ impl Keeper {
         Ok(())
     }
 
-    async fn build(&self, held: &Held, groups: &Groups) -> Result<(Lane, Meter), Ended> {
-        let (notes, at) = (
-            held.take(Topic::SPANS).await?,
-            (Topic::SPANS, held.name().slot),
-        );
-        let spans = self
-            .parts
-            .kafka
-            .open(at, Opened::Own(notes), &groups.logs)
-            .await?;
+    /// Reports that a partition has lost records. A block builder also stores the spans that it still holds in `built`.
+    async fn end_after_loss(&self, held: &Held, built: Option<Live>, groups: &Groups) {
+        let flush = async {
+            if let Some(live) = built {
+                stop_consumer(groups).await;
+                rescue::flush_builder(&live).await;
+            }
+        };
+        let finish = async { futures::join!(flush, self.report_loss_with_retries(held.name())) };
+        let shutdown = async {
+            self.tasks.stopped().await;
+            sleep(DRAIN_WITHIN).await;
+        };
+        tokio::select! {
+            ((), ()) = finish => {}
+            () = held.lost() => {}
+            () = shutdown => {}
+        }
+    }
+
+    async fn build(&self, held: &Held, groups: &Groups, source: &Tasks) -> Result<(Lane, Meter), Ended> {
+        let notes = Opened::Own(held.take(Topic::SPANS).await?);
+        let spans = self.open_partition(held.name(), Topic::SPANS, notes, source).await?;
         let meter = Meter::within(
             &spans,
             &spans,
@@ -179,32 +258,22 @@ impl Keeper {
     }
 
     /// Arrivals and what is kept are in Kafka; decisions and what is dropped are in the bucket.
-    async fn sample(&self, held: &Held, groups: &Groups) -> Result<(Lane, Meter), Ended> {
+    async fn sample(&self, held: &Held, groups: &Groups, source: &Tasks) -> Result<(Lane, Meter), Ended> {
         let (kafka, partition) = (&self.parts.kafka, held.name().slot);
         let notes = Topics::take(held, held).await?;
-        let has_seen = |arrivals: &Taken| arrivals.cuts.seen().is_some();
-        let had_seen = has_seen(&notes.arrivals);
-        let arrivals = kafka.open(
-            (Topic::ARRIVALS, partition),
-            Opened::Own(notes.arrivals),
-            &groups.logs,
-        );
+        let arrivals = Opened::Own(notes.arrivals);
+        let arrivals = self.open_partition(held.name(), Topic::ARRIVALS, arrivals, source);
         let topics = Topics {
             arrivals: arrivals.await?,
             spans: kafka.copying(partition, notes.spans),
             ..notes
         };
-        let source = held.name().to_string();
         let meter = Meter::within(
             &topics.spans,
             &topics.arrivals,
-            &source,
+            &held.name().to_string(),
             self.parts.meters.clone(),
         );
-        // The topic was made anew, and the count is not among the notes that have ended with it.
-        if had_seen && !has_seen(&topics.arrivals) {
-            meter.count_arrivals_anew().await;
-        }
         let mut settings = self.settings.clone();
         settings.learned = settings
             .learned
@@ -278,10 +347,9 @@ impl Keeper {
             Vec::new(),
         );
         for at in topics.iter().map(|topic| (*topic, partition)) {
-            let taken = kafka
-                .open(at, Opened::Own(held.take(at.0).await?), &groups.logs)
-                .await?;
-            generator.own(&taken, kafka.first_since(at, since).await?);
+            let notes = Opened::Own(held.take(at.0).await?);
+            let taken = kafka.resume(at, notes).await?.open(&groups.logs).await?;
+            generator.own(&taken, kafka.first_since(at, &*taken.log, since).await?);
             logs.push(taken.log);
         }
         let tasks = &groups.stages.live;
@@ -302,4 +370,10 @@ impl Keeper {
         stop.stopped().await;
         let _over = timeout(LINGER, self.tasks.stopped()).await;
     }
+}
+
+/// Stops adding spans to the live store of a lane.
+async fn stop_consumer(groups: &Groups) {
+    groups.stages.live.stop();
+    groups.stages.live.drain(DRAIN_WITHIN).await;
 }

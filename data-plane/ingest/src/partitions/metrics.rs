@@ -8,6 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use takt_kafka::kafka_offset;
 
 use super::{Job, Work};
 use crate::Lane;
@@ -23,6 +24,7 @@ pub struct Metrics {
     records: Family<Labels, Gauge>,
     seconds: Family<Labels, Gauge<f64, AtomicU64>>,
     pub(super) restarts: Counter,
+    pub(super) rescued: Counter,
 }
 
 impl Metrics {
@@ -44,6 +46,11 @@ impl Metrics {
             "Times that reading a partition was restarted after a takeover by another process or a failure",
             metrics.restarts.clone(),
         );
+        registry.register(
+            "takt_kafka_rescued_spans",
+            "Spans that a live store wrote to blocks itself, because Kafka lost records before a block builder stored them",
+            metrics.rescued.clone(),
+        );
         metrics
     }
 
@@ -52,7 +59,8 @@ impl Metrics {
             Some(arrivals) => (&arrivals.log, *arrivals.read.borrow(), arrivals.lag()),
             None => (lane.live.log(), lane.live.consumed(), lane.live.log().lag()),
         };
-        self.observe(job, log.watch().borrow().0.saturating_sub(read.0), lag);
+        let (end, read) = (kafka_offset(*log.watch().borrow()), kafka_offset(read));
+        self.observe(job, end.0.saturating_sub(read.0), lag);
     }
 
     pub(super) fn observe(&self, job: Job, records: u64, lag: Duration) {

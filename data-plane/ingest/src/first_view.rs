@@ -1,0 +1,61 @@
+//! Holds back all work on spans until the process has a view of the control plane.
+//!
+//! Before that, the process knows no tenants, limits or sampling policies. It would keep traces that a policy drops, truncate
+//! attributes at the default limit, and skip spans that a metrics generator should count.
+
+use std::fmt::Display;
+
+use takt_kit::Tasks;
+use tokio::sync::watch;
+
+/// Whether the process has received a view, in this run or an earlier one. Clones share the state, and the default has a view.
+#[derive(Debug, Clone)]
+pub struct FirstView(watch::Sender<bool>);
+
+impl Default for FirstView {
+    fn default() -> Self {
+        Self(watch::Sender::new(true))
+    }
+}
+
+impl FirstView {
+    #[must_use]
+    pub fn pending() -> Self {
+        Self(watch::Sender::new(false))
+    }
+
+    pub fn set_received(&self) {
+        self.0.send_replace(true);
+    }
+
+    #[must_use]
+    pub fn is_received(&self) -> bool {
+        *self.0.borrow()
+    }
+
+    /// Waits for the view. Returns false if `tasks` stop first.
+    pub async fn wait(&self, tasks: &Tasks) -> bool {
+        let mut received = self.0.subscribe();
+        tokio::select! {
+            biased;
+            _ = received.wait_for(|is_received| *is_received) => true,
+            () = tasks.stopped() => false,
+        }
+    }
+
+    /// Spawns a task that starts once there is a view.
+    pub fn spawn<E: Display>(
+        &self,
+        tasks: &Tasks,
+        name: &'static str,
+        task: impl Future<Output = Result<(), E>> + Send + 'static,
+    ) {
+        let (first_view, group, task) = (self.clone(), tasks.clone(), Box::pin(task));
+        tasks.spawn(name, async move {
+            match first_view.wait(&group).await {
+                true => task.await,
+                false => Ok(()),
+            }
+        });
+    }
+}

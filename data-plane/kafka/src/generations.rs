@@ -1,0 +1,175 @@
+//! Keeps the offsets of a partition increasing when Kafka reuses them (ADR 80).
+//!
+//! A recreated topic starts at offset 0 again, and a truncated partition assigns its last offsets a second time. Each such
+//! reset starts a new *generation*. Readers see the generation in the upper bits of an [`Offset`] and Kafka's offset in the
+//! lower bits. To a block builder, meter, sampler or metrics generator, a reset is therefore only a gap in the log.
+
+use std::ops::Range;
+
+use takt_journal::{Cuts, LogId, Note, Offset, Origin};
+use uuid::Uuid;
+
+const KAFKA_OFFSET_BITS: u32 = 48;
+/// The upper half of the ids under which generations are stored in the checkpoints.
+const ID_PREFIX: u64 = u64::from_be_bytes(*b"taktkgen");
+/// The lower half of the id that stores [`Generations::expired_to`]. Other ids end in the number of a generation.
+const EXPIRED: usize = 0;
+
+/// Returns the offset that Kafka uses for a position in the log.
+#[must_use]
+pub fn kafka_offset(offset: Offset) -> Offset {
+    Offset(offset.0 & ((1 << KAFKA_OFFSET_BITS) - 1))
+}
+
+/// Returns the position of a Kafka offset in the generation of `other`.
+pub(crate) fn in_generation_of(other: Offset, in_kafka: Offset) -> Offset {
+    position(generation_of(other), in_kafka)
+}
+
+fn generation_of(offset: Offset) -> usize {
+    usize::try_from(offset.0 >> KAFKA_OFFSET_BITS).unwrap_or(usize::MAX)
+}
+
+fn position(generation: usize, in_kafka: Offset) -> Offset {
+    Offset((generation as u64) << KAFKA_OFFSET_BITS | in_kafka.0)
+}
+
+fn id(number: usize) -> LogId {
+    LogId(Uuid::from_u64_pair(ID_PREFIX, number as u64))
+}
+
+/// The records that Kafka has lost from one partition, according to the checkpoints of its owner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Generations {
+    /// The Kafka offset at which each generation after the first starts.
+    starts: Vec<Offset>,
+    /// The position at which the owner last resumed because Kafka's retention had deleted unread records.
+    expired_to: Offset,
+}
+
+impl Generations {
+    #[must_use]
+    pub fn of(cuts: &Cuts) -> Self {
+        let stored = |number| cuts.copied(id(number)).0.checked_sub(1).map(Offset);
+        Self {
+            starts: (1..usize::MAX).map_while(stored).collect(),
+            expired_to: stored(EXPIRED).unwrap_or_default(),
+        }
+    }
+
+    /// Whether the owner of the partition can still read all of these records from Kafka.
+    #[must_use]
+    pub fn retains(&self, records: &Range<Offset>) -> bool {
+        let limit = self.limit(records.end);
+        records.start >= self.expired_to && limit.is_none_or(|limit| records.end <= limit)
+    }
+
+    /// Returns the checkpoint that starts the next generation at a Kafka offset.
+    pub(crate) fn reset_note(&self, offset: Offset) -> Note {
+        let log = id(self.starts.len() + 1);
+        Note::Copied(Origin { log, offset })
+    }
+
+    /// Returns the checkpoint that says that expired records were skipped up to a position.
+    pub(crate) fn expiry_note(offset: Offset) -> Note {
+        let log = id(EXPIRED);
+        Note::Copied(Origin { log, offset })
+    }
+
+    /// Returns the position of a Kafka offset in the current generation.
+    pub(crate) fn current(&self, in_kafka: Offset) -> Offset {
+        position(self.starts.len(), in_kafka)
+    }
+
+    pub(crate) fn is_current(&self, offset: Offset) -> bool {
+        generation_of(offset) == self.starts.len()
+    }
+
+    /// Returns the end of the surviving records in the generation of `offset`, or `None` for the current generation.
+    pub(crate) fn limit(&self, offset: Offset) -> Option<Offset> {
+        let later = self.starts.get(generation_of(offset)..)?;
+        Some(in_generation_of(offset, *later.iter().min()?))
+    }
+
+    /// Returns the first position at or after `from` that is not lost. `first` is the first offset that Kafka has.
+    pub(crate) fn skip_lost(&self, mut from: Offset, first: Offset) -> Offset {
+        loop {
+            from = from.max(in_generation_of(from, first));
+            if self.limit(from).is_none_or(|limit| from < limit) {
+                return from;
+            }
+            let generation = generation_of(from);
+            from = position(generation + 1, self.starts[generation]);
+        }
+    }
+
+    /// Returns the position directly after the last record. It is before `end` while the current generation is empty.
+    pub(crate) fn after_last_record(&self, end: Offset) -> Offset {
+        let end = kafka_offset(end);
+        let last = self.starts.iter().rposition(|start| *start < end);
+        position(last.map_or(0, |index| index + 1), end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(generation: usize, offset: u64) -> Offset {
+        position(generation, Offset(offset))
+    }
+
+    fn after_resets(starts: &[u64]) -> Generations {
+        let mut cuts = Cuts::default();
+        for start in starts {
+            cuts.apply(&Generations::of(&cuts).reset_note(Offset(*start)));
+        }
+        Generations::of(&cuts)
+    }
+
+    #[test]
+    fn offsets_are_those_of_kafka_until_the_first_reset() {
+        let generations = after_resets(&[]);
+        assert_eq!(generations.current(Offset(7)), Offset(7));
+        assert_eq!(generations.skip_lost(Offset(7), Offset(0)), Offset(7));
+        assert_eq!(generations.skip_lost(Offset(7), Offset(9)), Offset(9));
+        assert_eq!(generations.after_last_record(Offset(7)), Offset(7));
+        assert!(generations.retains(&(Offset(0)..Offset(7))));
+    }
+
+    #[test]
+    fn each_surviving_record_is_read_once_and_positions_increase() {
+        for starts in [&[0][..], &[5], &[3, 6], &[6, 3], &[4, 4], &[4, 0, 2], &[9]] {
+            for first in [0, 4] {
+                let generations = after_resets(starts);
+                let (mut next, mut read) = (generations.skip_lost(at(0, 0), Offset(first)), vec![]);
+                while next < generations.current(Offset(9)) {
+                    read.push(kafka_offset(next).0);
+                    let after = Offset(next.0 + 1);
+                    next = generations.skip_lost(after, Offset(first));
+                    assert!(next >= after);
+                }
+                assert_eq!(read, Vec::from_iter(first..9), "{starts:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_reader_beyond_a_truncation_continues_at_the_truncation_point() {
+        let generations = after_resets(&[5]);
+        assert_eq!(generations.skip_lost(at(0, 8), Offset(0)), at(1, 5));
+        assert!(generations.retains(&(at(0, 2)..at(0, 5))));
+        assert!(!generations.retains(&(at(0, 2)..at(0, 6))));
+        assert_eq!(generations.after_last_record(at(1, 5)), at(0, 5));
+        assert_eq!(generations.after_last_record(at(1, 6)), at(1, 6));
+    }
+
+    #[test]
+    fn expired_records_are_not_retained() {
+        let mut cuts = Cuts::default();
+        cuts.apply(&Generations::expiry_note(Offset(5)));
+        let generations = Generations::of(&cuts);
+        assert!(!generations.retains(&(Offset(4)..Offset(9))));
+        assert!(generations.retains(&(Offset(5)..Offset(9))));
+    }
+}

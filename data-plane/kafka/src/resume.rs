@@ -1,0 +1,242 @@
+//! Finds the position at which reading a partition resumes, and whether Kafka has lost records in the meantime.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rdkafka::Offset as Position;
+use takt_journal::{Cuts, Log, LogId, Note, Offset, Seen, Taken, Topic};
+use takt_kit::Tasks;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::generations::{Generations, kafka_offset};
+use crate::partition::{self, ASK_EVERY, seen_of};
+use crate::topics::millis;
+use crate::{Error, Kafka};
+
+/// How long a partition must stay shorter to count as truncated. A former leader briefly reports an outdated end offset.
+const SHRUNK_AFTER: Duration = Duration::from_secs(20);
+pub(crate) const VERIFIED_WITHIN: Duration = Duration::from_secs(5);
+/// Maximum time, in milliseconds, by which a record is expected to be older than a record that Kafka accepted before it.
+const MAX_REORDERING_MILLIS: i64 = 60_000;
+
+/// The checkpoints of a partition.
+#[derive(Debug)]
+pub enum Opened {
+    /// This process writes them.
+    Own(Taken),
+    /// Another process writes them.
+    Followed(LogId, Cuts),
+}
+
+/// A partition that has been compared with its checkpoints. Nothing is written until [`Resume::open`].
+#[derive(Debug)]
+pub struct Resume {
+    pub(crate) kafka: Kafka,
+    pub(crate) at: (Topic, u32),
+    pub(crate) id: LogId,
+    pub(crate) notes: Option<Arc<dyn Log>>,
+    pub(crate) cuts: Cuts,
+    /// The end offset in Kafka, and when it was requested.
+    pub(crate) end: Offset,
+    pub(crate) asked: Instant,
+    unwritten: Vec<Note>,
+    is_reset: bool,
+    lost_records: u64,
+}
+
+impl Kafka {
+    /// Compares a partition with its checkpoints. Without checkpoints, reading starts at the consumer group's committed offset.
+    ///
+    /// # Errors
+    /// When Kafka does not respond, or when the partition was reset and its owner has not recorded that yet.
+    pub async fn resume(&self, at: (Topic, u32), opened: Opened) -> Result<Resume, Error> {
+        if at.1 >= self.partitions(at.0) {
+            return Err(Error::Absent(self.name(at.0)));
+        }
+        let (id, notes, cuts) = match opened {
+            Opened::Own(Taken { log, cuts, .. }) => (log.id(), Some(log), cuts),
+            Opened::Followed(id, cuts) => (id, None, cuts),
+        };
+        let mut resume = Resume {
+            kafka: self.clone(),
+            at,
+            id,
+            notes,
+            cuts,
+            end: Offset(0),
+            asked: Instant::now(),
+            unwritten: Vec::new(),
+            is_reset: false,
+            lost_records: 0,
+        };
+        if let Some(seen) = resume.seen() {
+            match self.verify(at, seen).await {
+                Err(Error::Replaced | Error::Shorter) if resume.notes.is_some() => {
+                    resume.start_generation(seen).await?;
+                }
+                verified => verified?,
+            }
+        }
+        resume.end = self.offset(at, Position::End).await?;
+        resume.skip_lost().await?;
+        Ok(resume)
+    }
+
+    /// Checks that a partition still has a record, or has deleted it by retention. Offsets alone do not show this, because
+    /// Kafka reuses them after a reset.
+    pub(crate) async fn verify(&self, at: (Topic, u32), seen: Seen) -> Result<(), Error> {
+        let offset = kafka_offset(Offset(seen.offset));
+        self.wait_for_end(at, Offset(offset.0 + 1)).await?;
+        if self.offset(at, Position::Beginning).await? > offset {
+            return Ok(());
+        }
+        let found = self.record_at(at, offset).await?;
+        match (found.offset, found.timestamp) == (offset.0, seen.timestamp) {
+            true => Ok(()),
+            false => Err(Error::Replaced),
+        }
+    }
+
+    /// Returns the end offset of a partition once it is at least `min_end`.
+    pub(crate) async fn wait_for_end(
+        &self,
+        at: (Topic, u32),
+        min_end: Offset,
+    ) -> Result<Offset, Error> {
+        let began = Instant::now();
+        loop {
+            let end = self.offset(at, Position::End).await?;
+            if end >= min_end {
+                return Ok(end);
+            }
+            if began.elapsed() >= SHRUNK_AFTER {
+                return Err(Error::Shorter);
+            }
+            sleep(ASK_EVERY).await;
+        }
+    }
+
+    async fn record_at(&self, at: (Topic, u32), offset: Offset) -> Result<Seen, Error> {
+        let consumer = self.consumer(at, offset)?;
+        let found = async {
+            loop {
+                // An error may concern another broker.
+                if let Ok(seen) = consumer.recv().await.map(|message| seen_of(&message)) {
+                    return seen;
+                }
+            }
+        };
+        timeout(VERIFIED_WITHIN, found).await.or(Err(Error::Silent))
+    }
+
+    /// Returns the offset of the first record that was written after a reset that removed `lost`.
+    ///
+    /// Records that survived a truncation are older than `lost`, and records written after any reset are newer. Where
+    /// timestamps leave doubt, the result is too low: a record is then stored twice, not skipped.
+    async fn first_after_reset(&self, at: (Topic, u32), lost: Seen) -> Result<Offset, Error> {
+        let first = self.offset(at, Position::Beginning).await?;
+        if lost.timestamp > millis(self.0.clock.now()) {
+            return Ok(first);
+        }
+        // Requests that were in flight can put slightly older records into a new topic. Deleting a topic also deletes its
+        // committed offsets.
+        let oldest_in_flight = lost.timestamp.saturating_sub(MAX_REORDERING_MILLIS);
+        if self.offset_at_time(at, oldest_in_flight).await?.0 == 0
+            && self.committed(at.0, &[at.1]).await?[0].0 == 0
+        {
+            return Ok(first);
+        }
+        let newer = self.offset_at_time(at, lost.timestamp + 1).await?;
+        Ok(newer.min(kafka_offset(Offset(lost.offset))))
+    }
+}
+
+impl Resume {
+    /// Whether records may have left Kafka before they were processed. Report this before calling [`Resume::open`],
+    /// because the loss cannot be detected again afterwards.
+    #[must_use]
+    pub fn has_lost_records(&self) -> bool {
+        self.is_reset || self.lost_records > 0
+    }
+
+    /// Saves the position and opens the partition as a log. `tasks` stop when the partition loses records.
+    ///
+    /// # Errors
+    /// When the checkpoints cannot be written.
+    pub async fn open(mut self, tasks: &Tasks) -> Result<Taken, Error> {
+        let unwritten = std::mem::take(&mut self.unwritten);
+        if let Some(notes) = &self.notes {
+            if !unwritten.is_empty() {
+                notes.note(unwritten).await?;
+            }
+            let metrics = &self.kafka.0.metrics;
+            metrics.resets.inc_by(self.is_reset.into());
+            metrics.expired.inc_by(self.lost_records);
+        }
+        Ok(partition::open(self, tasks))
+    }
+
+    /// Returns the last record that was read, unless a recorded reset has removed it.
+    pub(crate) fn seen(&self) -> Option<Seen> {
+        let generations = Generations::of(&self.cuts);
+        let seen = self.cuts.seen();
+        seen.filter(|seen| generations.is_current(Offset(seen.offset)))
+    }
+
+    fn note(&mut self, note: Note) {
+        self.cuts.apply(&note);
+        self.unwritten.push(note);
+    }
+
+    async fn start_generation(&mut self, lost: Seen) -> Result<(), Error> {
+        let (kafka, at) = (self.kafka.clone(), self.at);
+        let start = kafka.first_after_reset(at, lost).await?;
+        let before = Generations::of(&self.cuts);
+        let unprocessed = kafka_offset(before.skip_lost(self.cuts.mark(), Offset(0))).max(start);
+        let known_end = kafka_offset(Offset(lost.offset)).0 + 1;
+        self.lost_records += known_end.saturating_sub(unprocessed.0);
+        self.is_reset = true;
+        self.note(before.reset_note(start));
+        // The last surviving record reveals a further reset that happens before a new record is read.
+        if start > kafka.offset(at, Position::Beginning).await? {
+            let last = Offset(start.0 - 1);
+            let found = kafka.record_at(at, last).await?;
+            let offset = Generations::of(&self.cuts).current(Offset(found.offset)).0;
+            self.note(Note::Seen(Seen { offset, ..found }));
+        }
+        tracing::error!(
+            topic = kafka.name(at.0),
+            partition = at.1,
+            previous_end = known_end,
+            resume_at = start.0,
+            unprocessed_records = self.lost_records,
+            "the Kafka partition was recreated or truncated; resuming at its first new record"
+        );
+        Ok(())
+    }
+
+    /// Moves the mark past the records that Kafka no longer has.
+    async fn skip_lost(&mut self) -> Result<(), Error> {
+        let (kafka, (topic, partition)) = (self.kafka.clone(), self.at);
+        let generations = Generations::of(&self.cuts);
+        let first = kafka.offset(self.at, Position::Beginning).await?;
+        let mut from = generations.skip_lost(self.cuts.mark(), Offset(0));
+        if self.cuts.end().0 == 0 && generations.is_current(Offset(0)) && self.end.0 > 0 {
+            let committed = kafka.committed(topic, &[partition]).await?[0];
+            from = Some(committed)
+                .filter(|it| *it <= self.end)
+                .unwrap_or_default();
+        }
+        let next = generations.skip_lost(from, first);
+        if next > from && (from.0 > 0 || self.cuts.seen().is_some()) {
+            let records = first.0.saturating_sub(kafka_offset(from).0);
+            self.lost_records += records;
+            self.note(Generations::expiry_note(next));
+            partition::log_expiry(partition, records);
+        }
+        if next > self.cuts.mark() {
+            self.note(Note::Mark(next));
+        }
+        Ok(())
+    }
+}

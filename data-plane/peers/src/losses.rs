@@ -1,0 +1,197 @@
+//! Records in the bucket that a Kafka partition lost records before their spans were stored (ADR 80).
+//!
+//! Each loss is an empty object named `<milliseconds>.<journal name>`. It makes results partial until an operator dismisses it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
+use takt_journal::OpenError;
+use takt_journal::bucket::{Duty, Name};
+use takt_kit::{Problem, Problems};
+use takt_model::UnixNano;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+const LIST_EVERY: Duration = Duration::from_secs(30);
+/// The interval while there are losses, so that a dismissal takes effect soon.
+const LIST_AGAIN: Duration = Duration::from_secs(3);
+/// How long a query waits for a listing, and how long no listing is attempted after a failure.
+const LIST_WITHIN: Duration = Duration::from_secs(2);
+/// Maximum number of partitions that a message names. The message has to fit into an HTTP header.
+const MAX_NAMED: usize = 4;
+const MILLISECOND: u64 = 1_000_000;
+
+/// One report of lost records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loss {
+    /// The affected partition, as the journal of its block builder or sampler.
+    pub log: Name,
+    /// All missing spans were received before this time.
+    pub detected: UnixNano,
+}
+
+/// The losses of a cluster that have not been dismissed. Clones share their state.
+#[derive(Debug, Clone)]
+pub struct Losses(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    store: Arc<dyn ObjectStore>,
+    dir: Path,
+    problems: Option<Problems>,
+    /// Increases whenever the last listing may have become outdated.
+    version: AtomicU64,
+    /// Locked during a listing, so that concurrent queries share one.
+    listing: Mutex<Listing>,
+    known: parking_lot::Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Listing {
+    succeeded: Option<Instant>,
+    failed: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    losses: Vec<Loss>,
+    /// The value of [`Inner::version`] when the listing began.
+    version: Option<u64>,
+}
+
+impl Losses {
+    /// Keeps the losses in `dir`, and shows them in `problems` if given.
+    #[must_use]
+    pub fn new(store: Arc<dyn ObjectStore>, dir: Path, problems: Option<Problems>) -> Self {
+        Self(Arc::new(Inner {
+            store,
+            dir,
+            problems,
+            version: AtomicU64::new(0),
+            listing: Mutex::default(),
+            known: parking_lot::Mutex::default(),
+        }))
+    }
+
+    /// # Errors
+    /// When the bucket does not accept the report.
+    pub async fn report(&self, loss: &Loss) -> Result<(), OpenError> {
+        let path = self.path(loss);
+        self.0.store.put(&path, PutPayload::new()).await?;
+        self.outdate();
+        Ok(())
+    }
+
+    /// Reads the losses from the bucket.
+    ///
+    /// # Errors
+    /// When the bucket cannot be listed.
+    pub async fn list(&self) -> Result<Vec<Loss>, OpenError> {
+        let listed = self.0.store.list(Some(&self.0.dir));
+        let listed: Vec<ObjectMeta> = listed.try_collect().await?;
+        let parse = |object: &ObjectMeta| {
+            let (millis, log) = object.location.filename()?.split_once('.')?;
+            Some(Loss {
+                log: log.parse().ok()?,
+                detected: UnixNano(millis.parse::<u64>().ok()?.checked_mul(MILLISECOND)?),
+            })
+        };
+        Ok(listed.iter().filter_map(parse).collect())
+    }
+
+    /// Deletes all losses and returns them.
+    ///
+    /// # Errors
+    /// When the bucket rejects a request. Some losses may have been deleted.
+    pub async fn dismiss(&self) -> Result<Vec<Loss>, OpenError> {
+        let losses = self.list().await?;
+        for loss in &losses {
+            match self.0.store.delete(&self.path(loss)).await {
+                Ok(()) | Err(object_store::Error::NotFound { .. }) => self.outdate(),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(losses)
+    }
+
+    /// Makes the next query list the bucket again.
+    pub(crate) fn outdate(&self) {
+        self.0.version.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns the losses, or `None` if they are outdated and the bucket does not respond.
+    pub(crate) async fn current(&self) -> Option<Vec<Loss>> {
+        let version = self.0.version.load(Ordering::Relaxed);
+        let cached = || {
+            let known = self.0.known.lock();
+            (known.version >= Some(version)).then(|| known.losses.clone())
+        };
+        if let Some(losses) = cached() {
+            return Some(losses);
+        }
+        let mut listing = self.0.listing.lock().await;
+        if cached().is_none() {
+            self.refresh(&mut listing).await;
+        }
+        cached()
+    }
+
+    pub(crate) async fn refresh_if_due(&self) {
+        let mut listing = self.0.listing.lock().await;
+        let is_empty = self.0.known.lock().losses.is_empty();
+        let every = if is_empty { LIST_EVERY } else { LIST_AGAIN };
+        if listing.succeeded.is_none_or(|at| at.elapsed() >= every) {
+            self.refresh(&mut listing).await;
+        }
+    }
+
+    async fn refresh(&self, listing: &mut Listing) {
+        if listing.failed.is_some_and(|at| at.elapsed() < LIST_WITHIN) {
+            return;
+        }
+        let version = Some(self.0.version.load(Ordering::Relaxed));
+        let Ok(Ok(losses)) = timeout(LIST_WITHIN, self.list()).await else {
+            listing.failed = Some(Instant::now());
+            return;
+        };
+        listing.succeeded = Some(Instant::now());
+        if let Some(problems) = &self.0.problems {
+            problems.set("kafka_lost_records", describe(&losses).map(problem));
+        }
+        *self.0.known.lock() = Known { losses, version };
+    }
+
+    fn path(&self, loss: &Loss) -> Path {
+        let name = format!("{}.{}", loss.detected.0.div_ceil(MILLISECOND), loss.log);
+        self.0.dir.clone().join(name)
+    }
+}
+
+fn problem(partitions: String) -> Problem {
+    Problem::warning(
+        format!("Kafka lost records of {partitions}"),
+        "The topic was recreated, truncated or expired before Takt had stored all of it, so acknowledged spans may be \
+         missing. Queries whose time range starts before the loss return partial results. `GET /partition/losses` lists \
+         the losses, and `DELETE /partition/losses` dismisses them.",
+    )
+}
+
+/// Names the affected partitions, or returns `None` if there are no losses.
+pub(crate) fn describe(losses: &[Loss]) -> Option<String> {
+    let logs: BTreeSet<&Name> = losses.iter().map(|loss| &loss.log).collect();
+    let name = |log: &&Name| match log.duty() {
+        Some(Duty::Sample) => format!("arrivals partition {}", log.slot),
+        _ => format!("partition {}", log.slot),
+    };
+    let names: Vec<String> = logs.iter().take(MAX_NAMED).map(name).collect();
+    match logs.len() {
+        0 => None,
+        1..=MAX_NAMED => Some(names.join(", ")),
+        all => Some(format!("{} and {} more", names.join(", "), all - MAX_NAMED)),
+    }
+}

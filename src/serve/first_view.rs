@@ -1,0 +1,82 @@
+//! Decides when a process has a view that it may apply to spans.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use prost::Message as _;
+use takt_follower::{Following, View};
+use takt_ingest::FirstView;
+use takt_kit::Problem;
+use takt_wire::takt::admin::v1::Resource;
+use takt_wire::takt::admin::v1::row::Row;
+use takt_wire::takt::control::v1::{NodeRow, node_row};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Server, wire};
+
+const CHECK_EVERY: Duration = Duration::from_millis(10);
+/// How long a process may be without a view before it reports a problem.
+const REPORT_AFTER: Duration = Duration::from_secs(10);
+/// How long startup waits for the first view.
+const STARTUP_WAIT: Duration = Duration::from_secs(3);
+const PROBLEM: &str = "no_view";
+
+impl Server<'_> {
+    /// Holds back the pipeline and the distributor until there is a view. Call this before the port for nodes is served.
+    pub(super) async fn require_view(&mut self, following: &Following) {
+        let (status, settings) = (following.status(), self.settings);
+        let is_alone = settings.cluster.is_none();
+        if status.confirmed_at.is_some() && (is_alone || status.revision.0 > 0) {
+            return;
+        }
+        let (first_view, tasks) = (FirstView::pending(), self.stages.control.clone());
+        self.stages.pipeline.first_view = first_view.clone();
+        let (following, problems) = (following.clone(), self.problems.clone());
+        let (node, incarnation) = (wire::node(settings).to_owned(), self.started.0);
+        let problem = problem(&node);
+        // A replica that is catching up confirms outdated views. A view that lists this run of the process is current.
+        let is_anonymous = is_alone || wire::roles(settings).is_empty();
+        let is_current = move || {
+            following.status().confirmed_at.is_some()
+                && (is_anonymous || incarnation_of(&following.view().load(), &node) == Some(incarnation))
+        };
+        let (waiting, began) = (first_view.clone(), Instant::now());
+        self.stages.control.spawn("first_view", async move {
+            while !is_current() {
+                if tasks.is_stopped() {
+                    return Ok::<_, Infallible>(());
+                }
+                if began.elapsed() >= REPORT_AFTER {
+                    problems.set(PROBLEM, Some(problem.clone()));
+                }
+                sleep(CHECK_EVERY).await;
+            }
+            problems.set(PROBLEM, None);
+            waiting.set_received();
+            Ok(())
+        });
+        // A client that connects as soon as the ports are open should not have to retry.
+        if settings.control.nodes.listen.is_none() {
+            let _still_pending = timeout(STARTUP_WAIT, first_view.wait(&self.stages.control)).await;
+        }
+    }
+}
+
+fn incarnation_of(view: &View, node: &str) -> Option<u64> {
+    let row = view.rows.get(Resource::Node, "", node)?;
+    let node_row::Row::Shown(shown) = NodeRow::decode(row.clone()).ok()?.row? else {
+        return None;
+    };
+    match shown.row? {
+        Row::Node(node) => Some(node.incarnation),
+        _ => None,
+    }
+}
+
+fn problem(node: &str) -> Problem {
+    Problem::critical(
+        format!("Process `{node}` has not joined its control plane"),
+        "It has no saved view of tenants, limits and sampling policies, so it accepts no spans. Check that the control \
+         plane is running, and check `control.tls`, `control.addresses` and `control.advertise_address`.",
+    )
+}

@@ -1,0 +1,113 @@
+//! Processes that have not joined their control plane, or have lost contact with it.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use takt_testkit::{Bucket, Cluster, Control, Replay, Server, eventually, spans_by_trace};
+
+use super::cluster::finds;
+use super::{UNBOUNDED, ctl, directory, send, shop};
+
+const SOON: Duration = Duration::from_secs(90);
+
+fn binary() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_takt"))
+}
+
+async fn has_problem(server: &Server, kind: &str) {
+    let metric = format!("takt_problems{{kind=\"{kind}\"}}");
+    let reported = eventually(SOON, || async {
+        ensure!(server.metric(&metric).await? == 1, "not reported");
+        Ok(())
+    });
+    assert!(reported.await.is_ok(), "{}", server.log());
+    let ready = server.client().get("/ready").await.expect("a response");
+    assert_eq!(ready.status, 503);
+}
+
+async fn rejects_spans_for_now(server: &Server) {
+    let mut sender = server.sender().await.expect("OTLP is served");
+    let rejected = sender.send(shop().request(9, Replay::default())).await;
+    let rejected = rejected.expect_err("there is no view");
+    assert_eq!(rejected.code(), tonic::Code::Unavailable);
+}
+
+async fn has_open_journal(bucket: &Bucket, node: &str) -> bool {
+    let marker = format!("/open/{node}.");
+    bucket.names().await.iter().any(|it| it.contains(&marker))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_the_cluster_cannot_reach_keeps_no_journal_open() {
+    let (dir, corpus) = (directory(), shop());
+    let bucket = Bucket::start(0).await.expect("a port is free");
+    let cluster = Cluster {
+        binary: binary(),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: ", interval: 20ms",
+        storage: "",
+        more: UNBOUNDED,
+    };
+    let [a] = cluster.start(["a"]).await.expect("it starts");
+    let [mut former] = cluster.start(["former"]).await.expect("it joins");
+    send(&a, &corpus, [0]).await;
+    former.stop().await.expect("it drains");
+
+    // Both advertise an address at which no process responds. One has never joined, and the other has a saved view.
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
+    let [new, former] = [("new", &listeners[0]), ("former", &listeners[1])].map(|(node, listener)| {
+        let port = listener.local_addr().expect("it is bound").port();
+        let (mut server, _) = cluster.prepare(node, Some(port)).expect("a configuration");
+        server.spawn().expect("it starts");
+        server
+    });
+    has_problem(&new, "no_view").await;
+    rejects_spans_for_now(&new).await;
+    assert!(!new.log().contains("started a new journal"));
+
+    has_problem(&former, "isolated").await;
+    let closed = eventually(SOON, || async {
+        ensure!(!has_open_journal(&bucket, "former").await, "still open");
+        Ok(())
+    });
+    closed.await.expect("its journal is taken over");
+    finds(&a, "", corpus.spans_of(0) as u64).await;
+    assert_eq!(former.log().matches("started a new journal").count(), 2, "one for each start");
+
+    // It still serves on its last view.
+    send(&former, &corpus, [1]).await;
+    finds(&a, "", (corpus.spans_of(0) + corpus.spans_of(1)) as u64).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_has_lost_its_view_samples_only_when_it_has_one_again() {
+    let (dirs, corpus) = ([directory(), directory()], shop());
+    let mut control = Control::start(binary(), dirs[0].path()).await.expect("it starts");
+    ctl(&control.server, &["tenant", "create", "single-tenant"]);
+    let half = "--rule={probabilistic: {share: 500000000}}";
+    ctl(&control.server, &["policy", "create", "single-tenant", "--name=half", half]);
+    let config = |wait: &str| {
+        let nodes = &control.nodes;
+        format!("{UNBOUNDED}control: {{ addresses: {nodes} }}\ningest: {{ decision_wait: {wait} }}\n")
+    };
+    let mut data = Server::start(binary(), dirs[1].path(), &config("1m")).await.expect("it starts");
+    send(&data, &corpus, 0..4).await;
+    data.kill().expect("it runs");
+    data.configure(&config("1s")).expect("a configuration");
+    control.server.kill().expect("it runs");
+    std::fs::remove_dir_all(data.data("control/view")).expect("it had saved a view");
+
+    data.spawn().expect("it starts again");
+    has_problem(&data, "no_view").await;
+    rejects_spans_for_now(&data).await;
+    assert_eq!(data.metric("takt_sampler_spans_received").await.expect("metrics"), 0);
+
+    control.server.run().await.expect("it starts again");
+    let traces = (0..4).flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
+    let kept = traces.filter(|(id, _)| format!("{id:0>32}").as_bytes()[18] >= b'8');
+    let kept = kept.map(|(_, spans)| spans as u64).sum();
+    finds(&data, " with (extrapolate=false)", kept).await;
+}
