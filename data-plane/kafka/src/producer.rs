@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::{self, ANSWER_WITHIN, Client, Context, REQUESTS_PER_BROKER};
 use crate::record::{self, Encoded};
-use crate::{Kafka, Settings};
+use crate::{Error, Kafka, Settings};
 
 /// A piece that waits counts as so many at least, which bounds their number.
 const LEAST_BYTES: usize = 1 << 10;
@@ -64,10 +64,28 @@ impl Producer {
         }
     }
 
-    /// Why nothing will be written any more, if so.
-    pub(crate) fn fatal_error(&self) -> Option<String> {
-        let sender = self.sender.lock().clone()?;
-        sender.client().fatal_error().map(|(_, why)| why)
+    /// Replaces a client that has failed because a partition lost records that it had written.
+    ///
+    /// # Errors
+    /// When the client has failed for another reason, so that nothing can be written any more.
+    pub(crate) async fn recover(&self) -> Result<(), Error> {
+        let sender = self.sender.lock().clone();
+        let Some((code, why)) = sender.and_then(|it| it.client().fatal_error()) else {
+            return Ok(());
+        };
+        if !matches!(
+            code,
+            RDKafkaErrorCode::OutOfOrderSequenceNumber | RDKafkaErrorCode::UnknownProducerId
+        ) {
+            return Err(Error::Fatal(why));
+        }
+        tracing::warn!(why, "Kafka has lost records that this process wrote; reconnecting as a new producer");
+        self.heard_of.lock().await.clear();
+        // The writers of the old client end when their queues are closed.
+        let mut queues = self.queues.lock();
+        queues.clear();
+        *self.sender.lock() = None;
+        Ok(())
     }
 
     pub(crate) fn waiting_bytes(&self) -> usize {

@@ -61,9 +61,7 @@ impl Kafka {
                 for (topic, wanted) in topics {
                     self.tend_topic(topic, wanted).await;
                 }
-                if let Some(why) = self.0.producer.fatal_error() {
-                    return Err(Error::Fatal(why));
-                }
+                self.0.producer.recover().await?;
                 let waiting = self.0.producer.waiting_bytes();
                 self.0.metrics.waiting.set(waiting.cast_signed() as i64);
                 sleep(TICK).await;

@@ -129,7 +129,7 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
         return;
     };
     let deployment = deployment(&dir, &broker, "metering: { report_every: 300ms }");
-    let [mut door, mut builder, _live] = deployment.start(Some(1), NODES).await.expect("they start");
+    let [door, mut builder, _live] = deployment.start(Some(1), NODES).await.expect("they start");
     ctl(&door, &["tenant", "create", "single-tenant"]);
     let segment = broker.first_segment(&format!("{TOPIC}-0"));
     send(&door, &corpus, 0..4).await;
@@ -138,12 +138,10 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
     reaches(&builder, "takt_live_spans ", spans(&corpus, 0..5)).await;
     builder.stop().await.expect("it stores what it has");
 
-    door.stop().await.expect("it drains");
     broker.kill();
     let file = std::fs::OpenOptions::new().write(true).open(&segment);
     file.and_then(|it| it.set_len(surviving_bytes)).expect("it is truncated");
     broker.restart().await.expect("it starts again");
-    door.run().await.expect("it starts again");
     resend(&door, &corpus, 5..7).await;
 
     builder.run().await.expect("it starts again");
