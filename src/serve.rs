@@ -296,7 +296,8 @@ impl<'a> Server<'a> {
         self.require_view(&control.following).await;
         let generators = self.generators(control.following.view()).await?;
         if let Some(kafka) = self.settings.ingest.kafka.clone() {
-            let storage = self.over_kafka(kafka, cluster, entered.bucket, (&control, &generators))?;
+            let storage =
+                self.over_kafka(kafka, cluster, entered.bucket, (&control, &generators))?;
             return Ok((control, storage));
         }
         let parts = self.blocks(control.following.view().clone());

@@ -159,12 +159,16 @@ impl Server<'_> {
         };
         let spool = self.spool(cluster).await?;
         let isolation = Isolation::new(control.following.clone());
-        let (keeper, lanes) = Keeper::new(keeping, parts, isolation, settings.journal.max_record_bytes);
+        let (keeper, lanes) =
+            Keeper::new(keeping, parts, isolation, settings.journal.max_record_bytes);
         let lanes = lanes.behind(spool.clone());
         if let Some(spool) = spool {
             let tasks = &self.stages.pipeline.sample;
             let sending = spool.run(lanes.clone(), view, clock, tasks.clone());
-            self.stages.pipeline.first_view.spawn(tasks, "spool", sending);
+            self.stages
+                .pipeline
+                .first_view
+                .spawn(tasks, "spool", sending);
         }
         Ok((lanes, peers, keeper))
     }
@@ -267,7 +271,9 @@ impl Membership {
         let mut is_isolated = false;
         loop {
             // A repeated takeover restarts the duration without ending the isolation.
-            is_isolated = self.isolated_for().is_some_and(|it| is_isolated || it >= ISOLATION_REPORTED_AFTER);
+            is_isolated = self
+                .isolated_for()
+                .is_some_and(|it| is_isolated || it >= ISOLATION_REPORTED_AFTER);
             problems.set("isolated", is_isolated.then(|| problem.clone()));
             sleep(ISOLATION_CHECK).await;
         }
@@ -281,7 +287,10 @@ impl Standing for Membership {
                 "Joining the cluster; see this process's log for what it is waiting for".to_owned(),
             );
         }
-        if self.isolated_for().is_some_and(|it| it < ISOLATED_UNREADY_FOR) {
+        if self
+            .isolated_for()
+            .is_some_and(|it| it < ISOLATED_UNREADY_FOR)
+        {
             return Err("Isolated from the cluster: another process took over this process's journal, and the control plane is unreachable".to_owned());
         }
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())

@@ -38,7 +38,8 @@ impl Server<'_> {
         let is_anonymous = is_alone || wire::roles(settings).is_empty();
         let is_current = move || {
             following.status().confirmed_at.is_some()
-                && (is_anonymous || incarnation_of(&following.view().load(), &node) == Some(incarnation))
+                && (is_anonymous
+                    || incarnation_of(&following.view().load(), &node) == Some(incarnation))
         };
         let (waiting, began) = (first_view.clone(), Instant::now());
         self.stages.control.spawn("first_view", async move {

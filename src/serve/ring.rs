@@ -107,7 +107,9 @@ fn show_losses(losses: Result<Vec<Loss>, OpenError>) -> Response {
         json!({ "topic": topic, "partition": loss.log.slot, "detected": time(loss.detected) })
     };
     match losses {
-        Ok(losses) => Json(json!({ "losses": Vec::from_iter(losses.iter().map(show)) })).into_response(),
+        Ok(losses) => {
+            Json(json!({ "losses": Vec::from_iter(losses.iter().map(show)) })).into_response()
+        }
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
     }
 }

@@ -65,9 +65,17 @@ impl Server<'_> {
         let (settings, following) = (self.settings, &control.following);
         let parts = self.blocks(following.view().clone());
         let catalogues = vec![parts.kept.clone(), parts.dropped.clone()];
-        let (losses, first_view) = (self.losses(cluster)?, self.stages.pipeline.first_view.clone());
-        let partitions =
-            Partitions::new(kafka.topic.clone(), notes, losses.clone(), parts.view.clone(), catalogues);
+        let (losses, first_view) = (
+            self.losses(cluster)?,
+            self.stages.pipeline.first_view.clone(),
+        );
+        let partitions = Partitions::new(
+            kafka.topic.clone(),
+            notes,
+            losses.clone(),
+            parts.view.clone(),
+            catalogues,
+        );
         let peers = self.peers(Journals::Kafka(partitions.clone()), &parts.view);
         let kafka = self.kafka(kafka, following)?;
         let meter = self.meter_without_journal()?;
@@ -124,18 +132,34 @@ impl Server<'_> {
     /// Returns the meter for usage that is in no partition, such as queries and rejected requests.
     fn meter_without_journal(&mut self) -> Result<Meter> {
         let dir = &self.settings.journal.dir;
-        std::fs::create_dir_all(dir)
-            .with_context(|| format!("cannot create the directory `{}` (`journal.dir`)", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| {
+            format!(
+                "cannot create the directory `{}` (`journal.dir`)",
+                dir.display()
+            )
+        })?;
         let file = dir.join("usage.json");
-        Ok(Meter::open(&file, LogId(Uuid::nil()), Offset(0), &mut self.registry))
+        Ok(Meter::open(
+            &file,
+            LogId(Uuid::nil()),
+            Offset(0),
+            &mut self.registry,
+        ))
     }
 
     fn losses(&self, cluster: &Cluster) -> Result<Losses> {
         let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
         // A loss concerns the whole cluster, so only the processes that operators look at report it.
-        let reports = self.settings.target.has_any(&[Role::ControlPlane, Role::QueryFrontend]);
+        let reports = self
+            .settings
+            .target
+            .has_any(&[Role::ControlPlane, Role::QueryFrontend]);
         let problems = reports.then(|| self.problems.clone());
-        Ok(Losses::new(store, root.join("kafka").join("losses"), problems))
+        Ok(Losses::new(
+            store,
+            root.join("kafka").join("losses"),
+            problems,
+        ))
     }
 
     /// Makes no call for a process that neither reads nor writes it.

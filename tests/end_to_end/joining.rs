@@ -58,12 +58,13 @@ async fn a_process_that_the_cluster_cannot_reach_keeps_no_journal_open() {
 
     // Both advertise an address at which no process responds. One has never joined, and the other has a saved view.
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let [new, former] = [("new", &listeners[0]), ("former", &listeners[1])].map(|(node, listener)| {
-        let port = listener.local_addr().expect("it is bound").port();
-        let (mut server, _) = cluster.prepare(node, Some(port)).expect("a configuration");
-        server.spawn().expect("it starts");
-        server
-    });
+    let [new, former] =
+        [("new", &listeners[0]), ("former", &listeners[1])].map(|(node, listener)| {
+            let port = listener.local_addr().expect("it is bound").port();
+            let (mut server, _) = cluster.prepare(node, Some(port)).expect("a configuration");
+            server.spawn().expect("it starts");
+            server
+        });
     has_problem(&new, "no_view").await;
     rejects_spans_for_now(&new).await;
     assert!(!new.log().contains("started a new journal"));
@@ -75,7 +76,11 @@ async fn a_process_that_the_cluster_cannot_reach_keeps_no_journal_open() {
     });
     closed.await.expect("its journal is taken over");
     finds(&a, "", corpus.spans_of(0) as u64).await;
-    assert_eq!(former.log().matches("started a new journal").count(), 2, "one for each start");
+    assert_eq!(
+        former.log().matches("started a new journal").count(),
+        2,
+        "one for each start"
+    );
 
     // It still serves on its last view.
     send(&former, &corpus, [1]).await;
@@ -85,15 +90,24 @@ async fn a_process_that_the_cluster_cannot_reach_keeps_no_journal_open() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_has_lost_its_view_samples_only_when_it_has_one_again() {
     let (dirs, corpus) = ([directory(), directory()], shop());
-    let mut control = Control::start(binary(), dirs[0].path()).await.expect("it starts");
+    let mut control = Control::start(binary(), dirs[0].path())
+        .await
+        .expect("it starts");
     ctl(&control.server, &["tenant", "create", "single-tenant"]);
     let half = "--rule={probabilistic: {share: 500000000}}";
-    ctl(&control.server, &["policy", "create", "single-tenant", "--name=half", half]);
+    ctl(
+        &control.server,
+        &["policy", "create", "single-tenant", "--name=half", half],
+    );
     let config = |wait: &str| {
         let nodes = &control.nodes;
-        format!("{UNBOUNDED}control: {{ addresses: {nodes} }}\ningest: {{ decision_wait: {wait} }}\n")
+        format!(
+            "{UNBOUNDED}control: {{ addresses: {nodes} }}\ningest: {{ decision_wait: {wait} }}\n"
+        )
     };
-    let mut data = Server::start(binary(), dirs[1].path(), &config("1m")).await.expect("it starts");
+    let mut data = Server::start(binary(), dirs[1].path(), &config("1m"))
+        .await
+        .expect("it starts");
     send(&data, &corpus, 0..4).await;
     data.kill().expect("it runs");
     data.configure(&config("1s")).expect("a configuration");
@@ -103,10 +117,16 @@ async fn a_process_that_has_lost_its_view_samples_only_when_it_has_one_again() {
     data.spawn().expect("it starts again");
     has_problem(&data, "no_view").await;
     rejects_spans_for_now(&data).await;
-    assert_eq!(data.metric("takt_sampler_spans_received").await.expect("metrics"), 0);
+    assert_eq!(
+        data.metric("takt_sampler_spans_received")
+            .await
+            .expect("metrics"),
+        0
+    );
 
     control.server.run().await.expect("it starts again");
-    let traces = (0..4).flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
+    let traces =
+        (0..4).flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
     let kept = traces.filter(|(id, _)| format!("{id:0>32}").as_bytes()[18] >= b'8');
     let kept = kept.map(|(_, spans)| spans as u64).sum();
     finds(&data, " with (extrapolate=false)", kept).await;

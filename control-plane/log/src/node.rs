@@ -541,7 +541,12 @@ fn consensus(error: Fatal<TypeConfig>) -> OpenError {
 }
 
 /// Takes a snapshot whenever one is due.
-async fn take_snapshots(raft: Raft, store: Store, due: Arc<Notify>, tasks: Tasks) -> io::Result<()> {
+async fn take_snapshots(
+    raft: Raft,
+    store: Store,
+    due: Arc<Notify>,
+    tasks: Tasks,
+) -> io::Result<()> {
     loop {
         tokio::select! {
             biased;
@@ -550,7 +555,10 @@ async fn take_snapshots(raft: Raft, store: Store, due: Arc<Notify>, tasks: Tasks
         }
         // A snapshot could use up the whole reserve.
         while store.space() != Space::Enough {
-            if tokio::time::timeout(reserve::CHECK_EVERY, tasks.stopped()).await.is_ok() {
+            if tokio::time::timeout(reserve::CHECK_EVERY, tasks.stopped())
+                .await
+                .is_ok()
+            {
                 return Ok(());
             }
         }

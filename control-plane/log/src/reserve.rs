@@ -169,7 +169,9 @@ impl Reserve {
         let missing = self.target.saturating_sub(allocated(&file)?);
         let mut outcome = Ok(());
         if missing > 0 && free >= missing + self.target / 2 {
-            match fallocate(&*file, FallocateFlags::empty(), 0, self.target).map_err(io::Error::from) {
+            match fallocate(&*file, FallocateFlags::empty(), 0, self.target)
+                .map_err(io::Error::from)
+            {
                 // The free space that a file system reports ignores quotas.
                 Err(error) if is_out_of_space(&error) => free = 0,
                 other => outcome = other,
@@ -278,7 +280,11 @@ mod tests {
     fn other_errors_are_not_retried() {
         let dir = tempfile::tempdir().unwrap();
         let reserve = replenished(dir.path());
-        assert!(reserve.write(1, || Err(io::Error::other("broken"))).is_err());
+        assert!(
+            reserve
+                .write(1, || Err(io::Error::other("broken")))
+                .is_err()
+        );
         assert_eq!(reserve.space(), Space::Enough);
     }
 }

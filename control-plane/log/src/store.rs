@@ -121,7 +121,9 @@ impl Store {
 
     /// Returns how much space is left for writes.
     pub(crate) fn space(&self) -> Space {
-        self.reserve.as_deref().map_or(Space::Enough, Reserve::space)
+        self.reserve
+            .as_deref()
+            .map_or(Space::Enough, Reserve::space)
     }
 
     /// What it is kept on.

@@ -55,7 +55,10 @@ impl Presence {
             return Err(HeartbeatError::TooMany);
         }
         let entry = nodes.entry(name.clone()).or_default();
-        let recent = entry.heard.as_ref().filter(|(_, at)| at.elapsed() <= self.lost_after);
+        let recent = entry
+            .heard
+            .as_ref()
+            .filter(|(_, at)| at.elapsed() <= self.lost_after);
         let before = recent.map(|(before, _)| before);
         let order = |heartbeat: &Heartbeat| (heartbeat.incarnation, heartbeat.sequence);
         if before.is_some_and(|before| order(before) > order(&heartbeat)) {

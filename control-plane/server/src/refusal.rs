@@ -28,9 +28,15 @@ pub(crate) fn clock_unconfirmed() -> Status {
 
 pub(crate) fn proposing(error: &ProposeError) -> Status {
     let mut status = propose_reject(error).status();
-    if let ProposeError::Rejected(Rejection::Ledger(ledger::Rejection::EpochClosed { current, .. })) = error {
+    if let ProposeError::Rejected(Rejection::Ledger(ledger::Rejection::EpochClosed {
+        current,
+        ..
+    })) = error
+    {
         // A meter continues after this epoch.
-        status.metadata_mut().insert("takt-current-epoch", (*current).into());
+        status
+            .metadata_mut()
+            .insert("takt-current-epoch", (*current).into());
     }
     status
 }

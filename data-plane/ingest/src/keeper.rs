@@ -211,7 +211,12 @@ impl Shared {
     ///
     /// An isolated process opens a journal only when it has spans to write.
     async fn open_own(&self, lanes: &Lanes, tasks: &Tasks) -> Option<Running> {
-        let is_isolated = || self.isolation.as_ref().and_then(Isolation::duration).is_some();
+        let is_isolated = || {
+            self.isolation
+                .as_ref()
+                .and_then(Isolation::duration)
+                .is_some()
+        };
         while is_isolated() && !lanes.is_own_awaited() {
             if tasks.is_stopped() {
                 return None;

@@ -113,7 +113,9 @@ impl Lanes {
         let own = match self.own().filter(is_next) {
             None if self.over.is_none() => {
                 let mut held = self.held.subscribe();
-                let held = held.wait_for(|held| held.own.as_ref().is_some_and(is_next)).await;
+                let held = held
+                    .wait_for(|held| held.own.as_ref().is_some_and(is_next))
+                    .await;
                 held.ok().and_then(|held| held.own.clone())
             }
             own => own,
@@ -198,7 +200,8 @@ impl Lanes {
             let intake = sampler.map_or(&own.intake, |sampler| &sampler.intake);
             match intake.append(tenant, now, body.clone()).await {
                 Err(AppendError::Fenced) => {}
-                Err(AppendError::Closed) if self.own().is_none_or(|now| !Arc::ptr_eq(&own, &now)) => {}
+                Err(AppendError::Closed)
+                    if self.own().is_none_or(|now| !Arc::ptr_eq(&own, &now)) => {}
                 appended => return appended,
             }
             own = self.next_own(Some(&own)).await?;

@@ -119,7 +119,9 @@ impl Topics {
         generator.share(&mut self.spans);
         generator.share(&mut self.arrivals);
         let generating = generator.run(stages.live.clone());
-        stages.first_view.spawn(&stages.live, "metrics_generator", generating);
+        stages
+            .first_view
+            .spawn(&stages.live, "metrics_generator", generating);
         Ok(handle)
     }
 }
@@ -241,7 +243,14 @@ fn sample(
         has_formats: false,
         ..parts.of_lane(&parts.dropped, &parts.metrics.dropped)
     };
-    let mut dropped = Lane::start_after(&stages.first_view, topics.dropped, live, builder, of_lane, stages.of_lane());
+    let mut dropped = Lane::start_after(
+        &stages.first_view,
+        topics.dropped,
+        live,
+        builder,
+        of_lane,
+        stages.of_lane(),
+    );
     dropped.topic = Topic::DROPPED;
     (arrivals, dropped)
 }

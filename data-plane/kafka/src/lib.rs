@@ -103,7 +103,9 @@ pub enum Error {
         "the partition no longer contains the records that Takt read earlier: the topic was recreated or has lost records"
     )]
     Replaced,
-    #[error("the end offset of the partition moved backwards: the topic was recreated or has lost records")]
+    #[error(
+        "the end offset of the partition moved backwards: the topic was recreated or has lost records"
+    )]
     Shorter,
     #[error("cannot write the partition's checkpoints: {0}")]
     Notes(#[from] AppendError),

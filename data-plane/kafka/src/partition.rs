@@ -11,9 +11,7 @@ use rdkafka::consumer::{Consumer as _, StreamConsumer};
 use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset as Position};
-use takt_journal::{
-    AppendError, Batch, Log, LogId, Note, Offset, ReadError, Seen, Taken, Topic,
-};
+use takt_journal::{AppendError, Batch, Log, LogId, Note, Offset, ReadError, Seen, Taken, Topic};
 use takt_kit::Tasks;
 use takt_model::UnixNano;
 use tokio::sync::{Notify, watch};

@@ -79,7 +79,10 @@ impl Producer {
         ) {
             return Err(Error::Fatal(why));
         }
-        tracing::warn!(why, "Kafka has lost records that this process wrote; reconnecting as a new producer");
+        tracing::warn!(
+            why,
+            "Kafka has lost records that this process wrote; reconnecting as a new producer"
+        );
         self.heard_of.lock().await.clear();
         // The writers of the old client end when their queues are closed.
         let mut queues = self.queues.lock();

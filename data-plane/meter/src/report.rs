@@ -206,7 +206,9 @@ mod tests {
                 return Ok(Response::new(PostUsageResponse::default()));
             }
             let mut closed = Reject::new(Code::Conflict, "USAGE_EPOCH_CLOSED", "").status();
-            closed.metadata_mut().insert("takt-current-epoch", self.0.into());
+            closed
+                .metadata_mut()
+                .insert("takt-current-epoch", self.0.into());
             Err(closed)
         }
     }
@@ -214,7 +216,10 @@ mod tests {
     #[tokio::test]
     async fn a_meter_continues_after_the_epoch_of_a_clock_that_was_ahead() {
         let dir = tempfile::tempdir().unwrap();
-        let logs = Local::new(Settings::in_dir(dir.path()), takt_journal::Metrics::default());
+        let logs = Local::new(
+            Settings::in_dir(dir.path()),
+            takt_journal::Metrics::default(),
+        );
         let spans = logs.take(Topic::SPANS).await.unwrap();
         let arrivals = logs.take(Topic::ARRIVALS).await.unwrap();
         let meter = Meter::within(&spans, &arrivals, "node", Metrics::default());

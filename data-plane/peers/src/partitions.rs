@@ -37,7 +37,13 @@ struct Inner {
 
 impl Partitions {
     #[must_use]
-    pub fn new(topic: String, notes: Bucket, losses: Losses, view: ViewHandle, catalogues: Vec<Catalogue>) -> Self {
+    pub fn new(
+        topic: String,
+        notes: Bucket,
+        losses: Losses,
+        view: ViewHandle,
+        catalogues: Vec<Catalogue>,
+    ) -> Self {
         Self(Arc::new(Inner {
             topic,
             notes,
@@ -64,13 +70,20 @@ impl Partitions {
     /// after the live stores have responded.
     pub async fn lost_since(&self, tenants: &[TenantId], start: UnixNano) -> Option<String> {
         let Some(mut losses) = self.0.losses.current().await else {
-            return Some("the bucket is not responding, so it is unknown whether Kafka has lost spans".to_owned());
+            return Some(
+                "the bucket is not responding, so it is unknown whether Kafka has lost spans"
+                    .to_owned(),
+            );
         };
         let view = self.0.view.load();
         let samples = tenants.iter().any(|it| view.sampling.weighs(it));
-        losses.retain(|loss| loss.detected >= start && (samples || loss.log.duty() != Some(Duty::Sample)));
+        losses.retain(|loss| {
+            loss.detected >= start && (samples || loss.log.duty() != Some(Duty::Sample))
+        });
         let logs = describe(&losses)?;
-        Some(format!("Kafka lost records of {logs}, so spans may be missing"))
+        Some(format!(
+            "Kafka lost records of {logs}, so spans may be missing"
+        ))
     }
 
     #[must_use]

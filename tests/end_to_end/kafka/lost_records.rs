@@ -51,7 +51,10 @@ async fn resend(door: &Server, corpus: &Corpus, requests: Range<usize>) {
 }
 
 fn spans(corpus: &Corpus, requests: impl IntoIterator<Item = usize>) -> u64 {
-    requests.into_iter().map(|it| corpus.spans_of(it) as u64).sum()
+    requests
+        .into_iter()
+        .map(|it| corpus.spans_of(it) as u64)
+        .sum()
 }
 
 async fn reaches_soon(server: &Server, metric: &str, wanted: u64) {
@@ -68,8 +71,13 @@ async fn reaches_soon(server: &Server, metric: &str, wanted: u64) {
 async fn finds_after_loss(door: &Server, spans: u64) {
     let found = eventually(RECOVERED_WITHIN, || async {
         let (found, why) = count(door, " with (extrapolate=false)").await?;
-        let is_recovered = why.as_ref().is_some_and(|it| it.starts_with("Kafka lost records of"));
-        ensure!(found == spans && is_recovered, "{found} of {spans}: {why:?}");
+        let is_recovered = why
+            .as_ref()
+            .is_some_and(|it| it.starts_with("Kafka lost records of"));
+        ensure!(
+            found == spans && is_recovered,
+            "{found} of {spans}: {why:?}"
+        );
         Ok(())
     });
     let found = found.await;
@@ -93,7 +101,13 @@ async fn spans_in_memory_reach_blocks_when_their_topic_is_recreated() {
     finds_after_loss(&door, spans(&corpus, 0..3)).await;
     let stored = || Stored::under(&deployment.blocks()).expect("blocks").spans as u64;
     assert!(stored() >= spans(&corpus, 0..1));
-    assert_eq!(builder.metric("takt_kafka_partition_resets").await.expect("metrics"), 1);
+    assert_eq!(
+        builder
+            .metric("takt_kafka_partition_resets")
+            .await
+            .expect("metrics"),
+        1
+    );
     dismisses_losses(&door, spans(&corpus, 0..3)).await;
 
     // Only the live store holds the spans of the second topic when that is deleted.
@@ -111,12 +125,22 @@ async fn spans_in_memory_reach_blocks_when_their_topic_is_recreated() {
 
 /// Checks that a loss affects only time ranges that start before it, and only until it is dismissed.
 async fn dismisses_losses(door: &Server, spans: u64) {
-    let later = [("q", "{ } | count_over_time()"), ("start", "3999999000"), ("end", "4000000000")];
+    let later = [
+        ("q", "{ } | count_over_time()"),
+        ("start", "3999999000"),
+        ("end", "4000000000"),
+    ];
     let result = door.client().get_with("/api/metrics/query", &later).await;
-    assert_ne!(result.expect("a response").json().expect("JSON")["status"], "PARTIAL");
+    assert_ne!(
+        result.expect("a response").json().expect("JSON")["status"],
+        "PARTIAL"
+    );
     for method in [Method::GET, Method::DELETE] {
         let (status, losses) = call(door, method, "/partition/losses").await;
-        assert!(status == 200 && losses.contains(r#""topic":"spans""#), "{losses}");
+        assert!(
+            status == 200 && losses.contains(r#""topic":"spans""#),
+            "{losses}"
+        );
     }
     finds(door, "", spans).await;
     reaches(door, "takt_problems{kind=\"kafka_lost_records\"}", 0).await;
@@ -140,7 +164,8 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
 
     broker.kill();
     let file = std::fs::OpenOptions::new().write(true).open(&segment);
-    file.and_then(|it| it.set_len(surviving_bytes)).expect("it is truncated");
+    file.and_then(|it| it.set_len(surviving_bytes))
+        .expect("it is truncated");
     broker.restart().await.expect("it starts again");
     resend(&door, &corpus, 5..7).await;
 
@@ -168,7 +193,9 @@ async fn a_live_store_stores_spans_that_expired_while_no_builder_was_running() {
     finds(&door, "", spans(&corpus, 0..4)).await;
 
     let (admin, mut expired) = (client::<AdminClient<_>>(&broker), TopicPartitionList::new());
-    expired.add_partition_offset(TOPIC, 0, Offset::Offset(3)).expect("an offset");
+    expired
+        .add_partition_offset(TOPIC, 0, Offset::Offset(3))
+        .expect("an offset");
     let deleted = admin.delete_records(&expired, &AdminOptions::new()).await;
     deleted.expect("they are deleted");
     builder.run().await.expect("it starts again");
@@ -193,11 +220,18 @@ async fn samplers_and_generators_read_a_recreated_topic_from_its_first_record() 
     let [door, mut sampler] = deployment.start(Some(1), nodes).await.expect("they start");
     ctl(&door, &["tenant", "create", "single-tenant"]);
     let generate = "--set=metrics_generator.processors=span-metrics";
-    ctl(&door, &["overrides", "change", "--tenant=single-tenant", generate]);
+    ctl(
+        &door,
+        &["overrides", "change", "--tenant=single-tenant", generate],
+    );
     let half = "--rule={probabilistic: {share: 500000000}}";
-    ctl(&door, &["policy", "create", "single-tenant", "--name=half", half]);
+    ctl(
+        &door,
+        &["policy", "create", "single-tenant", "--name=half", half],
+    );
     let kept = |requests: Range<usize>| -> u64 {
-        let traces = requests.flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
+        let traces = requests
+            .flat_map(|it| spans_by_trace(&corpus.request(it, Replay::default())).expect("OTLP"));
         let kept = traces.filter(|(id, _)| format!("{id:0>32}").as_bytes()[18] >= b'8');
         kept.map(|(_, spans)| spans as u64).sum()
     };

@@ -128,7 +128,10 @@ fn newest_epoch(ledger: &Ledger, source: &Source) -> u64 {
 #[must_use]
 pub fn is_premature(state: &State, ranges: &[Range], clock: UnixNano) -> bool {
     let latest = Period::of(state.at.plus(crate::time::DAY));
-    state.doubts(clock) && ranges.iter().any(|range| Period::of(range.used_at) > latest)
+    state.doubts(clock)
+        && ranges
+            .iter()
+            .any(|range| Period::of(range.used_at) > latest)
 }
 
 /// What of a report that was answered is not in the books. It is read off the books and not off what the command came

@@ -46,7 +46,11 @@ impl Disk {
     }
 
     /// Opens `file`, or makes it.
-    pub(super) fn open(&self, file: &Path, reserve: Option<Arc<Reserve>>) -> Result<Database, DatabaseError> {
+    pub(super) fn open(
+        &self,
+        file: &Path,
+        reserve: Option<Arc<Reserve>>,
+    ) -> Result<Database, DatabaseError> {
         match (self, reserve) {
             (Self::File, None) => Database::create(file),
             (Self::File, Some(reserve)) => {

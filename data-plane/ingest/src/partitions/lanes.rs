@@ -243,9 +243,16 @@ impl Keeper {
         }
     }
 
-    async fn build(&self, held: &Held, groups: &Groups, source: &Tasks) -> Result<(Lane, Meter), Ended> {
+    async fn build(
+        &self,
+        held: &Held,
+        groups: &Groups,
+        source: &Tasks,
+    ) -> Result<(Lane, Meter), Ended> {
         let notes = Opened::Own(held.take(Topic::SPANS).await?);
-        let spans = self.open_partition(held.name(), Topic::SPANS, notes, source).await?;
+        let spans = self
+            .open_partition(held.name(), Topic::SPANS, notes, source)
+            .await?;
         let meter = Meter::within(
             &spans,
             &spans,
@@ -258,7 +265,12 @@ impl Keeper {
     }
 
     /// Arrivals and what is kept are in Kafka; decisions and what is dropped are in the bucket.
-    async fn sample(&self, held: &Held, groups: &Groups, source: &Tasks) -> Result<(Lane, Meter), Ended> {
+    async fn sample(
+        &self,
+        held: &Held,
+        groups: &Groups,
+        source: &Tasks,
+    ) -> Result<(Lane, Meter), Ended> {
         let (kafka, partition) = (&self.parts.kafka, held.name().slot);
         let notes = Topics::take(held, held).await?;
         let arrivals = Opened::Own(notes.arrivals);

@@ -41,8 +41,10 @@ impl Keeper {
 
     /// Reports a loss that reopening the partition might not detect again.
     pub(super) async fn report_loss_with_retries(&self, log: &Name) {
-        self.retry("report that Kafka has lost records", || self.report_loss(log))
-            .await;
+        self.retry("report that Kafka has lost records", || {
+            self.report_loss(log)
+        })
+        .await;
     }
 
     /// Writes the spans of a live store to blocks without a block builder. The consumer of `live` must have stopped.
@@ -82,7 +84,7 @@ impl Keeper {
         let catalogue = &self.parts.pipeline.kept;
         let put = || async {
             catalogue.store().put_block(&block).await?;
-            catalogue.announce_if_late(&block.meta).await
+            catalogue.announce_if_late(&block.meta.tenant, block.meta.block).await
         };
         if self.retry("store spans that Kafka has lost", put).await {
             let meta = block.meta;

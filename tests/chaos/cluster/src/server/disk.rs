@@ -60,7 +60,10 @@ impl Mount {
     /// Takes every free byte, as another program might.
     fn fill(&self) -> anyhow::Result<()> {
         let mut options = fs::OpenOptions::new();
-        let mut file = options.create(true).append(true).open(self.0.join("filler"))?;
+        let mut file = options
+            .create(true)
+            .append(true)
+            .open(self.0.join("filler"))?;
         while file.write_all(&[0; 4096]).is_ok() {}
         Ok(())
     }
@@ -131,12 +134,20 @@ pub(crate) async fn filled_by_another_program(takt: &Path) -> anyhow::Result<()>
     let change = |server: &Server, number: u32| {
         let name = format!("policy-{number}");
         let create = ["access-policy", "create", &name, "--scopes", "traces:read"];
-        let more = ["--realms", "{tenant: single-tenant}", "--networks", &networks];
+        let more = [
+            "--realms",
+            "{tenant: single-tenant}",
+            "--networks",
+            &networks,
+        ];
         server.tell(&[&create[..], &more].concat())
     };
     let reports = async |server: &Server, expected: u64| {
         let is_reported = || async {
-            ensure!(server.metric(PROBLEM).await? == expected, "{PROBLEM} is not {expected}");
+            ensure!(
+                server.metric(PROBLEM).await? == expected,
+                "{PROBLEM} is not {expected}"
+            );
             Ok(())
         };
         eventually(STORED_WITHIN, is_reported).await
@@ -156,7 +167,9 @@ pub(crate) async fn filled_by_another_program(takt: &Path) -> anyhow::Result<()>
         server.log()
     );
     reports(&server, 1).await?;
-    check(&ledger, &server).await.context("while the disk is full")?;
+    check(&ledger, &server)
+        .await
+        .context("while the disk is full")?;
     mount.fill()?;
     killed_and_started(&mut server, &ledger).await?;
     server.tell(&["access-policy", "get", &format!("policy-{}", stored - 1)])?;
@@ -165,7 +178,9 @@ pub(crate) async fn filled_by_another_program(takt: &Path) -> anyhow::Result<()>
     reports(&server, 0).await?;
     change(&server, stored)?;
     recovered(&server, &mut ledger, 1).await?;
-    println!("disk filled by another program: {stored} changes stored in the reserve, then rejected; restarted and recovered");
+    println!(
+        "disk filled by another program: {stored} changes stored in the reserve, then rejected; restarted and recovered"
+    );
     Ok(())
 }
 
