@@ -1,5 +1,5 @@
-# The configuration of the container image. Everybody in the container's network may send and read spans, unless TAKT_AUTH is
-# `required`: then they need a token, see docs/access.md. Every field is in docs/configuration.md.
+# Configuration of the container image. By default, any client that can reach the container can send and read spans.
+# Set TAKT_AUTH=required to require a token (docs/access.md). docs/configuration.md lists every field.
 auth: ${TAKT_AUTH:-off}
 open_to_everybody: true
 data_dir: ${TAKT_DATA_DIR:-/var/lib/takt}

@@ -1,6 +1,6 @@
-# What `make run` serves without a file of yours: only this machine reaches it, and nobody is asked who they are.
+# Default configuration for `make run`. Takt listens on localhost without authentication.
 control: { auth: { anonymous: admin } }
-# Span metrics and service graphs, at /metrics/tenants/single-tenant.
+# Generates span metrics and service graphs, served at /metrics/tenants/single-tenant.
 overrides: { defaults: { metrics_generator: { processors: [span-metrics, service-graphs] } } }
-# So that one sees what was sent without waiting for an hour.
+# Reports usage every 10 seconds instead of hourly, so that it appears soon after you send spans.
 metering: { report_every: 10s }

@@ -1,16 +1,16 @@
-# What the three deployments are made of; docs/compose.md says how to start one.
+# Services shared by the three Compose deployments. See docs/compose.md to start one.
 services:
   takt:
     image: ${TAKT_IMAGE:-takt:0.1.0}
-    # It is built here (`make image`); one of that name in a registry would be somebody else's.
+    # Build the image with `make image`. An image with this name in a registry is not from this project.
     pull_policy: never
     restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # Takt takes half of it for `server.max_memory`.
+    # `server.max_memory` defaults to half of this limit.
     mem_limit: ${TAKT_MEMORY:-2g}
-    # More than `server.drain_budget`.
+    # Must be longer than `server.drain_budget`.
     stop_grace_period: 45s
     healthcheck:
       test: [CMD, takt, ready]
@@ -26,7 +26,7 @@ services:
   s3:
     image: versity/versitygw:v1.8.0
     restart: unless-stopped
-    # Each directory of /data is a bucket.
+    # Each directory in /data is a bucket.
     command: [--quiet, --port, ":9000", --health, /health, posix, /data]
     environment:
       ROOT_ACCESS_KEY: *access-key

@@ -1,7 +1,7 @@
-# Roles apart, a broker of Kafka, a bucket and Grafana: docker compose -f deploy/compose/roles.yaml up --wait
+# Separate roles, a Kafka broker, a bucket and Grafana: docker compose -f deploy/compose/roles.yaml up --wait
 name: takt-roles
 
-# Who depends on something also stops before it, and so can still bring its spans into blocks.
+# A service stops before its dependencies, so it can still flush its spans to blocks.
 x-role: &role
   extends: { file: common.yaml, service: takt-with-bucket }
   depends_on:
@@ -10,7 +10,7 @@ x-role: &role
     control-plane: { condition: service_started }
 
 services:
-  # One voter, as all are on one machine. As a query frontend, too, its console shows traces.
+  # One voter is enough on a single machine. It also runs the query frontend, so that the console can show traces.
   control-plane:
     <<: *role
     hostname: control-plane

@@ -1,5 +1,5 @@
 # promtool test rules deploy/prometheus/alerts.test.yaml
-# Each alert is silent a minute before it fires, and beside the series that make it fire are some that must not.
+# Each test checks that the alert is silent one minute before it fires, and includes series that must not trigger it.
 rule_files: [alerts.yaml]
 tests:
   - interval: 1m

@@ -1,5 +1,5 @@
-# Alerts about Takt itself, for jobs named `takt…` or `NAMESPACE/takt…`. One job is one installation.
-# `critical`: spans are lost or refused, or answers fail. `warning`: look at it today.
+# Alerts for Takt itself. They match Prometheus jobs named `takt…` or `NAMESPACE/takt…`. Use one job per installation.
+# `critical`: spans are lost or rejected, or queries fail. `warning`: investigate within the day.
 groups:
   - name: takt-processes
     rules:
@@ -62,7 +62,7 @@ groups:
           summary: "The 99th percentile write latency of {{ $labels.instance }} is above 2 s."
           runbook: docs/runbooks.md#taktwritesslow
 
-      # Damage is found at a start, before the first scrape, so there may be no increase to see.
+      # Takt finds damage at startup, before the first scrape, so `increase` could miss it.
       - alert: TaktJournalDamaged
         expr: takt_journal_damaged_parts_total{job=~"takt.*|.*/takt.*"} > 0
         labels: { severity: critical }
@@ -96,7 +96,7 @@ groups:
           summary: "Some blocks of {{ $labels.job }} cannot be read; their spans are missing from query results."
           runbook: docs/runbooks.md#taktblocksdamaged
 
-      # A look comes every five minutes; one that fails is forgotten before this fires.
+      # Takt polls every five minutes. A single failed poll leaves the 15-minute window before this alert fires.
       - alert: TaktBlocklistStale
         expr: increase(takt_store_poll_failures_total{job=~"takt.*|.*/takt.*"}[15m]) > 0
         for: 20m
@@ -122,7 +122,7 @@ groups:
 
   - name: takt-reads
     rules:
-      # `unless`, not a quotient: there is no series of good queries while all fail.
+      # Uses `unless` instead of a ratio, because the series of successful queries is absent while all queries fail.
       - alert: TaktQueriesFailing
         expr: |
           sum by (job) (rate(tempo_query_frontend_queries_total{job=~"takt.*|.*/takt.*"}[5m])) > 0
@@ -187,7 +187,7 @@ groups:
           summary: "{{ $labels.instance }} was presumed dead while still running, and another process took over its journal."
           runbook: docs/runbooks.md#taktprocessfenced
 
-      # No answer waits for a block builder, so it has longer.
+      # Block builders have a higher threshold, because queries do not wait for them.
       - alert: TaktPartitionLagging
         expr: |
           max by (job, group, partition) (tempo_ingest_group_partition_lag_seconds{job=~"takt.*|.*/takt.*", group!="block-builder"}) > 60
@@ -198,7 +198,7 @@ groups:
           summary: "A {{ $labels.group }} is lagging on Kafka partition {{ $labels.partition }}."
           runbook: docs/runbooks.md#taktpartitionlagging
 
-      # As with a damaged journal, this is found at a start.
+      # Takt can detect this at startup, before the first scrape, so `increase` could miss it.
       - alert: TaktKafkaRecordsExpired
         expr: takt_kafka_expired_records_total{job=~"takt.*|.*/takt.*"} > 0
         labels: { severity: critical }

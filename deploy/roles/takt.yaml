@@ -1,4 +1,5 @@
-# The one file that all processes share (docs/kafka.md); each is told its roles by `--target`. `make roles` runs eleven with it.
+# Configuration shared by all processes (docs/kafka.md). `--target` sets the roles of each process.
+# `make roles` runs eleven processes with it.
 cluster:
   enabled: true
 
@@ -6,11 +7,11 @@ ingest:
   kafka:
     address: ${KAFKA}
 
-# A bucket, as in deploy/scale/takt.yaml. On one machine a directory does as well.
+# On one machine, a directory is enough. On several machines, use a bucket, as in deploy/scale/takt.yaml.
 storage:
   local: { path: "${BLOCKS}" }
 
-# The control plane's must survive a restart. The others keep their last view there, and no span.
+# The control plane needs a persistent disk. Other roles save a copy of the control plane's state here.
 data_dir: ${DATA_DIR}
 
 control:

@@ -1,4 +1,4 @@
-# The one file that all machines of a cluster share (docs/scaling.md). `make scale` runs three processes with it.
+# Configuration shared by all machines of a cluster (docs/scaling.md). `make scale` runs three processes with it.
 cluster:
   enabled: true
 
@@ -10,18 +10,18 @@ storage:
     endpoint: ${S3_ENDPOINT}
     access_key: ${S3_ACCESS_KEY}
     secret_key: ${S3_SECRET_KEY}
-    # For the server of `make scale`; neither is needed with Amazon's.
+    # These two settings are for the local S3 server of `make scale`. Amazon S3 needs neither.
     insecure: true
     forcepathstyle: true
 
-# A small disk that survives a restart: the control log is there, and no span.
+# Use a small persistent disk. It stores the control log, but no spans.
 data_dir: ${DATA_DIR}
 
 control:
   node: ${NODE}
   zone: ${ZONE:-default}
   listen_address: ${ADDRESS}:9096
-  # The same on all machines, so that it opens whichever the balancer picks.
+  # Use the same token on all machines, so that it works whichever process the load balancer selects.
   auth: { admin_token_file: "${ADMIN_TOKEN_FILE}" }
 
 server:

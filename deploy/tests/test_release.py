@@ -195,7 +195,7 @@ class Debian(Case):
         self.assertEqual(config.read_text(), "data_dir: /srv/takt\n")
         self.assertFalse(enabled.is_symlink())
 
-        self.assertIn("stay in /var/lib/takt", self.dpkg("--purge", "takt"))
+        self.assertIn("kept /var/lib/takt", self.dpkg("--purge", "takt"))
         self.assertEqual(
             [it.exists() for it in (config, unit, root / "usr/bin/takt", data)], [False, False, False, True]
         )

@@ -1,4 +1,4 @@
-# That of deploy/grafana, with the name that Takt has among the containers.
+# The data source from deploy/grafana, with Takt's host name in the Compose network.
 apiVersion: 1
 
 datasources:

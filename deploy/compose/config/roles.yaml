@@ -1,4 +1,4 @@
-# Nobody is asked who they are: its ports are published on loopback alone. docs/access.md closes them.
+# Authentication is off, because Compose publishes the ports only on localhost. See docs/access.md to enable it.
 open_to_everybody: true
 data_dir: /var/lib/takt
 server: { http_listen_address: "0.0.0.0:3200", grpc_listen_address: "0.0.0.0:9095" }
@@ -18,7 +18,7 @@ storage:
     secret_key: ${S3_SECRET_KEY}
     insecure: true
     forcepathstyle: true
-# A process has the name of its container, and is found by it.
+# Each process uses its container's host name as its node name and address.
 control:
   auth: { anonymous: admin }
   zone: ${ZONE:-default}

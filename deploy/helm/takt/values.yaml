@@ -1,65 +1,69 @@
-# docs/kubernetes.md says how to install, upgrade and scale; ci/ has values for each deployment.
+# See docs/kubernetes.md to install, upgrade and scale Takt. ci/ has example values for each deployment mode.
 
-# single:  one process with a disk
-# cluster: identical processes and a bucket (docs/scaling.md)
-# roles:   roles apart, over Kafka and a bucket (docs/kafka.md)
+# Deployment mode:
+#   single:  one process with a disk
+#   cluster: identical processes that share a bucket (docs/scaling.md)
+#   roles:   separate pods for each role, with Kafka and a bucket (docs/kafka.md)
 deployment: single
 
-# What all names begin with. By default the release's, with `-takt` unless it has that.
+# Prefix of all resource names. Defaults to the release name, plus `-takt` unless the name already has it.
 fullnameOverride: ""
 
 image:
-  # No image is published: `make image`, and push it where your nodes can pull it.
+  # No image is published. Build one with `make image`, and push it to a registry that your nodes can pull from.
   repository: takt
-  # By default the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # `sha256:…`; it comes before the tag.
+  # Image digest, as `sha256:…`. It takes precedence over the tag.
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Takt's own configuration (docs/configuration.md). Addresses, paths and names of nodes are the chart's.
-# Write a secret as ${VARIABLE}, and give that by `pod.env` or `pod.envFrom`.
+# Takt's configuration (docs/configuration.md). The chart sets listen addresses, paths and node names.
+# Write each secret as ${VARIABLE}, and set that variable in `pod.env` or `pod.envFrom`.
 config:
   telemetry:
     log: { format: json }
 
 auth:
-  # Whether who sends spans or asks for them shows a token (docs/access.md). The control plane always asks.
+  # Whether clients need a token to send or query spans (docs/access.md). This does not affect the control plane.
   required: true
-  # A Secret with the admin token as `token`; deploy/helm/make-secrets makes one.
-  # Only `single` can do without: it makes one, and shows it once in its log.
+  # Name of a Secret with the admin token under the key `token`. deploy/helm/make-secrets generates a token.
+  # Optional only in `single` mode, where Takt generates a token and logs it once.
   adminTokenSecret: ""
 
-# Mutual TLS between the processes of `cluster` and `roles`: by cert-manager, or by Secrets of yours.
+# Mutual TLS between processes in `cluster` and `roles` mode. Use either cert-manager or your own Secrets.
 tls:
   certManager:
     enabled: false
-    # By default the chart makes an authority for this release alone. Whoever has a certificate of it reads every tenant.
+    # Issuer of the certificates. By default, the chart creates a CA for this release only.
+    # Any certificate from this issuer gives read access to every tenant.
     issuerRef: {}
-    # Certificates are read at the start: restart the pods within `renewBefore` after a renewal.
+    # Takt reads certificates only at startup. After a renewal, restart the pods within `renewBefore`.
     duration: 8760h
     renewBefore: 4380h
-  # Secrets with tls.crt, tls.key and ca.crt for `*.NAME-nodes.NAMESPACE.svc`; deploy/helm/make-secrets makes them.
-  # This one has the common name `takt-voter`, and is for processes with a control plane.
+  # Your own Secrets, each with tls.crt, tls.key and ca.crt, valid for `*.NAME-nodes.NAMESPACE.svc`.
+  # deploy/helm/make-secrets generates these files.
+  # Secret for the processes that run the control plane. Its certificate must have the common name `takt-voter`.
   voterSecret: ""
-  # For the other processes of `roles`.
+  # Secret for all other processes in `roles` mode.
   nodeSecret: ""
 
 rollout:
-  # How long a pod goes on serving after it was taken out of its Services, until all proxies have heard of that.
+  # How long a pod keeps serving after it is removed from its Services, so that proxies have time to notice.
   stopDelaySeconds: 5
-  # How long it may take then to write what it has into blocks. What is left stays in the journal.
+  # How long the pod then has to flush its spans to blocks. Spans that are not flushed stay in the journal.
   drainSeconds: 60
-  # How long a new pod of many runs before it counts as ready, and the next one may go.
-  # The others find its new address by name, so this should outlast caches of DNS.
+  # In a deployment with several pods, how long a new pod runs before it counts as ready and the rollout continues.
+  # Other pods find its new address through DNS, so set this longer than DNS records are cached.
   readyDelaySeconds: 30
 
-# For all pods. `single`, `cluster`, each role and each zone may have a `pod` and a `config` of their own, which are laid over these.
+# Settings for all pods. `single`, `cluster`, each role and each zone can have their own `pod` and `config`,
+# which are merged over the top-level ones.
 pod:
-  # Takt takes half of the limit for `server.max_memory`.
+  # `server.max_memory` defaults to half of the memory limit.
   resources:
-    # Kubernetes requests as much memory as the limit.
+    # Without a memory request, Kubernetes sets it to the memory limit.
     requests: { cpu: 500m }
     limits: { memory: 2Gi }
   env: []
@@ -71,7 +75,7 @@ pod:
   nodeSelector: {}
   tolerations: []
   affinity: {}
-  # By default the pods of a role are spread over zones and machines where that is possible.
+  # By default, the pods of a role are spread across zones and nodes where possible.
   topologySpreadConstraints: []
   priorityClassName: ""
   securityContext:
@@ -82,37 +86,39 @@ pod:
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile: { type: RuntimeDefault }
 
-# Of every `disk`; by default the cluster's. Disks outlast their pods and the release.
+# Storage class of every `disk`. Defaults to the cluster's default class.
+# Volumes are kept when their pods or the release are deleted.
 storageClass: ""
 
 single:
-  # The journal, the control log, and the blocks unless `config.storage` names a bucket.
+  # Size of the volume for the journal and the control log. It also stores blocks, unless `config.storage` sets a bucket.
   disk: 50Gi
 
 cluster:
   replicas: 3
-  # The control log. Spans are in the bucket.
+  # Size of each pod's volume for the control log. Spans are stored in the bucket.
   disk: 10Gi
-  # `autoscaling: { minReplicas: 3, maxReplicas: 9, cpuPercent: 70 }` takes the place of `replicas`.
+  # To autoscale, set `autoscaling: { minReplicas: 3, maxReplicas: 9, cpuPercent: 70 }`. `replicas` is then ignored.
 
-# A role without replicas is left out; one without a `disk` has an emptyDir.
-# `autoscaling` is as for `cluster`. Block builders, samplers and metrics generators also take `lagSeconds` there.
-# The control plane, live stores and the roles of which one is enough take none.
+# A role with 0 replicas is not deployed. A role without a `disk` uses an emptyDir volume.
+# `autoscaling` works as for `cluster`. For block builders, samplers and metrics generators, it also accepts `lagSeconds`.
+# The control plane, live stores and roles that need only one replica do not support `autoscaling`.
 roles:
   control-plane: { replicas: 3, disk: 10Gi }
   distributor: { replicas: 2 }
   live-store:
-    # In each zone. The ring gets as many partitions.
+    # Number of live stores in each zone. This is also the number of partitions in the ring.
     replicas: 1
-    # Each has all recent spans. Place one by `pod: { nodeSelector: { topology.kubernetes.io/zone: … } }`.
-    # With `paused: true` its pods stay as they are in an upgrade.
+    # Each zone stores all recent spans. To pin a zone to nodes, set its
+    # `pod: { nodeSelector: { topology.kubernetes.io/zone: … } }`.
+    # Set `paused: true` on a zone to leave its pods unchanged during an upgrade.
     zones:
       a: {}
       b: {}
-  # Its disk is for spans that are set aside.
+  # The block builder's disk stores quarantined spans, which could not be written to a block.
   block-builder: { replicas: 1, disk: 10Gi }
   sampler: { replicas: 1 }
-  # Its disk is for samples that wait for remote write.
+  # The metrics generator's disk stores samples that are queued for remote write.
   metrics-generator: { replicas: 1, disk: 10Gi }
   query-frontend: { replicas: 2 }
   querier: { replicas: 2 }
@@ -121,40 +127,43 @@ roles:
   # Optional query frontends that only evaluate rules; one of them is elected. To evaluate rules in the
   # regular query frontends instead, set `config.ruler.enabled`.
   ruler: { replicas: 0 }
-  # Requires `config.canary`. One replica is elected to run the checks.
+  # The canary sends test traces and reads them back. It requires `config.canary`. One replica is elected to run the checks.
   canary: { replicas: 0 }
 
 serviceAccount:
   create: true
-  # By default that of the release.
+  # Name of the service account. Defaults to the prefix of all resource names, or to `default` if `create` is false.
   name: ""
-  # For a workload identity that opens the bucket.
+  # Annotations, for example for a workload identity with access to the bucket.
   annotations: {}
 
 services:
-  # OTLP on 4317 and 4318. `extraPorts: [{ name: zipkin, port: 9411 }]` for other receivers that `config` opens.
+  # OTLP on ports 4317 and 4318. Add the ports of other receivers that you enable in `config`, for example
+  # `extraPorts: [{ name: zipkin, port: 9411 }]`.
   otlp: { type: ClusterIP, annotations: {}, extraPorts: [] }
-  # Tempo's API on 3200 and 9095.
+  # The Tempo-compatible query API, on ports 3200 and 9095.
   query: { type: ClusterIP, annotations: {} }
-  # The admin API and the console on 3200.
+  # The admin API and the console, on port 3200.
   admin: { type: ClusterIP, annotations: {} }
 
-# The port for nodes is open to the pods of this release alone.
+# With the network policy, only the pods of this release can reach the port for traffic between nodes.
 networkPolicy:
   enabled: true
-  # Who reaches the receivers, as `from` of a NetworkPolicy. By default every pod; an empty list is nobody else.
+  # Clients that may send spans, in the format of a NetworkPolicy's `from`. Defaults to all pods.
+  # An empty list allows only the pods of this release.
   senders: [{ namespaceSelector: {} }]
-  # Who reaches the APIs, the console and `/metrics`.
+  # Clients that may reach the APIs, the console and `/metrics`, in the same format.
   readers: [{ namespaceSelector: {} }]
-  # Rules of `egress` for the bucket, Kafka and whatever else `config` names. With any, the rest is closed but for DNS.
+  # Egress rules for the bucket, Kafka and other endpoints in `config`. If you set any, all other outgoing traffic
+  # is blocked, except to DNS and to the pods of this release.
   egress: []
 
-# For the Prometheus Operator.
+# A PodMonitor for the Prometheus Operator.
 podMonitor:
   enabled: false
   labels: {}
   interval: 30s
-  # With `auth.required`: a Secret whose `token` has the scope `control:read` for the tenant `*`.
+  # Needed with `auth.required`: a Secret whose key `token` is a token with the scope `control:read` for the tenant `*`.
   tokenSecret: ""
-  # Where `config.server.tls` is set.
+  # TLS settings for scraping. Needed if `config.server.tls` is set.
   tlsConfig: {}
