@@ -1,8 +1,8 @@
-// Package takt is a client of the admin API of Takt.
+// Package takt is a client for Takt's admin API.
 //
-// A [Client] has every service of the contract as a field. Its calls carry a credential, are repeated where that is
-// safe, and fail with an [*Error]. [Items] goes through the pages of a list, [Client.Watch] follows what changes, and
-// [Client.DryRun] only tries.
+// A [Client] has a field for each service of the API. Calls send a credential, are retried when that is safe, and
+// fail with an [*Error]. [Items] iterates over a paginated list, [Client.Watch] streams changes, and
+// [Client.DryRun] previews changes without applying them.
 package takt
 
 import (
@@ -25,26 +25,29 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// Version is that of the contract which this package was generated from.
+// Version is the version of the API that this package was generated from.
 const Version = "0.1.0"
 
 // adminToken is where a server keeps its admin token unless it is told otherwise.
 const adminToken = "takt-data/control/admin.token"
 
-// Config says where the server is and who calls. What is left empty comes from the environment, as for `takt ctl`.
+// Config sets the server's address and the caller's credentials. Empty fields are read from the environment, as for
+// `takt ctl`.
 type Config struct {
-	// Endpoint is an http or https URL. Default: TAKT_ENDPOINT, else http://127.0.0.1:3200.
+	// Endpoint is an http or https URL. It defaults to TAKT_ENDPOINT, then to http://127.0.0.1:3200.
 	Endpoint string
-	// Credential says who calls. Default: the file TAKT_TOKEN_FILE; else, for a server on this machine and without a
-	// client certificate, takt-data/control/admin.token of the current directory if it exists.
+	// Credential authenticates the caller. It defaults to the token in the file that TAKT_TOKEN_FILE names. If that is
+	// unset, the server is on localhost and there is no client certificate, the client uses
+	// takt-data/control/admin.token in the current directory, if it exists.
 	Credential Credential
-	// CAFile is PEM of an authority to trust beside those of the machine. Default: TAKT_CA.
+	// CAFile is a PEM file with a CA to trust in addition to the system's CAs. It defaults to TAKT_CA.
 	CAFile string
-	// CertFile and KeyFile are PEM of a certificate to present. Default: TAKT_CERT and TAKT_KEY.
+	// CertFile and KeyFile are the PEM files of a client certificate and its key. They default to TAKT_CERT and
+	// TAKT_KEY.
 	CertFile, KeyFile string
-	// Timeout bounds a call with all its repeats, unless its context has a deadline. Default: 30 seconds.
+	// Timeout limits a call, including its retries, unless its context has a deadline. It defaults to 30 seconds.
 	Timeout time.Duration
-	// DialOptions are added to the connection's. Interceptors among them see each attempt.
+	// DialOptions are extra gRPC options for the connection. Their interceptors run for each attempt.
 	DialOptions []grpc.DialOption
 }
 
@@ -54,7 +57,7 @@ type Client struct {
 	conn conn
 }
 
-// New makes a client, which connects with its first call. It fails when the configuration is not usable.
+// New creates a client, which connects on its first call. It returns an error if the configuration is invalid.
 func New(config Config) (*Client, error) {
 	config.Endpoint = cmp.Or(config.Endpoint, os.Getenv("TAKT_ENDPOINT"), "http://127.0.0.1:3200")
 	config.CAFile = cmp.Or(config.CAFile, os.Getenv("TAKT_CA"))
@@ -96,15 +99,16 @@ func newClient(conn conn) *Client {
 	return &Client{Services: newServices(conn), conn: conn}
 }
 
-// DryRun returns a view of the client in which every change is decided and answered, and nothing is written. A method
-// that is neither a read (Get…, List…) nor can be tried is refused with [ErrNoDryRun] and not sent.
+// DryRun returns a client that shares this connection and previews changes: the server validates each change and
+// returns its result, but writes nothing. Reads (Get…, List…) work normally. Methods that do not support dry runs
+// fail with [ErrNoDryRun] and are not sent.
 func (c *Client) DryRun() *Client {
 	conn := c.conn
 	conn.dryRun = true
 	return newClient(conn)
 }
 
-// Close ends the connection, which a client shares with its views, and all calls on it.
+// Close closes the connection and cancels all calls on it, including those of clients from [Client.DryRun].
 func (c *Client) Close() error {
 	return c.conn.channel.Close()
 }

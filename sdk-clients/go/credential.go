@@ -16,20 +16,21 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// Credential says who calls. When the server does not take its token, one that can be renewed is renewed once and the
-// call is repeated. Printing it shows no secret.
+// Credential authenticates the caller. If the server rejects a renewable token, the client renews it once and
+// retries the call. Printing a Credential does not reveal its secret.
 type Credential struct {
 	// token gives the token to present, if it can another than the refused one. It fails with an *Error.
 	token     func(ctx context.Context, refused string) (string, error)
 	renewable bool
 }
 
-// Token is a token that never changes. The empty one calls as nobody.
+// Token returns a credential with a fixed token. With an empty token, calls are sent without one.
 func Token(token string) Credential {
 	return Credential{token: func(context.Context, string) (string, error) { return usable(token) }}
 }
 
-// TokenFile is a file with a token. It is read for each call, so it may be replaced at any time.
+// TokenFile returns a credential that reads the token from a file for each call, so you can replace the file at any
+// time.
 func TokenFile(path string) Credential {
 	return Credential{renewable: true, token: func(context.Context, string) (string, error) {
 		token, err := os.ReadFile(path)
@@ -40,8 +41,8 @@ func TokenFile(path string) Credential {
 	}}
 }
 
-// TokenSource asks source for each call. Caching is its business, as with [oauth2.ReuseTokenSource], and so is a
-// timeout: it gets no context.
+// TokenSource returns a credential that gets a token from source for each call. The source must do its own caching,
+// for example with [oauth2.ReuseTokenSource]. It also needs its own timeout, because it receives no context.
 func TokenSource(source oauth2.TokenSource) Credential {
 	return Credential{renewable: true, token: func(context.Context, string) (string, error) {
 		token, err := source.Token()
@@ -52,8 +53,9 @@ func TokenSource(source oauth2.TokenSource) Credential {
 	}}
 }
 
-// OIDC gets tokens from an OpenID provider by the client credentials grant, and renews them before they expire. A
-// context with [oauth2.HTTPClient] says how the provider is reached.
+// OIDC returns a credential that gets tokens from an OpenID provider with the client credentials grant, and renews
+// them before they expire. To use a custom HTTP client for the provider, set [oauth2.HTTPClient] in the call's
+// context.
 func OIDC(issuer, clientID, clientSecret string, scopes ...string) Credential {
 	provider := &provider{
 		issuer: issuer,

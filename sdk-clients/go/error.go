@@ -10,28 +10,29 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Reason says why the server refused, and stays the same from version to version:
+// Reason identifies why the server rejected a request. Reasons are stable across versions:
 //
 //	errors.Is(err, takt.ErrTenantUnknown)
 //
-// A newer server may give one for which there is no constant here.
+// A newer server may return a reason that has no constant in this package.
 type Reason string
 
 func (r Reason) Error() string { return string(r) }
 
-// ErrNoDryRun is why a view from [Client.DryRun] does not send a method that would be carried out.
+// ErrNoDryRun is returned by a client from [Client.DryRun] for a method that does not support dry runs.
 var ErrNoDryRun = errors.New("the method does not support dry runs: call it on the regular client")
 
-// Error is what every call fails with. [errors.Is] finds its [Reason] in it, and the error of a context that ended.
+// Error is the error type of every failed call. [errors.Is] matches its [Reason], and the context's error if the
+// context ended.
 type Error struct {
 	Code codes.Code
-	// Reason is empty when the failure is not the server's word, as with a broken connection.
+	// Reason is empty if the error did not come from the server, for example after a broken connection.
 	Reason Reason
-	// Message is for people.
+	// Message is a human-readable description.
 	Message string
-	// Field is the field of the request that is at fault, if one is.
+	// Field names the invalid field of the request, if any.
 	Field string
-	// RetryAfter is how long the server asks to wait, if it does.
+	// RetryAfter is how long the server asks the client to wait before a retry, or zero.
 	RetryAfter time.Duration
 
 	hinted bool // The server said that a retry helps, be it at once.
@@ -49,10 +50,10 @@ func (e *Error) Error() string {
 // Is reports whether target is the reason of e.
 func (e *Error) Is(target error) bool { return e.Reason != "" && target == error(e.Reason) }
 
-// Unwrap returns what failed on this side, if anything did.
+// Unwrap returns the underlying client-side error, if any.
 func (e *Error) Unwrap() error { return e.cause }
 
-// GRPCStatus lets [status.Code] read e.
+// GRPCStatus returns the gRPC status of e, so that [status.Code] works with it.
 func (e *Error) GRPCStatus() *status.Status { return status.New(e.Code, e.Message) }
 
 // passing reports whether the same request may succeed later.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// ListRequest asks for a page of a list.
+// ListRequest is a request for one page of a list.
 type ListRequest interface {
 	proto.Message
 	GetPageToken() string
@@ -20,8 +20,8 @@ type ListResponse interface {
 	GetNextPageToken() string
 }
 
-// Items goes through a list, and asks for each page when it is needed. An error is the last thing that it yields.
-// The request may be nil, and is not changed.
+// Items iterates over all items of a list and fetches each page when it is needed. Iteration stops after an error.
+// The request may be nil, and is not modified.
 //
 //	takt.Items(ctx, client.Tenant.ListTenants, nil, (*adminv1.ListTenantsResponse).GetTenants)
 func Items[Request ListRequest, Page ListResponse, Item any](

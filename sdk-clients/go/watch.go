@@ -15,11 +15,11 @@ import (
 // silenceMax is five of the server's heartbeats.
 const silenceMax = 10 * time.Second
 
-// Watch yields what changes, a whole revision at a time. The first answer is always yielded; after it, those with
-// changes or with Reset, which means: forget what you had, this is all there is.
+// Watch yields changes, one complete revision at a time. It always yields the first response, and after that only
+// responses that have changes or have Reset set. On Reset, discard your state: the response is a full snapshot.
 //
-// When the connection breaks or is silent for ten seconds, it resumes after the last whole revision. It ends only
-// with an error: that of ctx, or a refusal that a retry cannot help. The request may be nil, and is not changed.
+// If the connection breaks or is silent for ten seconds, Watch resumes after the last complete revision. It ends
+// only with the error of ctx or an error that is not retryable. The request may be nil, and is not modified.
 func (c *Client) Watch(ctx context.Context, request *adminv1.WatchRequest) iter.Seq2[*adminv1.WatchResponse, error] {
 	return func(yield func(*adminv1.WatchResponse, error) bool) {
 		w := watch{conn: c.conn, request: clone(request), attempts: attempts{credential: c.conn.credential}}

@@ -16,7 +16,7 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// A connection that is silent so long during a call is pinged, and given up if it stays silent as long again.
 const PING_AFTER: Duration = Duration::from_secs(10);
 
-/// Sets up a [`Client`]. What is not said comes from the environment, as for `takt ctl`.
+/// Configures a [`Client`]. Unset options are read from the environment, as for `takt ctl`.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Builder {
@@ -28,41 +28,42 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The URL of the server's HTTP port; else `TAKT_ENDPOINT`, else `http://127.0.0.1:3200`.
+    /// Sets the URL of the server's HTTP port. Defaults to `TAKT_ENDPOINT`, then to `http://127.0.0.1:3200`.
     pub fn endpoint(mut self, url: impl Into<String>) -> Self {
         self.endpoint = Some(url.into());
         self
     }
 
-    /// Who calls; else the token in the file `TAKT_TOKEN_FILE`. Without that, and without a certificate, a server
-    /// on this machine is shown `takt-data/control/admin.token` of the current directory, if it is there.
+    /// Sets the caller's credential. Defaults to the token in the file that `TAKT_TOKEN_FILE` names. If that is
+    /// unset, the server is on localhost and there is no client certificate, the client uses
+    /// `takt-data/control/admin.token` in the current directory, if it exists.
     pub fn credential(mut self, credential: Credential) -> Self {
         self.credential = Some(credential);
         self
     }
 
-    /// The PEM file of an authority to trust beside those of the machine; else `TAKT_CA`.
+    /// Sets a PEM file with a CA to trust in addition to the system's CAs. Defaults to `TAKT_CA`.
     pub fn ca(mut self, file: impl Into<PathBuf>) -> Self {
         self.ca = Some(file.into());
         self
     }
 
-    /// The PEM files of the certificate to present and of its key; else `TAKT_CERT` and `TAKT_KEY`.
+    /// Sets the PEM files of a client certificate and its key. Defaults to `TAKT_CERT` and `TAKT_KEY`.
     pub fn identity(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.identity = Some((certificate.into(), key.into()));
         self
     }
 
-    /// How long a call may take with all its repeats; else 30 seconds.
+    /// Sets the timeout for a call, including its retries. Defaults to 30 seconds.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
     }
 
-    /// Makes the client, which connects at its first call.
+    /// Creates the client, which connects on its first call.
     ///
     /// # Errors
-    /// `InvalidArgument` when the address or the certificates are not usable, or outside of a Tokio runtime.
+    /// Returns `InvalidArgument` if the endpoint or the certificates are invalid, or if there is no Tokio runtime.
     pub fn build(self) -> Result<Client, Error> {
         if tokio::runtime::Handle::try_current().is_err() {
             return Err(invalid("the client must be created inside a Tokio runtime"));

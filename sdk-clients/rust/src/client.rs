@@ -22,7 +22,7 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// As good as none, and within what clocks and the header `grpc-timeout` can hold.
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// A server's admin API. Clones are cheap and share the connection and the credential.
+/// A client for Takt's admin API. Clones are cheap and share the connection and the credential.
 ///
 /// To cancel a call or a stream, drop it.
 #[derive(Clone)]
@@ -35,15 +35,15 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client with another address, credential or timeout than the environment gives.
+    /// Returns a builder, to set the endpoint, credential or timeout instead of reading them from the environment.
     pub fn builder() -> Builder {
         Builder::default()
     }
 
-    /// A client of the server that `takt ctl` would ask here, with the same credential.
+    /// Creates a client with the endpoint and credential that `takt ctl` would use in this environment.
     ///
     /// # Errors
-    /// As [`Builder::build`].
+    /// Returns the same errors as [`Builder::build`].
     pub fn from_env() -> Result<Self, Error> {
         Self::builder().build()
     }
@@ -58,8 +58,9 @@ impl Client {
         }
     }
 
-    /// A view in which changes are only tried: their `outcome` says what would happen. A request that is neither a
-    /// `Get…` or `List…` nor has a field `change` is refused with `FailedPrecondition`, and not sent.
+    /// Returns a client that previews changes without applying them; `outcome` in each response shows the effect.
+    /// `Get…` and `List…` requests work normally. Other requests without a `change` field fail with
+    /// `FailedPrecondition` and are not sent.
     #[must_use]
     pub fn dry_run(&self) -> Self {
         Self {
@@ -68,7 +69,7 @@ impl Client {
         }
     }
 
-    /// A view in which a call may take this long, with all its repeats.
+    /// Returns a client that shares this connection and has a different timeout. The timeout includes retries.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
@@ -77,13 +78,14 @@ impl Client {
         }
     }
 
-    /// Sends a request and gives its answer.
+    /// Sends a request and returns its response.
     ///
-    /// Reads and changes are repeated while the failure [is transient](Error::is_transient). A change gets a random
-    /// `command_id` unless it has one, and keeps it in every repeat, so it is carried out once.
+    /// Reads and changes are retried while the failure [is transient](Error::is_transient). A change without a
+    /// `command_id` gets a random one. Every retry uses the same ID, so the server applies the change only once.
     ///
     /// # Errors
-    /// The refusal. When time is up: the last failure, or `DeadlineExceeded` if a try was under way.
+    /// Returns the server's error. On timeout, returns the last failure, or `DeadlineExceeded` if an attempt was in
+    /// progress.
     pub async fn call<R: Unary>(&self, mut request: R) -> Result<R::Response, Error> {
         let may_repeat = self.prepare(&mut request)?;
         let deadline = Instant::now() + self.timeout;
@@ -109,8 +111,8 @@ impl Client {
         }
     }
 
-    /// The items of all pages of a list. A page is asked for when it is needed, as a [call](Self::call) of its own.
-    /// An error is the last item.
+    /// Streams the items of all pages of a list. Each page is fetched when it is needed, as a separate
+    /// [call](Self::call). The stream ends after an error.
     pub fn list<R: Paged>(&self, request: R) -> BoxStream<'static, Result<R::Item, Error>> {
         let pages = stream::try_unfold(Some((self.clone(), request)), |next| async {
             let Some((client, mut request)) = next else {
@@ -126,8 +128,8 @@ impl Client {
         pages.try_flatten().boxed()
     }
 
-    /// The answers of a method that has many, as they come. The timeout is for opening it. Nothing is repeated, and
-    /// an error is the last item; [`watch`](Self::watch) goes on by itself.
+    /// Streams the responses of a streaming method. The timeout applies only to opening the stream. The stream is
+    /// not retried and ends after an error; use [`watch`](Self::watch) to reconnect automatically.
     pub fn stream<R: Streaming>(
         &self,
         request: R,

@@ -17,16 +17,16 @@ use crate::Error;
 /// A token is renewed so long before it expires, or after half of its life if that is later.
 const RENEW_BEFORE: Duration = Duration::from_secs(60);
 
-/// Who calls. Clones share the token that was fetched; `Debug` never shows it.
+/// Authenticates the caller. Clones share the fetched token, and `Debug` never shows it.
 #[derive(Debug, Clone)]
 pub struct Credential(Source);
 
-/// What [`Credential::from_fn`] fetches.
+/// A token returned by the function passed to [`Credential::from_fn`].
 #[derive(Clone)]
 pub struct Token {
-    /// Presented as `Bearer`.
+    /// The token, sent as `Authorization: Bearer …`.
     pub secret: String,
-    /// How long it is good from now on; with `None` it is used until the server refuses it.
+    /// Remaining lifetime of the token. With `None`, it is used until the server rejects it.
     pub expires_in: Option<Duration>,
 }
 
@@ -50,13 +50,13 @@ struct Held {
 }
 
 impl Credential {
-    /// No token, whatever the environment says: for a client that is known by its certificate.
+    /// Sends no token, even if the environment has one. Use it to authenticate with a client certificate only.
     #[must_use]
     pub fn none() -> Self {
         Self(Source::Nobody)
     }
 
-    /// A token that stays the same.
+    /// Uses a fixed token.
     #[must_use]
     pub fn token(secret: impl Into<String>) -> Self {
         Self(Source::Fixed(Token {
@@ -65,14 +65,15 @@ impl Credential {
         }))
     }
 
-    /// A file with a token. It is read for each call, so it may be replaced at any time.
+    /// Reads the token from a file for each call, so you can replace the file at any time.
     #[must_use]
     pub fn token_file(path: impl Into<PathBuf>) -> Self {
         Self(Source::File(path.into()))
     }
 
-    /// Your own source. It is asked, never twice at once, when there is no token yet, shortly before the token
-    /// expires, and when the server has refused it. Its failure is the call's, with the code `Unauthenticated`.
+    /// Gets tokens from your function. It is called when there is no token yet, shortly before the token expires,
+    /// and after the server rejects the token, but never concurrently. If it fails, the call fails with
+    /// `Unauthenticated`.
     #[must_use]
     pub fn from_fn<F>(fetch: impl Fn() -> F + Send + Sync + 'static) -> Self
     where

@@ -8,24 +8,24 @@ use tonic_types::StatusExt as _;
 
 use crate::Reason;
 
-/// A refusal of the server, or why the server was not asked or did not answer.
+/// An error from the server, or a failure to send the request or receive the response.
 ///
-/// Without an answer the code is `Unavailable` or `DeadlineExceeded`, and a change may have been carried out. A
-/// credential that cannot be had is `Unauthenticated`; a client that is set up wrongly is `InvalidArgument`.
+/// If there was no response, the code is `Unavailable` or `DeadlineExceeded`, and a change may still have been
+/// applied. A failure to get a token is `Unauthenticated`. An invalid client configuration is `InvalidArgument`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Error {
-    /// What kind of "no".
+    /// The gRPC status code.
     pub code: Code,
-    /// Why, for programs to match on. `None` if the server gave no reason, or one that is newer than this crate.
+    /// Machine-readable reason. `None` if the server gave no reason, or one that this crate does not know.
     pub reason: Option<Reason>,
-    /// The reason as the server wrote it, as in `TENANT_UNKNOWN`, whether this crate knows it or not.
+    /// The reason as the server sent it, such as `TENANT_UNKNOWN`, even if this crate does not know it.
     pub reason_text: Option<String>,
-    /// Why, for people.
+    /// Human-readable description.
     pub message: String,
-    /// The field of the request that is at fault.
+    /// The invalid field of the request, if any.
     pub field: Option<String>,
-    /// How long the server asks to wait before the next try.
+    /// How long the server asks the client to wait before a retry.
     pub retry_after: Option<Duration>,
 }
 
@@ -74,7 +74,8 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed later. The client has tried that already, for as long as it might.
+    /// Returns whether the same request may succeed later. The client has already retried it where that was safe,
+    /// until its timeout.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         self.code == Code::Unavailable

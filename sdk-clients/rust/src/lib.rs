@@ -36,14 +36,14 @@ pub use tonic::Code;
 )]
 mod generated {
     pub mod admin {
-        /// The requests and answers of the admin API.
+        /// Requests and responses of the admin API.
         pub mod v1 {
             include!("gen/takt.admin.v1.rs");
         }
     }
     pub mod control {
         pub mod log {
-            /// The events of the control log, and what they are made of.
+            /// Events of the control log, and the types that they contain.
             pub mod v1 {
                 include!("gen/takt.control.log.v1.rs");
             }

@@ -4,33 +4,33 @@ use crate::v1::Change;
 
 /// The request of a method of the admin API.
 pub trait Method: prost::Message + Clone + 'static {
-    /// What it is answered with.
+    /// The response type.
     type Response: prost::Message + Default + 'static;
-    /// As in `/takt.admin.v1.TenantService/GetTenant`.
+    /// The gRPC path, such as `/takt.admin.v1.TenantService/GetTenant`.
     const PATH: &'static str;
-    /// It is a `Get…` or a `List…` with one answer, and so changes nothing.
+    /// Whether this is a unary `Get…` or `List…` method, which changes nothing.
     const READS: bool = false;
 
-    /// Its field `change`, made if it was not set; `None` if it has no such field.
+    /// Returns the request's `change` field, creating it if it is unset. Returns `None` if there is no such field.
     fn change_mut(&mut self) -> Option<&mut Change> {
         None
     }
 }
 
-/// A request with one answer, for [`Client::call`](crate::Client::call).
+/// A request with one response, for [`Client::call`](crate::Client::call).
 pub trait Unary: Method {}
 
-/// A request with many answers, for [`Client::stream`](crate::Client::stream).
+/// A request with a stream of responses, for [`Client::stream`](crate::Client::stream).
 pub trait Streaming: Method {}
 
-/// A request that is answered in pages, for [`Client::list`](crate::Client::list).
+/// A request for a paginated list, for [`Client::list`](crate::Client::list).
 pub trait Paged: Unary {
-    /// What is listed.
+    /// The type of the list's items.
     type Item: Send + 'static;
 
-    /// Asks for another page.
+    /// Sets the token of the page to request.
     fn set_page_token(&mut self, token: String);
 
-    /// The items of a page, and the token of the next one, which is empty after the last.
+    /// Splits a page into its items and the next page's token, which is empty on the last page.
     fn split(page: Self::Response) -> (Vec<Self::Item>, String);
 }

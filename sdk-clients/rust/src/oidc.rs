@@ -14,16 +14,16 @@ use crate::{Credential, Error, Token};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// A client of an OpenID provider, for [`Credential::oidc`].
+/// Client credentials for an OpenID provider, for [`Credential::oidc`].
 #[derive(Clone, Default)]
 pub struct Oidc {
-    /// The provider's URL, as in the `iss` of its tokens.
+    /// The provider's URL, as in the `iss` claim of its tokens.
     pub issuer: String,
-    /// Who the provider knows the program as.
+    /// The OAuth client ID.
     pub client_id: String,
-    /// What proves it.
+    /// The OAuth client secret.
     pub client_secret: String,
-    /// Further parameters of the request for a token, such as `scope`, `audience` or `resource`.
+    /// Extra parameters for the token request, such as `scope`, `audience` or `resource`.
     pub parameters: Vec<(String, String)>,
 }
 
@@ -46,7 +46,7 @@ struct Denial {
 }
 
 impl Credential {
-    /// Tokens of an OpenID provider: fetched at the first call, and again shortly before they expire.
+    /// Gets tokens from an OpenID provider: on the first call, and again shortly before each token expires.
     #[must_use]
     pub fn oidc(oidc: Oidc) -> Self {
         let oidc = Arc::new(oidc);

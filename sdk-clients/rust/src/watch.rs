@@ -24,11 +24,12 @@ struct Watch {
 }
 
 impl Client {
-    /// What changes, a whole revision at a time: `more` is never set. With `reset`, forget what you had.
+    /// Streams changes, one complete revision at a time, so `more` is never set. If `reset` is set, discard your
+    /// state: the response is a full snapshot.
     ///
-    /// It begins when it is first polled. The first answer always comes, later ones only with news. When the
-    /// connection breaks or is silent for ten seconds, it goes on after the last revision, however long that takes.
-    /// It ends only with an error that a retry cannot help.
+    /// The watch starts when it is first polled. It always yields the first response, and after that only responses
+    /// with changes or `reset`. If the connection breaks or is silent for ten seconds, it reconnects without a time
+    /// limit and resumes after the last revision. It ends only with an error that is not retryable.
     pub fn watch(&self, request: WatchRequest) -> BoxStream<'static, Result<WatchResponse, Error>> {
         let watch = Watch {
             client: self.clone(),

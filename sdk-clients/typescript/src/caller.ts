@@ -22,7 +22,7 @@ import { Refusal } from "./refusal.js";
 import { Scope } from "./scope.js";
 
 export interface CallOptions {
-  /** Ends the call, which then throws the signal's reason. */
+  /** Aborts the call, which then throws the signal's reason. */
   signal?: AbortSignal | undefined;
 }
 

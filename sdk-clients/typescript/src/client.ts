@@ -21,43 +21,45 @@ const PINGS = { pingIntervalMs: 10_000, pingTimeoutMs: 10_000 };
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 export interface ClientOptions {
-  /** The server's URL; else `TAKT_ENDPOINT`, else `http://127.0.0.1:3200`. */
+  /** The server's URL. Defaults to `TAKT_ENDPOINT`, then to `http://127.0.0.1:3200`. */
   endpoint?: string | undefined;
   /**
-   * A token, or a source of them; else the file `TAKT_TOKEN_FILE`; else, for a server on this machine and without
-   * `cert`, the admin token of one that was started in the current directory.
+   * A token, or a function that returns tokens. Defaults to the token in the file that `TAKT_TOKEN_FILE` names. If
+   * that is unset, the server is on localhost and there is no `cert`, the client uses
+   * `takt-data/control/admin.token` in the current directory, if it exists.
    */
   credential?: string | Credential | undefined;
-  /** A PEM file of the authorities to trust for `https`; else `TAKT_CA`, else those that Node trusts. */
+  /** PEM file with the CAs to trust for `https`. Defaults to `TAKT_CA`, then to the CAs that Node trusts. */
   ca?: string | undefined;
-  /** A PEM file of the certificate to present; else `TAKT_CERT`. */
+  /** PEM file with the client certificate. Defaults to `TAKT_CERT`. */
   cert?: string | undefined;
-  /** A PEM file of its private key; else `TAKT_KEY`. */
+  /** PEM file with the client certificate's private key. Defaults to `TAKT_KEY`. */
   key?: string | undefined;
-  /** How long a call may take, with all its retries; else 30,000. */
+  /** Timeout for a call in milliseconds, including its retries. Defaults to 30,000. */
   timeoutMs?: number | undefined;
 }
 
-/** The admin API of a server: a property for each service, as in `client.tenant.getTenant({ tenant: "shop" })`. */
+/** A client with a property for each admin API service, as in `client.tenant.getTenant({ tenant: "shop" })`. */
 export interface Client extends Services {
   /**
-   * A view of this client, on the same connection, in which every change is only tried.
-   * Reads and `watch` work as ever. Any other method that has no `change` is refused without being sent.
+   * Returns a client that shares this connection and previews changes without applying them. Reads and `watch` work
+   * normally. Other methods without a `change` field fail and are not sent.
    */
   dryRun(): Client;
   /**
-   * What there is, then every change, in whole revisions. After a break it goes on from the last whole revision.
-   * The first answer always comes; later ones have changes, or `reset`: forget what you had.
-   * It ends when it is left or aborted, or with a `Refusal` that no retry can help.
+   * Streams the current state and then every change, one complete revision at a time. After a lost connection, it
+   * resumes from the last complete revision. It always yields the first response, and after that only responses
+   * with changes or `reset`. On `reset`, discard your state: the response is a full snapshot. It ends when you
+   * leave the loop or abort it, or with a `Refusal` that is not retryable.
    */
   watch: Call<typeof WatchRequestSchema, AsyncGenerator<WatchResponse, void>>;
-  /** Cancels the calls and watches of this client and its views. An idle client keeps no process alive without it. */
+  /** Cancels all calls and watches, including those of `dryRun` clients. An idle client does not block process exit. */
   close(): void;
 }
 
 /**
- * A client, which connects at its first call.
- * @throws TypeError when the endpoint, the timeout or the PEM files are not usable.
+ * Creates a client, which connects on its first call.
+ * @throws TypeError when the endpoint, the timeout or the PEM files are invalid.
  */
 export function createClient(options: ClientOptions = {}): Client {
   const { env } = process;

@@ -9,27 +9,27 @@ const PROVIDER_TIMEOUT_MS = 10_000;
 const RENEW_EARLY_MS = 60_000;
 
 /**
- * A source of tokens, asked before each attempt of a call.
- * `refused` is the token that the server has just turned down, if it has: a cache must not answer with that.
+ * A function that returns a token. The client calls it before each attempt of a call. `refused` is the token that
+ * the server has just rejected, if any: do not return it again from a cache.
  */
 export type Credential = (refused: string | undefined) => string | Promise<string>;
 
-/** A file that holds a token. It is read for each call, so it may be replaced. */
+/** Reads the token from a file for each call, so you can replace the file at any time. */
 export function tokenFile(path: string): Credential {
   const absolute = resolve(path);
   return () => readFile(absolute, "utf8");
 }
 
 export interface OidcOptions {
-  /** The provider's URL, below which `/.well-known/openid-configuration` is. */
+  /** The provider's URL. It must serve `/.well-known/openid-configuration` under this URL. */
   issuer: string;
   clientId: string;
   clientSecret: string;
-  /** What else the provider wants in the request for a token, such as `scope`, `audience` or `resource`. */
+  /** Extra parameters for the token request, such as `scope`, `audience` or `resource`. */
   parameters?: Record<string, string>;
 }
 
-/** The client credentials grant of an OpenID provider. Its token is kept, and renewed shortly before it ends. */
+/** Gets tokens from an OpenID provider (client credentials grant), and caches each until shortly before it expires. */
 export function oidc(options: OidcOptions): Credential {
   if (!/^https?:\/\//.test(options.issuer)) {
     throw new TypeError(`the issuer \`${options.issuer}\` is not a URL such as \`https://login.takt.example\``);

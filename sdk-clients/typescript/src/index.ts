@@ -1,4 +1,4 @@
-/** A client of Takt's admin API. Start with `createClient`; the contract's messages and enums are here, too. */
+/** A client for Takt's admin API. Start with `createClient`. The API's messages and enums are exported too. */
 
 export { Code } from "@connectrpc/connect";
 export type { CallOptions } from "./caller.js";

@@ -5,18 +5,18 @@ import { BytesValueSchema, DurationSchema, durationMs } from "@bufbuild/protobuf
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { Reason, ReasonSchema } from "./gen/index.js";
 
-/** The server said no, or could not be asked in time. */
+/** The error of a failed call: the server rejected the request, or did not respond in time. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
-  /** What kind of no. */
+  /** The gRPC status code. */
   readonly code: Code;
-  /** Why; `UNSPECIFIED` if the server gave no reason, or one that is newer than this package. */
+  /** Machine-readable reason. `UNSPECIFIED` if the server gave no reason, or one that this package does not know. */
   readonly reason: Reason;
-  /** The reason as the server wrote it, such as `TENANT_UNKNOWN`, or empty. */
+  /** The reason as the server sent it, such as `TENANT_UNKNOWN`. Empty if there is none. */
   readonly reasonText: string;
-  /** The field of the request that is at fault, or empty. */
+  /** The invalid field of the request. Empty if there is none. */
   readonly field: string;
-  /** After how long the server expects a retry to help, if it does. */
+  /** How long the server asks the client to wait before a retry, in milliseconds. */
   readonly retryAfterMs: number | undefined;
 
   constructor(

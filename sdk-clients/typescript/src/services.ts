@@ -14,7 +14,7 @@ import * as contract from "./gen/index.js";
 
 type Contract = typeof contract;
 
-/** `TenantService` as `tenant`, and so on. */
+/** One property for each service. For example, `tenant` is `TenantService`. */
 export type Services = {
   readonly [Key in keyof Contract as Key extends `${infer Name}Service`
     ? Uncapitalize<Name>
@@ -33,7 +33,7 @@ export type Call<I extends DescMessage, Result> = (request?: MessageInitShape<I>
 
 type Paged<I extends DescMessage, Page> = Page extends { nextPageToken: string }
   ? {
-      /** The items of all pages. A page is fetched when it is needed, with a timeout of its own. */
+      /** Iterates over the items of all pages. Each page is fetched when it is needed, with its own timeout. */
       items: Call<I, AsyncGenerator<Extract<Page[Exclude<keyof Page, "$unknown">], unknown[]>[number], void>>;
     }
   : unknown;

@@ -1,4 +1,4 @@
-"""A client of Takt's admin API, for asyncio. Start with `Client`; the messages are in `takt.admin.v1`."""
+"""An asyncio client for Takt's admin API. Start with `Client`; the messages are in `takt.admin.v1`."""
 
 from takt.admin._client import Client
 from takt.admin._credentials import Credential, Oidc, Token, TokenFile

@@ -20,21 +20,22 @@ _ADMIN_TOKEN = Path("takt-data/control/admin.token")
 
 
 class Client(Services):
-    """The admin API of a server: an attribute for each service, as in `await client.tenant.get_tenant(tenant="shop")`.
+    """A client with an attribute for each admin API service, as in `await client.tenant.get_tenant(tenant="shop")`.
 
-    It connects at its first call and belongs to that event loop. Close it, or use it with `async with`.
+    It connects on its first call and must stay on that event loop. Close it, or use it with `async with`.
 
     Args:
-        endpoint: The server's URL; else `TAKT_ENDPOINT`, else `http://127.0.0.1:3200`.
-        credential: A token, or a source of them; else the file `TAKT_TOKEN_FILE`; else, for a server on this machine
-            and without `cert`, the admin token of one that was started in the current directory.
-        ca: A PEM file of the authorities to trust for `https`; else `TAKT_CA`, else gRPC's public ones.
-        cert: A PEM file of the certificate to present; else `TAKT_CERT`.
-        key: A PEM file of its private key; else `TAKT_KEY`.
-        timeout: Seconds that a call may take, with all its retries.
+        endpoint: The server's URL. Defaults to `TAKT_ENDPOINT`, then to `http://127.0.0.1:3200`.
+        credential: A token or a `Credential`. Defaults to the token in the file that `TAKT_TOKEN_FILE` names.
+            If that is unset, the server is on localhost and there is no `cert`, the client uses
+            `takt-data/control/admin.token` in the current directory, if it exists.
+        ca: PEM file with the CAs to trust for `https`. Defaults to `TAKT_CA`, then to gRPC's public CAs.
+        cert: PEM file with the client certificate. Defaults to `TAKT_CERT`.
+        key: PEM file with the client certificate's private key. Defaults to `TAKT_KEY`.
+        timeout: Timeout for a call in seconds, including its retries.
 
     Raises:
-        ValueError: The endpoint, the timeout or the PEM files are not usable.
+        ValueError: The endpoint, the timeout or the PEM files are invalid.
     """
 
     def __init__(
@@ -64,9 +65,9 @@ class Client(Services):
         self._caller = caller
 
     def dry_run(self) -> Client:
-        """A view of this client, on the same connection, in which every change is only tried.
+        """Returns a client that shares this connection and previews changes without applying them.
 
-        Reads and `watch` work as ever. Any other method that has no `change` is refused without being sent.
+        Reads and `watch` work normally. Other methods without a `change` field fail and are not sent.
         """
         view = object.__new__(Client)
         view._bind(dataclasses.replace(self._caller, dry_run=True))
@@ -81,10 +82,12 @@ class Client(Services):
         name: str = "",
         from_now: bool = False,
     ) -> AsyncGenerator[WatchResponse, None]:
-        """What there is, then every change, in whole revisions. The arguments are the fields of `WatchRequest`.
+        """Streams the current state and then every change, one complete revision at a time.
 
-        After a break it goes on from the last whole revision. The first answer always comes; later ones have changes,
-        or `reset`: forget what you had. It ends when it is cancelled, or with a `Refusal` that no retry can help.
+        The arguments are the fields of `WatchRequest`. After a lost connection, the watch resumes from the last
+        complete revision. It always yields the first response, and after that only responses with changes or
+        `reset`. On `reset`, discard your state: the response is a full snapshot. The watch ends when it is
+        cancelled, or with a `Refusal` that is not retryable.
         """
         request = WatchRequest(
             after_revision=after_revision, resources=resources, tenant=tenant, name=name, from_now=from_now
@@ -92,7 +95,7 @@ class Client(Services):
         return watch(self._caller, request)
 
     async def close(self) -> None:
-        """Cancels the calls and watches of this client and its views."""
+        """Cancels all calls and watches, including those of `dry_run` clients."""
         await self._caller.connection.close()
 
     async def __aenter__(self) -> Client:

@@ -27,14 +27,14 @@ class Credential(Protocol):
     """A source of tokens."""
 
     async def token(self, refused: str | None) -> str:
-        """The token to present; asked before each attempt of a call.
+        """Returns the token to send. The client calls this before each attempt of a call.
 
-        `refused` is the token that the server has just turned down, if it has: a cache must not answer with that.
+        `refused` is the token that the server has just rejected, if any: do not return it again from a cache.
         """
 
 
 class Token:
-    """A token that stays the same."""
+    """A fixed token."""
 
     def __init__(self, token: str) -> None:
         self._token = token
@@ -44,7 +44,7 @@ class Token:
 
 
 class TokenFile:
-    """A file that holds a token. It is read for each call, so it may be replaced; `OSError` if it cannot be read."""
+    """Reads the token from a file for each call, so you can replace the file. Raises `OSError` if it is unreadable."""
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self._path = Path(path).absolute()
@@ -54,11 +54,11 @@ class TokenFile:
 
 
 class Oidc:
-    """The client credentials grant of an OpenID provider. Its token is kept, and renewed shortly before it ends.
+    """Gets tokens from an OpenID provider (client credentials grant), and renews them shortly before they expire.
 
     Args:
-        issuer: The provider's URL, below which `/.well-known/openid-configuration` is.
-        parameters: What else the provider wants in the request for a token, such as `scope`, `audience` or `resource`.
+        issuer: The provider's URL. It must serve `/.well-known/openid-configuration` under this URL.
+        parameters: Extra parameters for the token request, such as `scope`, `audience` or `resource`.
     """
 
     def __init__(self, issuer: str, client_id: str, client_secret: str, **parameters: str) -> None:

@@ -33,7 +33,7 @@ class _Method(Generic[Fields, Request, Response]):
 
 
 class Unary(_Method[Fields, Request, Response]):
-    """A method with one answer. It raises `Refusal`."""
+    """A method with one response. Raises `Refusal` if the call fails."""
 
     @overload
     async def __call__(self, request: Request, /) -> Response: ...
@@ -44,7 +44,7 @@ class Unary(_Method[Fields, Request, Response]):
 
 
 class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response, Item]):
-    """A list. Called, it answers with one page; `items` goes through all of them."""
+    """A list method. Call it to get one page, or use `items` to iterate over all pages."""
 
     def __init__(
         self, caller: Caller, path: str, request: Callable[Fields, Request], response: type[Response], item: type[Item]
@@ -58,7 +58,7 @@ class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response,
     @overload
     def items(self, *args: Fields.args, **fields: Fields.kwargs) -> AsyncGenerator[Item, None]: ...
     async def items(self, *args: Any, **fields: Any) -> AsyncGenerator[Item, None]:
-        """The items of all pages. A page is fetched when it is needed, with a timeout of its own."""
+        """Iterates over the items of all pages. Each page is fetched when it is needed, with its own timeout."""
         request = self._request(args, fields)
         while True:
             page: Any = await self(request)
@@ -70,7 +70,7 @@ class Paged(Unary[Fields, Request, Response], Generic[Fields, Request, Response,
 
 
 class Stream(_Method[Fields, Request, Response]):
-    """A method with many answers. It has no timeout, and raises `Refusal` when it breaks."""
+    """A method with a stream of responses. It has no timeout, and raises `Refusal` if the stream fails."""
 
     @overload
     def __call__(self, request: Request, /) -> AsyncGenerator[Response, None]: ...

@@ -16,14 +16,14 @@ _CUT = re.compile("RST_STREAM|Stream removed")
 
 
 class Refusal(Exception):
-    """The server said no, or could not be asked in time.
+    """The error of a failed call: the server rejected the request, or did not respond in time.
 
     Attributes:
-        code: What kind of no.
-        message: Why, for people.
-        reason_text: Why, for programs, such as `TENANT_UNKNOWN`; empty if the server gave no reason.
-        field: The field of the request that is at fault, or empty.
-        retry_after: Seconds after which the server expects a retry to help, if it does.
+        code: The gRPC status code.
+        message: Human-readable description.
+        reason_text: Machine-readable reason, such as `TENANT_UNKNOWN`. Empty if the server gave no reason.
+        field: The invalid field of the request. Empty if there is none.
+        retry_after: Seconds that the server asks the client to wait before a retry, or `None`.
     """
 
     def __init__(
