@@ -23,7 +23,7 @@ use clap::{Parser, Subcommand};
 use remarks::Remarks;
 use source::Node;
 
-/// What to bring over.
+/// Options of the migration commands.
 #[derive(Debug, Parser)]
 pub(crate) struct Args {
     #[command(subcommand)]

@@ -147,7 +147,7 @@ impl<'a> Draft<'a> {
             };
             match spell(node) {
                 value if value.is_empty() => {
-                    let text = "omitted because a value was expected here";
+                    let text = "this setting was omitted, because its value is empty or has the wrong form";
                     self.remarks.on_all_of(node, Why::Unknown, text);
                 }
                 value => self.set(&format!("{to}{new}"), value, node),

@@ -46,7 +46,7 @@ pub(crate) fn wrapped(rule: Rule) -> PolicyRule {
 
 pub(crate) fn said(rule: Option<&PolicyRule>) -> Result<&Rule> {
     let rule = rule.and_then(|rule| rule.rule.as_ref());
-    rule.ok_or_else(|| Error::new("a rule is empty: give it a type"))
+    rule.ok_or_else(|| Error::new("a policy rule is empty: give it a type, such as `latency`"))
 }
 
 /// The rules that must all hold, however `and` is nested.
@@ -79,9 +79,9 @@ pub(crate) fn export<T>(
             }
             let rule = said(spec.rule.as_ref())?;
             match timeless(spec, rule, remarks).and_then(|()| translate(spec, rule, remarks)) {
-                Err(why) if matches!(rule, Rule::Drop(_)) => {
-                    remarks.say(format!("not exported, so more traces are kept: {why}"))
-                }
+                Err(why) if matches!(rule, Rule::Drop(_)) => remarks.say(format!(
+                    "this policy was not exported, so the other sampler keeps more traces: {why}"
+                )),
                 translated => all.push(translated?),
             }
             Ok(())

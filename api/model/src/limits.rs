@@ -331,7 +331,7 @@ impl Kind for Strategy {
 struct Keeps;
 impl Kind for Keeps {
     type Type = KeepRules;
-    const UNIT: &'static str = "lines of a duration and a query";
+    const UNIT: &'static str = "lines, each with a duration and a query";
     fn parse(text: &str) -> Result<KeepRules, String> {
         text.parse()
     }
@@ -361,7 +361,7 @@ impl Kind for Groups {
 struct Costs;
 impl Kind for Costs {
     type Type = CostLabels;
-    const UNIT: &'static str = "an object of attribute and label";
+    const UNIT: &'static str = "an object that maps attributes to labels";
     fn parse(text: &str) -> Result<CostLabels, String> {
         text.parse()
     }
@@ -433,7 +433,7 @@ impl Kind for Switches {
 limits! {
     /// Ingestion rate limit in bytes per second. Requests above it are rejected with a retry hint.
     ingestion_rate_limit = "ingestion.rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(30_000_000), zero Allowed;
-    /// Bytes that may arrive in a burst above the rate limit, shared between processes like the rate. Also the maximum size of a single request.
+    /// Bytes that may arrive in a burst above the rate limit. Like the rate limit, it is divided between the processes. It is also the maximum size of a single request.
     ingestion_burst = "ingestion.burst_size_bytes": Bytes as ByteSize, default ByteSize(30_000_000), zero Allowed;
     /// Whether the rate limit is split equally between all ingesting processes (`global`) or applies to each one (`local`). Tempo's default is `local`.
     ingestion_rate_is_shared = "ingestion.rate_strategy": Strategy as bool, default true, zero Allowed;

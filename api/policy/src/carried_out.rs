@@ -19,7 +19,7 @@ pub fn has_a_say(spec: &PolicySpec) -> bool {
 #[must_use]
 pub fn missing(spec: &PolicySpec) -> Option<&'static str> {
     if spec.stage() == PolicyStage::Head {
-        let more = "head sampling by anything but a sample rate or rate limit for an exact `service.name` and `name`";
+        let more = "head sampling with rules other than a sample rate or rate limit for an exact `service.name` and `name`";
         return HeadRule::of(spec).is_none().then_some(more);
     }
     spec.rule.as_ref().and_then(of_rule)

@@ -313,7 +313,7 @@ impl Display for decisions::Event {
                 let why = match reason {
                     decisions::RetireReason::Expired => "it has expired",
                     decisions::RetireReason::Superseded => "another segment replaces it",
-                    decisions::RetireReason::Asked => "requested through the API",
+                    decisions::RetireReason::Asked => "this was requested through the API",
                 };
                 write!(
                     f,

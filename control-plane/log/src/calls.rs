@@ -195,9 +195,9 @@ impl Caller {
             return Ok(None);
         }
         let digest = Digest::try_from(said);
-        digest
-            .map(Some)
-            .map_err(|_| CallError::Garbled("a digest must be 32 bytes long".into()))
+        digest.map(Some).map_err(|_| {
+            CallError::Garbled("a state checksum (digest) must be 32 bytes long".into())
+        })
     }
 
     /// What a node keeps of what led to a revision.

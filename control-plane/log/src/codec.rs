@@ -41,9 +41,9 @@ pub(crate) const LEVEL: u32 = 8;
 /// Why stored bytes cannot be read. Always fatal: skipping a fact would fork history.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    #[error("the data is not the expected protobuf message")]
+    #[error("the control plane data is not the expected protobuf message")]
     Proto(#[from] prost::DecodeError),
-    #[error("cannot read the data to its end")]
+    #[error("the control plane data is truncated or unreadable")]
     Read(#[from] std::io::Error),
     #[error(
         "the control log contains an event or entry that this version does not support; run the newer version that wrote it"

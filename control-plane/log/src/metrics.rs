@@ -38,22 +38,22 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_log_queue_length",
-            "Commands waiting to be proposed to the control log",
+            "Change requests waiting to be written to the control log",
             metrics.queue.clone(),
         );
         registry.register(
             "takt_log_queue_length_max",
-            "Maximum number of waiting commands; further commands are rejected",
+            "Maximum number of change requests that can wait for the control log; further requests are rejected",
             metrics.queue_capacity.clone(),
         );
         registry.register(
             "takt_log_proposals",
-            "Control plane commands processed, by outcome",
+            "Change requests processed by the control plane, by outcome",
             metrics.proposals.clone(),
         );
         registry.register(
             "takt_log_proposal_retries",
-            "Retried attempts to propose commands to the control log, by reason",
+            "Retried attempts to write a change to the control log, by reason",
             metrics.retries.clone(),
         );
         registry.register(
@@ -63,7 +63,7 @@ impl Metrics {
         );
         registry.register(
             "takt_log_state_comparisons",
-            "Comparisons of this node's state with the other voters, by outcome; `minority` stops the node",
+            "Comparisons of this node's state with the other voters, by outcome; with the outcome `minority`, this node disagrees with the others and stops",
             metrics.comparisons.clone(),
         );
         registry.register(

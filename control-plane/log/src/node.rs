@@ -186,7 +186,7 @@ pub enum OpenError {
     Consensus(String),
     #[error("no control plane leader was elected within {0:?}")]
     NoLeader(Duration),
-    #[error("cannot confirm that this node has applied all acknowledged commands")]
+    #[error("cannot confirm that this node has applied all acknowledged changes")]
     Behind(#[source] ProposeError),
 }
 

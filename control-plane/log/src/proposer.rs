@@ -67,17 +67,17 @@ pub enum ProposeError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
     #[error(
-        "command id `{0}` was already used for a different command or by a different caller; use a new id"
+        "command id `{0}` was already used for a different request or by a different caller; use a new id"
     )]
     Reused(CommandId),
-    #[error("the command repeatedly conflicted with concurrent changes; try again")]
+    #[error("the request repeatedly conflicted with concurrent changes; try again")]
     Conflict,
-    #[error("too many control plane commands are waiting; try again later")]
+    #[error("too many control plane requests are waiting; try again later")]
     Busy,
     #[error("this node is not the control plane leader")]
     NotLeader { leader: Option<NodeId> },
     /// It may still happen; sending it again with the same id is safe.
-    #[error("the command timed out; it may still take effect")]
+    #[error("the request timed out; the change may still take effect")]
     Timeout,
     #[error(
         "this node does not belong to a cluster yet; create one with `takt ctl cluster bootstrap`, or list \
@@ -86,7 +86,7 @@ pub enum ProposeError {
     NoCluster,
     /// Retrying helps when the last voter is upgraded.
     #[error(
-        "the command needs event format level {needed}, but at least one voter supports only level \
+        "this change needs event format level {needed}, but at least one voter supports only level \
          {committed}; upgrade all voters first"
     )]
     Level { needed: u32, committed: u32 },

@@ -74,7 +74,7 @@ impl Reader {
         let caller = &self.members.caller;
         let answer = caller.read_index(leader, &address, INDEX_WITHIN).await;
         answer.map_err(|error| {
-            tracing::debug!(%leader, %error, "cannot get the read index from the leader");
+            tracing::debug!(%leader, %error, "cannot get the latest committed position (Raft read index) from the control plane leader");
             Setback::Later("leader silent")
         })
     }

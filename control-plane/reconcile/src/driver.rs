@@ -79,7 +79,7 @@ pub struct Reconciler {
 enum RunError {
     #[error("cannot read the control plane state")]
     Read(#[from] ReadError),
-    #[error("a control plane command failed")]
+    #[error("a change to the control plane failed")]
     Propose(#[from] ProposeError),
     #[error("cannot connect to the control plane leader")]
     Dial(#[from] DialError),
@@ -219,7 +219,7 @@ impl Reconciler {
                 }
                 Err(ProposeError::Rejected(rejection)) => {
                     self.metrics.command("refused");
-                    tracing::debug!(%rejection, "a command planned by the reconciler no longer applies and was rejected");
+                    tracing::debug!(%rejection, "skipped an automatic change, because the control plane's state changed after it was planned; no action is needed");
                 }
                 // Heartbeats must still be answered, or the leases of all nodes would end.
                 Err(error @ ProposeError::DiskFull) => {

@@ -27,7 +27,7 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_reconcile_commands",
-            "Commands proposed by the reconciler, by outcome",
+            "Automatic changes that the control plane's reconciler proposed, by outcome",
             metrics.commands.clone(),
         );
         registry.register(

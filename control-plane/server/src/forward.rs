@@ -275,13 +275,13 @@ fn nobody_leads() -> Status {
 }
 
 fn unreachable() -> Status {
-    let text = "the control plane leader cannot be reached; the command may still take effect";
+    let text = "the control plane leader cannot be reached; the change may still take effect";
     retry(Code::Unavailable, "CONTROL_LEADER_UNREACHABLE", text)
 }
 
 fn late() -> Status {
     let text =
-        "the request to the control plane leader timed out; the command may still take effect";
+        "the request to the control plane leader timed out; the change may still take effect";
     retry(Code::Unavailable, "CONTROL_TIMEOUT", text)
 }
 

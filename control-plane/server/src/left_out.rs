@@ -37,7 +37,7 @@ impl LeftOut {
         reason: Option<&'static str>,
     ) -> String {
         let (method, reason) = (method.path(), reason.unwrap_or_default());
-        tracing::info!(method, %tenant, items, reason, "skipped items of a report");
+        tracing::info!(method, %tenant, items, reason, "skipped some usage ranges or decision segments in a node's report");
         self.0
             .get_or_create(&Labels { method, reason })
             .inc_by(u64::try_from(items).unwrap_or(u64::MAX));

@@ -22,7 +22,7 @@ pub(crate) fn methods(methods: &mut Methods) {
             None => {
                 return Err(invalid(
                     "PURGE_STEP_MISSING",
-                    "the request must specify the progress of the purge",
+                    "the report on a tenant deletion must include its progress",
                 ));
             }
         };

@@ -14,7 +14,7 @@ pub(crate) const STOPPED: &str = "CONTROL_STOPPED";
 
 /// Whoever sends a command again long after is not told that something is there that is not.
 pub(crate) fn gone_since() -> Status {
-    let text = "the resource that this command id originally created no longer exists; use a new command id to create it again";
+    let text = "this request is a retry, but the resource that the original request created no longer exists; use a new command id to create it again";
     Reject::new(Code::Conflict, "GONE_SINCE", text).status()
 }
 

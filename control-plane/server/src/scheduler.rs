@@ -42,7 +42,9 @@ impl BackendScheduler for Scheduler {
         let (metadata, extensions, asked) = request.into_parts();
         let bound = |nanos| {
             let nanos = u64::try_from(nanos);
-            nanos.map_err(|_| Status::invalid_argument("times must not be before 1970"))
+            nanos.map_err(|_| {
+                Status::invalid_argument("times in the request must not be before 1970")
+            })
         };
         let mode = RedactionMode::try_from(asked.mode);
         let mode = mode.map_err(|_| Status::invalid_argument("unknown redaction mode"))?;

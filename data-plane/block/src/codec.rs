@@ -100,19 +100,20 @@ impl<'a> In<'a> {
             number |= u64::from(byte & 0x7f) << (7 * at);
             if *byte < 0x80 {
                 if at == 9 && *byte > 1 {
-                    return Err(self.damaged("a number is too large"));
+                    return Err(self.damaged("a stored number is too large for its field"));
                 }
                 self.rest = &self.rest[at + 1..];
                 return Ok(number);
             }
         }
-        Err(self.damaged("a variable-length number is not terminated"))
+        Err(self.damaged("a stored variable-length integer is incomplete"))
     }
 
     #[inline]
     pub(crate) fn number32(&mut self) -> Result<u32, Error> {
         let number = self.number()?;
-        u32::try_from(number).map_err(|_| self.damaged("a number is too large"))
+        u32::try_from(number)
+            .map_err(|_| self.damaged("a stored number is too large for its field"))
     }
 
     pub(crate) fn signed(&mut self) -> Result<i64, Error> {
@@ -126,7 +127,7 @@ impl<'a> In<'a> {
         let most = self.rest.len() / each.max(1);
         match usize::try_from(count) {
             Ok(count) if count <= most => Ok(count),
-            _ => Err(self.damaged("a count exceeds the remaining bytes")),
+            _ => Err(self.damaged("a stored item count is too large for the data that follows it")),
         }
     }
 
@@ -158,14 +159,14 @@ impl<'a> In<'a> {
         let codes = self.many(count, Self::number32)?;
         match codes.iter().all(|code| (*code as usize) < bound) {
             true => Ok(codes),
-            false => Err(self.damaged("a dictionary code is out of range")),
+            false => Err(self.damaged("a value refers to a dictionary entry that does not exist")),
         }
     }
 
     pub(crate) fn end(self) -> Result<(), Error> {
         match self.rest {
             [] => Ok(()),
-            _ => Err(self.damaged("there are unexpected trailing bytes")),
+            _ => Err(self.damaged("there are unexpected bytes after the end of the data")),
         }
     }
 }
@@ -196,7 +197,7 @@ mod tests {
         let error = In::new("test", &out.0).count(1).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the index is damaged in `test`: a count exceeds the remaining bytes"
+            "the index is damaged in `test`: a stored item count is too large for the data that follows it"
         );
     }
 }

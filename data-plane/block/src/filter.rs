@@ -117,7 +117,7 @@ impl<'de> Deserialize<'de> for TraceFilter {
         let (prefixes, rest) = bytes.as_chunks();
         if !rest.is_empty() || !prefixes.is_sorted() {
             return Err(serde::de::Error::custom(
-                "expected a sorted list of 5-byte prefixes",
+                "expected a sorted list of 5-byte prefixes of trace ID hashes",
             ));
         }
         Ok(Self(prefixes.into()))

@@ -122,7 +122,7 @@ impl Sealed {
     pub(crate) fn parse(index: &Bytes) -> Result<Self, Error> {
         let mut input = In::new("header", index);
         if input.array::<8>()? != MAGIC {
-            return Err(input.damaged("it does not begin with the magic bytes"));
+            return Err(input.damaged("the file does not start with the signature of a Takt index"));
         }
         let version = u32::from_le_bytes(input.array()?);
         let header = Header {
@@ -135,7 +135,7 @@ impl Sealed {
         let sections = u32::from_le_bytes(input.array()?) as usize;
         let table = sections
             .checked_mul(ENTRY)
-            .ok_or_else(|| input.damaged("it has too many sections"))?;
+            .ok_or_else(|| input.damaged("the index file has too many sections"))?;
         let mut entries = In::new("header", input.raw(table)?);
         let head = FIXED + table;
         if u32::from_le_bytes(input.array()?) != crc32fast::hash(&index[..head]) {
@@ -154,7 +154,9 @@ impl Sealed {
                 header,
                 sections: stored,
             }),
-            false => Err(input.damaged("the sections do not fill the file")),
+            false => {
+                Err(input.damaged("the sizes of the index sections do not add up to the file size"))
+            }
         }
     }
 
@@ -185,12 +187,14 @@ impl Sealed {
         let size = usize::try_from(stored.raw)
             .ok()
             .filter(|size| *size <= most(stored.bytes.len()))
-            .ok_or_else(|| damaged("its declared size is too large for its compressed size"))?;
+            .ok_or_else(|| damaged("the section declares an uncompressed size that is too large for its compressed size"))?;
         let raw = zstd.decompress(&stored.bytes, size);
-        let raw = raw.map_err(|_| damaged("it cannot be decompressed"))?;
+        let raw = raw.map_err(|_| damaged("the section cannot be decompressed"))?;
         match raw.len() as u64 == stored.raw {
             true => Ok(raw),
-            false => Err(damaged("its size does not match the header")),
+            false => Err(damaged(
+                "the section's size does not match the index header",
+            )),
         }
     }
 }
@@ -258,7 +262,7 @@ mod tests {
                 .unpack(Section::Values, &mut Decompressor::default())
                 .unwrap_err()
                 .to_string(),
-            "the index is damaged in `values`: its declared size is too large for its compressed size"
+            "the index is damaged in `values`: the section declares an uncompressed size that is too large for its compressed size"
         );
     }
 }

@@ -73,13 +73,15 @@ pub(crate) fn of(
     for (at, location) in locations.iter().enumerate() {
         let begin = offset(location.offset)?;
         let size = u64::try_from(location.compressed_page_size)
-            .map_err(|_| Error::Footer("a page has a negative size"))?;
+            .map_err(|_| Error::Footer("a Parquet page has a negative size"))?;
         if begin < end {
-            return Err(Error::Footer("a page overlaps the previous page"));
+            return Err(Error::Footer("a Parquet page overlaps the previous page"));
         }
         end = begin.saturating_add(size);
         if end > chunk.end {
-            return Err(Error::Footer("a page extends past the end of its column"));
+            return Err(Error::Footer(
+                "a Parquet page extends past the end of its column",
+            ));
         }
         let first = row(location.first_row_index)?;
         let last = match locations.get(at + 1) {
@@ -87,7 +89,9 @@ pub(crate) fn of(
             None => rows,
         };
         if first != next_row || first >= last {
-            return Err(Error::Footer("the rows of the pages are out of order"));
+            return Err(Error::Footer(
+                "the row numbers of the Parquet pages are out of order",
+            ));
         }
         next_row = last;
         pages.push(Page {
@@ -133,5 +137,5 @@ fn row(number: i64) -> Result<u32, Error> {
 }
 
 fn offset(number: i64) -> Result<u64, Error> {
-    u64::try_from(number).map_err(|_| Error::Footer("an offset or size is negative"))
+    u64::try_from(number).map_err(|_| Error::Footer("a Parquet offset or size is negative"))
 }

@@ -71,7 +71,8 @@ pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Resu
     let (data, present) = encode(&columns, &layout, &catalogue, &texts, &cuts, spec)?;
     let size = data.len() as u64;
     let footer = pages::footer(&data, size)?;
-    let tail = pages::tail_start(&footer).ok_or(Error::Footer("there is no page index"))?;
+    let tail =
+        pages::tail_start(&footer).ok_or(Error::Footer("the Parquet file has no page index"))?;
     let header = Header {
         version: version(spec.compaction_level),
         block: spec.block,
@@ -290,7 +291,8 @@ impl Meta {
             size: data.len() as u64,
             compaction_level: spec.compaction_level,
             index_page_size: None,
-            groups: u32::try_from(groups).map_err(|_| Error::TooLarge("too many row groups"))?,
+            groups: u32::try_from(groups)
+                .map_err(|_| Error::TooLarge("the block has too many Parquet row groups"))?,
             bloom_shards: None,
             footer_size: u32::from_le_bytes(footer_size),
             dedicated_columns: Vec::new(),

@@ -106,9 +106,9 @@ impl Cell {
     pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<Accepted, Refused> {
         let pushed = match self.under_way.reserve(request.len()) {
             Ok(_held) => self.line.push(tenant, request.clone()).await,
-            Err(full) => Err(self
-                .line
-                .unanswered(&format!("too many bytes are in flight to the cell: {full}"))),
+            Err(full) => Err(self.line.unanswered(&format!(
+                "too much data is already being sent to the cell: {full}"
+            ))),
         };
         // Only counted: what is wrong with a request, the cell has said.
         let spans = blocking(move || scan(&request, |_| true).map_or(0, |found| found.spans)).await;

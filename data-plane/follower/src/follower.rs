@@ -426,7 +426,7 @@ impl<S: Source> Follower<S> {
         });
         if !before.connected {
             let revision = self.held.view.revision.0;
-            tracing::info!(revision, "following the control plane");
+            tracing::info!(revision, "receiving updates from the control plane");
         }
         self.measure();
     }
@@ -444,7 +444,7 @@ impl<S: Source> Follower<S> {
             error = lost as &dyn std::error::Error,
             revision = self.held.view.revision.0,
             view_age_seconds = age.map(|age| age.as_secs()),
-            "control plane is unreachable; serving with the last known view"
+            "control plane is unreachable; using the last known tenants, tokens and limits"
         );
     }
 

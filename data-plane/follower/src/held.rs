@@ -27,9 +27,9 @@ pub(crate) enum UpdateError {
     State { tenant: TenantId, state: i32 },
     #[error("the update goes back from revision {from} to {to} without announcing a reset")]
     Backwards { from: Revision, to: Revision },
-    #[error("the update does not specify its subject or revision")]
+    #[error("the control plane's update does not specify its resource or revision")]
     Incomplete,
-    #[error("a row of the update cannot be decoded")]
+    #[error("a record in the control plane's update cannot be decoded")]
     Row(#[from] prost::DecodeError),
 }
 

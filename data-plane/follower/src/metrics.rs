@@ -38,12 +38,12 @@ impl Metrics {
         };
         registry.register(
             "takt_control_view_revision",
-            "Revision of the control plane view that the data plane is using",
+            "Revision of the control plane state that this process is using",
             metrics.revision.clone(),
         );
         registry.register(
             "takt_control_view_confirmed_timestamp_seconds",
-            "When the control plane last confirmed the view",
+            "Time at which the control plane last confirmed that this process's copy of its state is current",
             metrics.confirmed.clone(),
         );
         registry.register(
@@ -94,7 +94,7 @@ impl Collector for Age {
         let gauge = ConstGauge::new(age.as_secs_f64());
         let metric = encoder.encode_descriptor(
             "takt_control_view_age",
-            "Time since the control plane last confirmed the view",
+            "Time since the control plane last confirmed that this process's copy of its state is current",
             Some(&Unit::Seconds),
             gauge.metric_type(),
         )?;

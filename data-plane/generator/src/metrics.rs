@@ -166,7 +166,7 @@ impl Metrics {
         );
         registry.register(
             "tempo_metrics_generator_registry_collections_failed",
-            "Collections that sent no samples because the checkpoint could not be written",
+            "Collection intervals in which the metrics generator sent no samples because the checkpoint could not be written",
             metrics.failed_checkpoints.clone(),
         );
         registry.register(

@@ -88,12 +88,12 @@ impl Metric {
             Self::ConnectionInfo => (
                 "traces_service_graph_connection_info",
                 Gauge,
-                "Present for each pair of services where one has called the other",
+                "Has one series for each pair of services where one has called the other",
             ),
             Self::HostInfo => (
                 "traces_host_info",
                 Gauge,
-                "Present for each host that has sent spans",
+                "Has one series for each host that has sent spans",
             ),
         }
     }

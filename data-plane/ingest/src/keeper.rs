@@ -314,7 +314,7 @@ impl Shared {
             let reopen = async {
                 loop {
                     if !census.is_open(&log) && own.held.reopen().await.is_ok() {
-                        tracing::warn!(%log, "the marker of this journal was deleted from the bucket; recreated it");
+                        tracing::warn!(%log, "the object that marks this journal as open was deleted from the bucket; recreated it");
                         census.hold(&log);
                     }
                     sleep(TICK).await;

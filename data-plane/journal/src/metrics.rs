@@ -36,7 +36,7 @@ impl Metrics {
         );
         registry.register(
             "takt_journal_groups",
-            "Batched journal writes: one entry in a bucket, or one disk write (with one fsync if fsync is `always`)",
+            "Batched journal writes; each is one object written to the bucket, or one disk write (with one fsync if fsync is `always`)",
             metrics.groups.clone(),
         );
         registry.register(

@@ -243,7 +243,7 @@ impl Segment {
                         .get(&self.file, at + HEADER as u64, length, limit)
                         .map_err(io)?;
                     if crc32fast::hash(&payload) != crc {
-                        return Err(damaged(at, "the checksum is wrong"));
+                        return Err(damaged(at, "the journal entry's checksum is wrong"));
                     }
                     match record::parse(offset, &payload) {
                         Some(Entry::Record(record)) => out.push(record),

@@ -32,7 +32,7 @@ const BOUND: &str = "bound";
 const WEIGHED: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED: &str = "a sampling policy sets `hash_salt`, so the traces it keeps cannot be weighted and counts do not include the traces it drops";
 const NO_CHANCE: &str = "no sampling policy keeps a fraction of all traces, so traces that match no policy are missing from the counts and the confidence intervals";
-const GAPS: &str = "steps with too few kept traces to compute a confidence interval for the quantile have no value: use a longer step";
+const GAPS: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
 
@@ -516,7 +516,7 @@ fn error_of_weights(partials: &[Partial]) -> Option<String> {
         .filter_map(|partial| partial.sampling.error_of_weights());
     let percent = 100.0 * errors.reduce(f64::max)?;
     Some(format!(
-        r#"the estimated number of matching spans is within {percent:.1} % at 95 % confidence; for the confidence interval of counts and quantiles at each step, add `with (bound="lower")` or `with (bound="upper")`"#
+        r#"the estimated number of matching spans has a margin of error of {percent:.1} % at 95 % confidence; for the confidence interval of counts and quantiles at each step, add `with (bound="lower")` or `with (bound="upper")`"#
     ))
 }
 

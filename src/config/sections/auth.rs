@@ -20,7 +20,7 @@ fn forward(fields: &mut Fields<'_, '_, '_>) -> Option<forward::Settings> {
         let header: String = fields.value("policies_header", "x-takt-policies", "Response header in which the service lists the caller's access policies, separated by commas.");
         let keep = fields.value("keep", "10s", "How long a result is cached. A revoked user keeps access for this long.");
         let timeout = fields.value("timeout", "2s", "Timeout for a request to the service.");
-        let name: Option<String> = fields.optional("name_header", "none: callers are identified by policies and address", "Response header that contains the caller's name, such as `x-auth-request-user`. Takt uses the name for rate limits and in log lines.");
+        let name: Option<String> = fields.optional("name_header", "none: a caller is identified by its access policies and IP address", "Response header that contains the caller's name, such as `x-auth-request-user`. Takt uses the name for rate limits and in log lines.");
         let mut named = |field, text: String| {
             let name = HeaderName::try_from(&text);
             if name.is_err() {

@@ -14,7 +14,7 @@ use crate::config::fields::Fields;
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
     let doc = "Shared Redis or memcached caches behind each process's in-memory caches. They reduce object store reads when a process's own caches are cold. See docs/caches.md.";
     fields.section("cache", doc, |fields| {
-        let caches = fields.named_sections("caches", "A cache, under a name of your choice.", cache);
+        let caches = fields.named_sections("caches", "Settings of one cache. The key is a name of your choice.", cache);
         let caches: Vec<Settings> = caches.into_values().flatten().collect();
         let mut taken = BTreeMap::new();
         for Settings { name, roles, .. } in &caches {

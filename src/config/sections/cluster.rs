@@ -79,8 +79,8 @@ impl Cluster {
                 prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, where every name is treated as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
                 interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. Halving it lowers acknowledgement latency and doubles the cost of bucket requests."),
-                max_lanes: fields.value("max_lanes", "4", "Maximum number of journals from departed processes that this process turns into blocks at the same time. Together they can use an additional `ingest.max_live_bytes` of memory."),
-                restore_after: fields.value("restore_after", "2m", "How long the control plane must be down, with no voter that still has its disk, before a process restores it from the bucket."),
+                max_lanes: fields.value("max_lanes", "4", "Maximum number of journals that this process takes over from stopped or lost processes and writes to blocks at the same time. Together they can use an additional `ingest.max_live_bytes` of memory."),
+                restore_after: fields.value("restore_after", "2m", "How long to wait before restoring the control plane from its backup in the bucket. This happens only if it is down and no voter still has its disk."),
             };
             if cluster.max_lanes == 0 {
                 fields.refuse("max_lanes", "must be greater than zero");

@@ -139,7 +139,7 @@ impl Control {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, company: Company) -> Self {
         let is_cluster = company != Company::Alone;
         fields.section("control", "The control plane, which stores tenants, overrides and the history of changes.", |fields| {
-            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log and the data plane's last view of it.");
+            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log and for the saved copy of its state that the data plane uses.");
             let listen: Option<SocketAddr> = fields.optional("listen_address", "none: single node", "Address on which other control plane nodes reach this one, for Raft and forwarded changes. When it is set, the node waits for `takt ctl cluster bootstrap` or to be added to a cluster. With `cluster.enabled`, processes discover each other instead, and also forward spans and queries over this port. Without `tls`, any caller on this port is trusted, so set `tls` or keep the port private.");
             let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`; in a cluster, the host name replaces `0.0.0.0`", "The `host:port` that other nodes use to reach this one, if it differs from `listen_address`.");
             let join: Option<Vec<String>> = fields.optional("join", "none", "Existing nodes to contact in order to join their cluster, such as `control-1:9096,control-2:9096`. The node retries until it is a voter, and rejoins after losing its disk.");
@@ -168,15 +168,15 @@ impl Control {
             let log = takt_log::Settings {
                 dir: dir.clone(),
                 node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster, derived from `node`", "Numeric ID of this node among the voters. It must never change.")),
-                queue: fields.value("queue", "256", "Maximum number of queued commands. Further commands are rejected with a retry hint."),
-                timeout: fields.value("timeout", "5s", "Timeout for a command to be committed and written to disk."),
+                queue: fields.value("queue", "256", "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
+                timeout: fields.value("timeout", "5s", "Timeout for a change to be committed and written to disk."),
                 snapshot_every: fields.value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. For a large state, Takt also waits until the new entries are as large as the state."),
-                history_keep: fields.value("history_keep", "100000", "Number of recent events of any kind kept for history and for followers that reconnect."),
+                history_keep: fields.value("history_keep", "100000", "Number of recent control log events to keep, for the history and for processes that reconnect."),
                 audit_keep: fields.value("audit_keep", "400d", "Retention of user actions and billing events in `takt ctl audit`. Node reports (usage, jobs, presence) follow `history_keep` instead and do not displace these events."),
                 audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events older than `history_keep`. The oldest are removed first."),
                 election_timeout: fields.value("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
                 lease_reads: fields.value("lease_reads", "false", "Whether the leader serves consistent reads during its lease without contacting a majority. This is faster, but correct only if the clocks of all voters run at about the same rate."),
-                digest_every: fields.value("digest_every", "10000", "Number of events between two comparisons of the voters' state. A voter that disagrees with all the others stops. 0 disables the check."),
+                digest_every: fields.value("digest_every", "10000", "How often the voters compare their state, as a number of control log events. A voter that disagrees with all the others stops. 0 disables the check."),
                 elastic: is_cluster,
                 address: advertise.or_else(|| listen.map(|listen| listen.to_string())),
                 start: match listen {
@@ -297,7 +297,7 @@ impl Tls {
             let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
             let key = file(fields, "key_file", "PEM file with this node's private key.");
             let authority = file(fields, "ca_file", "PEM file with the CA that verifies node certificates.");
-            let voters: Option<Vec<String>> = fields.optional("voters", "none: every certificate signed by the CA", "Certificates that identify voters, by URI, DNS name or `CN=` and the common name, such as `control-1,control-2,control-3`. A node with any other certificate can only follow the control log and report its own work (usage, jobs, leases) under its certificate's name. Set this if data plane nodes have certificates from the same CA, because a voter can act on behalf of any caller.");
+            let voters: Option<Vec<String>> = fields.optional("voters", "none: every certificate signed by the CA", "Names in the certificates of the voters, such as `control-1,control-2,control-3`. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. Set this if other nodes have certificates from the same CA, because a voter can act on behalf of any caller. A node that is not listed can only follow the control log and report its own usage, jobs and leases.");
             let voters = voters.unwrap_or_default();
             if !voters.is_empty() && authority.is_none() {
                 fields.refuse("voters", "requires TLS, but `cert_file`, `key_file` and `ca_file` are missing");

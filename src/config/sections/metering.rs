@@ -10,7 +10,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Duration {
         let every: Duration = fields.value(
             "report_every",
             "1h",
-            "How often usage is reported. Each report adds up to 1 kB per tenant and hour of usage to the control log.",
+            "How often usage is reported. A report adds at most 1 kB to the control log for each tenant and each hour that it covers.",
         );
         if every.is_zero() {
             fields.refuse("report_every", "must be greater than zero");

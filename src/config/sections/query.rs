@@ -36,7 +36,7 @@ pub(super) fn read(
             "trace_index_bytes",
             server.share(32),
             "a 32nd of `server.max_memory`",
-            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When it is full, trace fragments furthest from the queried time range are not joined with the rest of their trace, and the response says so.",
+            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When it is full, a query may miss the parts of a trace that are furthest from its time range, and the response says so.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",
@@ -57,7 +57,7 @@ pub(super) fn read(
             max_query_expression_size_bytes: expression.as_usize(),
             max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Maximum number of queries in progress per tenant. Further queries are rejected with HTTP 429."),
             max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Maximum number of OR alternatives that the `q` filter of a tags query can expand to. A larger filter matches everything."),
-            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently: one row group from each, plus up to three more. Higher values hide object store latency; lower values save memory."),
+            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently. It reads one row group from each block, plus up to three extra row groups. Higher values hide object store latency; lower values save memory."),
             workers: fields.value_or(
                 "workers",
                 fields.surroundings().processors,

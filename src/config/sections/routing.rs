@@ -10,7 +10,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Settings {
     let doc = "Routes tenants to several cells behind one gateway. A cell is another Takt or Tempo installation. Tenants are assigned to cells at runtime; see docs/routing.md.";
     fields.section("routing", doc, |fields| {
         let name = fields.optional("name", "none: tenants without a cell are stored here", "Name of this cell, when several cells share one control plane.");
-        let others = fields.named_sections("cells", "A remote cell, under its name.", address);
+        let others = fields.named_sections("cells", "Settings of one remote cell. The key is the cell's name.", address);
         let named = |name: &&String| !takt_model::is_cell_name(name) || ["", "here", "none"].contains(&name.as_str());
         let unfit = others.keys().chain(&name).find(named);
         if let Some(unfit) = unfit {

@@ -42,7 +42,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             Some(server) => draft.remarks.on_all_of(
                 server,
                 Why::NotNeeded,
-                "this cache is not the one that Tempo is configured to use",
+                "this cache is configured, but Tempo does not use it",
             ),
             None => {}
         }

@@ -51,7 +51,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             Some(section) => draft.remarks.on_all_of(
                 section,
                 Why::NotNeeded,
-                "`backend` selects a different store",
+                "this section is unused, because `backend` selects a different store",
             ),
             None => {}
         }
@@ -67,7 +67,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
             ),
             false => (
                 Why::NotNeeded,
-                "`backend` selects a different store".to_owned(),
+                "this section is unused, because `backend` selects a different store".to_owned(),
             ),
         };
         draft.remarks.on_all_of(section, why, text);

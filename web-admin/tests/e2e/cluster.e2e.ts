@@ -40,9 +40,9 @@ test("partitions are made where none are, and move with their node", async ({ pa
   await page.getByRole("button", { name: "Create ring" }).click();
   const form = page.getByRole("dialog");
   await form.getByLabel("Partitions").fill("2");
-  await form.getByLabel("Minimum owner age before writes").fill("soon");
+  await form.getByLabel("Delay before new owners accept writes").fill("soon");
   await expect(form.getByRole("button", { name: "Create ring" })).toBeDisabled();
-  await form.getByLabel("Minimum owner age before writes").fill("0s");
+  await form.getByLabel("Delay before new owners accept writes").fill("0s");
   await form.getByRole("button", { name: "Create ring" }).click();
   await expect(page.getByRole("row", { name: /^1 Active takt-1/ })).toBeVisible({ timeout: 20_000 });
   expect(await faults(page)).toEqual([]);

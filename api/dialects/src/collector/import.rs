@@ -96,7 +96,7 @@ fn condition(rule: &mut PolicyRule) -> Result<&mut PolicyRule> {
     match rule.rule {
         Some(Rule::Probabilistic(_) | Rule::RateLimiting(_) | Rule::BytesLimiting(_)) => {
             Err(Error::new(
-                "a probabilistic or rate-limiting policy cannot be used inside a drop or inverted: use an `and` policy to set how much is kept",
+                "a probabilistic or rate-limiting policy cannot be inverted or used inside a `drop` policy: use an `and` policy to set how much is kept",
             ))
         }
         _ => Ok(rule),

@@ -15,11 +15,11 @@ const FOLLOWS: &str = "the target and keys are the same, but per-key rates diffe
 pub(super) fn read(sampler: &Value, remarks: &mut Remarks) -> Result<AdaptiveRule> {
     let entries = Vec::from_iter(sampler.as_object().into_iter().flatten());
     let [(kind, settings)] = entries[..] else {
-        return Err(Error::new("specify exactly one sampler"));
+        return Err(Error::new("specify exactly one Refinery sampler here"));
     };
     let rule = Fields::read(settings, |of| {
         if of.or_default("UseClusterSize")? {
-            remarks.say("`UseClusterSize` is ignored: the target applies to each Takt separately");
+            remarks.say("`UseClusterSize` is ignored: the throughput target applies to each Takt installation separately");
         }
         Ok(AdaptiveRule {
             algorithm: Some(algorithm(kind, of)?),

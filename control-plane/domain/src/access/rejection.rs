@@ -45,7 +45,7 @@ rejections! {
     NetworkInvalid(String) => Invalid.at("spec.networks", "NETWORK_INVALID"),
     #[error("{0}")]
     SelectorInvalid(String) => Invalid.at("spec.realms.allow", "SELECTOR_INVALID"),
-    #[error("invalid stamp `{0}`: each stamp needs a unique key and a value")]
+    #[error("invalid stamp `{0}`: each stamp (required resource attribute) needs a unique key and a value")]
     StampInvalid(String) => Invalid.at("spec.stamps", "STAMP_INVALID"),
     #[error("stamps are always resource attributes, so omit the prefix: write `{0}`, not `resource.{0}`")]
     StampPlaced(String) => Invalid.at("spec.stamps", "STAMP_PLACED"),

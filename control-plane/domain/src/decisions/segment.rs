@@ -120,7 +120,7 @@ pub enum Filter {
 /// What is wrong with a segment by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("it covers no offsets")]
+    #[error("it covers no journal offsets")]
     NoRanges,
     #[error("it has more than {MAX_RANGES} offset ranges")]
     TooManyRanges,
@@ -134,7 +134,9 @@ pub enum Flaw {
     TooManyPolicies,
     #[error("its policies are out of order or contain a duplicate")]
     Policies,
-    #[error("a policy decided more traces than it matched, or more than the total")]
+    #[error(
+        "it counts more decisions for a policy than the traces that the policy matched, or than all traces"
+    )]
     PolicyCounts,
     #[error("its counts overflow 64 bits")]
     Counts,
@@ -144,7 +146,7 @@ pub enum Flaw {
     Path,
     #[error("its format version is missing")]
     Format,
-    #[error("a filter has invalid parameters")]
+    #[error("one of its trace filters has invalid parameters")]
     Filter,
     #[error("some of its traces are not covered by a filter")]
     FilterMissing,

@@ -22,7 +22,7 @@ rejections! {
     // --- usage ---
     #[error("the usage report has {0} ranges, but the limit is {MAX_RANGES}; split it into several reports")]
     ReportTooLong(usize) => Invalid.at("ranges", "USAGE_REPORT_TOO_LONG"),
-    #[error("the usage range from `{from}` to `{to}` is empty")]
+    #[error("the usage report has an empty range, from `{from}` to `{to}`")]
     RangeEmpty { from: u64, to: u64 } => Invalid.at("ranges", "USAGE_RANGE_EMPTY"),
     #[error(
         "source `{by}` reported `{dimension}` for tenant `{tenant}` from `{from}` to `{to}` in epoch \
@@ -117,7 +117,7 @@ rejections! {
     TaxTooHigh(u32) => Invalid.at("tax_ppm", "TAX_TOO_HIGH"),
     #[error("`since` must be within `{0}`, the first billing period of the terms")]
     SinceOutsidePeriod(Period) => Invalid.at("since", "TERMS_SINCE_OUTSIDE_PERIOD"),
-    #[error("the service would end before it starts; correct `since` or `until`")]
+    #[error("the billed service period would end before it starts; correct `since` or `until`")]
     UntilBeforeSince => Invalid.at("until", "TERMS_UNTIL_BEFORE_SINCE"),
     #[error(
         "this change would affect the final invoice `{invoice}` of tenant `{tenant}` for `{period}`; void \
@@ -183,7 +183,7 @@ rejections! {
     CommitmentBilled(Uuid) => Conflict.at("commitment", "COMMITMENT_BILLED"),
     #[error("the commitment must be in `{0}`, the currency of the tenant's invoices")]
     CommitmentCurrency(Currency) => Conflict.at("currency", "COMMITMENT_CURRENCY"),
-    #[error("the commitment cannot lapse yet: it covers billing period `{0}`, which can still be invoiced")]
+    #[error("the commitment cannot expire yet: it covers billing period `{0}`, which can still be invoiced")]
     CommitmentNotOver(Period) => Conflict.because("COMMITMENT_NOT_OVER"),
     #[error("tenant `{0}` has reached the limit of {MAX_COMMITMENTS} commitments")]
     TooManyCommitments(TenantId) => Conflict.because("TOO_MANY_COMMITMENTS"),

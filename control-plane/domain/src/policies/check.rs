@@ -71,7 +71,7 @@ pub enum Fault {
         inside: &'static str,
         why: &'static str,
     },
-    #[error("the shares add up to more than 100%")]
+    #[error("the percentages of the budget add up to more than 100%")]
     SharesTooLarge,
     #[error("operator `{operator}` expects {takes}")]
     Operands {

@@ -95,7 +95,12 @@ impl Refusals {
         let Refusal { actor, method, .. } = &tried;
         let tenant = tried.tenant.as_ref().map(TenantId::as_str);
         let tenant = tenant.unwrap_or_default();
-        tracing::info!(actor, method, tenant, "dry run of a change");
+        tracing::info!(
+            actor,
+            method,
+            tenant,
+            "a caller tested a change with a dry run"
+        );
         self.keep(tried);
     }
 

@@ -45,7 +45,7 @@ pub(crate) fn take(bytes: &[u8], traces: usize, spans: u64) -> Result<Aggregates
     let cells = input.many(count, |input| {
         let key = take_key(input)?;
         if key.service as usize > services.len() || key.name as usize >= names.len() {
-            return Err(input.damaged("a dictionary code is out of range"));
+            return Err(input.damaged("a value refers to a dictionary entry that does not exist"));
         }
         Ok((key, take_cell(input, key.minute, traces)?))
     })?;
@@ -79,7 +79,7 @@ fn take_cell(input: &mut In<'_>, minute: u32, traces: usize) -> Result<Cell, Err
     let durations = input.many(count, |input| Ok((input.byte()?, input.number32()?)))?;
     let count = input.count(11)?;
     if count > EXAMPLES || durations.iter().any(|(power, _)| *power >= 64) {
-        return Err(input.damaged("an aggregate contains out-of-range values"));
+        return Err(input.damaged("a precomputed metric contains out-of-range values"));
     }
     let examples = input.many(count, |input| {
         let (trace, span) = (input.number32()?, SpanId(input.array()?));

@@ -57,7 +57,9 @@ pub(crate) fn take_scopes(bytes: &[u8]) -> Result<ScopeTable, Error> {
     let version = take_codes(&mut input, versions.len())?;
     let rows = name.len();
     if version.len() != rows {
-        return Err(input.damaged("the number of names does not match the number of versions"));
+        return Err(input.damaged(
+            "the number of instrumentation scope names does not match the number of scope versions",
+        ));
     }
     let attrs = take_attrs(&mut input, rows)?;
     let dropped_attributes = take_sparse(&mut input, rows, In::number32)?;
@@ -192,7 +194,9 @@ fn take_sparse<'a, T>(
         let row = next
             .checked_add(input.number32()?)
             .filter(|row| (*row as usize) < rows)
-            .ok_or_else(|| input.damaged("a row is out of range"))?;
+            .ok_or_else(|| {
+                input.damaged("an index entry refers to a row that the block does not have")
+            })?;
         at.push(row);
         next = row + 1;
     }
@@ -208,6 +212,6 @@ fn take_coded(input: &mut In<'_>, rows: usize, dict: &Dict) -> Result<Sparse<u32
         .all(|code| (*code as usize) < dict.len())
     {
         true => Ok(sparse),
-        false => Err(input.damaged("a dictionary code is out of range")),
+        false => Err(input.damaged("a value refers to a dictionary entry that does not exist")),
     }
 }

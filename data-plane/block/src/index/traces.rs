@@ -184,7 +184,7 @@ impl Traces {
         let total = counts_at.last().copied().unwrap_or(0) as usize;
         let mut counts = input.many(total, |input| match input.number32()? {
             service if (service as usize) < services.len() => Ok((service, 0, 0)),
-            _ => Err(input.damaged("a dictionary code is out of range")),
+            _ => Err(input.damaged("a value refers to a dictionary entry that does not exist")),
         })?;
         for (_, spans, _) in &mut counts {
             *spans = input.number32()?;
@@ -279,7 +279,7 @@ fn take_roots(input: &mut In<'_>, first: &[u32]) -> Result<Vec<u32>, Error> {
         match (input.number32()?, spans.next()) {
             (0, _) => Ok(NO_ROW),
             (root, Some(spans)) if root <= spans => Ok(root - 1),
-            _ => Err(input.damaged("a root span is outside its trace")),
+            _ => Err(input.damaged("a trace's root span refers to a row outside that trace")),
         }
     })
 }

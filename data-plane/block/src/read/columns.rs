@@ -106,7 +106,7 @@ impl Target<'_> {
                 let rows = numbers().ok_or(NO_VALUE)?;
                 let most = rows.iter().copied().max();
                 if most.is_some_and(|most| most as usize >= (table.of)(out).len()) {
-                    return Err("a reference is outside its table");
+                    return Err("a row refers to an entry that is missing from the block's index");
                 }
                 *(to.of_mut)(out) = rows;
             }
@@ -186,7 +186,7 @@ fn parents(out: &SpanColumns, places: &Sparse<u32>) -> Result<Vec<u32>, Why> {
     for (row, place) in places.iter() {
         let at = out.trace[row as usize] as usize;
         if place >= traces.spans[at] {
-            return Err("a parent span is outside its trace");
+            return Err("a span's parent refers to a row outside its trace");
         }
         parent[row as usize] = traces.last_row[at] + 1 - traces.spans[at] + place;
     }

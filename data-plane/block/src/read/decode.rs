@@ -207,7 +207,7 @@ impl Reading<'_> {
                     .and_then(|batch| columns::array(batch, leaf))
                     .map(Values::Array),
             };
-            let filled = values.ok_or("the column was not decoded");
+            let filled = values.ok_or("the column's values are missing after decoding");
             let filled = filled.and_then(|values| target.leaf(leaf, values));
             filled.map_err(|why| Error::Data {
                 column: leaf.name.clone(),

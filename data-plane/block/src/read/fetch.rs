@@ -68,7 +68,9 @@ impl Checked {
         self.pages
             .binary_search_by_key(&start, |page| page.0)
             .map(|at| self.pages[at].1.clone())
-            .map_err(|_| ParquetError::EOF(format!("no page at offset {start} was fetched")))
+            .map_err(|_| {
+                ParquetError::EOF(format!("no Parquet page at offset {start} was fetched"))
+            })
     }
 }
 

@@ -134,7 +134,9 @@ impl Source<'_> {
         Ok(Some(match leaf.what {
             What::Overflow(scope) | What::Attr(scope, _, Type::Other) => {
                 let texts = self.texts[at].as_ref();
-                let texts = texts.ok_or(Error::Layout("a JSON column was not prepared"))?;
+                let texts = texts.ok_or(Error::Layout(
+                    "the values of a JSON column were not encoded before writing",
+                ))?;
                 Coded::new(spread(&texts.codes, &self.take(scope, rows)), &texts.dict)
             }
             What::Attr(scope, key, Type::String) => {

@@ -141,8 +141,9 @@ impl Chunks {
 }
 
 fn number<T, U: TryFrom<T>>(size: T) -> Result<U> {
-    U::try_from(size)
-        .map_err(|_| ParquetError::General("a page is larger than the format allows".to_owned()))
+    U::try_from(size).map_err(|_| {
+        ParquetError::General("a data page is larger than the Parquet format allows".to_owned())
+    })
 }
 
 struct DataPage {

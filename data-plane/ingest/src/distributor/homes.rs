@@ -77,7 +77,7 @@ impl Distributor {
                         let Err(Refusal::Journal(error)) = sent else {
                             return sent;
                         };
-                        tracing::debug!(%tenant, %error, "the owner of the traces did not accept the spans; trying the next process");
+                        tracing::debug!(%tenant, %error, "the process that owns these traces did not accept the spans; trying the next process");
                         self.metrics.diverted.inc();
                         self.deliver(peers, (tenant, view), piece, [tried, &[*home][..]].concat())
                             .await

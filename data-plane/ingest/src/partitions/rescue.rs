@@ -84,7 +84,9 @@ impl Keeper {
         let catalogue = &self.parts.pipeline.kept;
         let put = || async {
             catalogue.store().put_block(&block).await?;
-            catalogue.announce_if_late(&block.meta.tenant, block.meta.block).await
+            catalogue
+                .announce_if_late(&block.meta.tenant, block.meta.block)
+                .await
         };
         if self.retry("store spans that Kafka has lost", put).await {
             let meta = block.meta;

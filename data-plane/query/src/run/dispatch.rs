@@ -166,7 +166,7 @@ impl Dispatch {
             match done {
                 Err(failure) if left > 0 && failure.may_pass() && context.still() => {
                     self.metrics.job_retries.inc();
-                    tracing::debug!(block = %job.meta.block, error = &failure as &dyn std::error::Error, "job is tried again");
+                    tracing::debug!(block = %job.meta.block, error = &failure as &dyn std::error::Error, "retrying a failed query job");
                     if let Some(at) = at {
                         self.queriers[at].missed();
                     }

@@ -226,7 +226,11 @@ impl Reader {
         let is_same_span = case.scope() == MatchScope::SameSpan;
         let (mut all, mut of_span) = (Vec::new(), Vec::new());
         for condition in &case.conditions {
-            match condition.condition.as_ref().ok_or("a condition is empty")? {
+            match condition
+                .condition
+                .as_ref()
+                .ok_or("a condition of the policy is empty")?
+            {
                 StoredCondition::Ottl(text) => {
                     of_span.push(SpanTest::Ottl(ottl::parse(text, ottl::Context::Span)?))
                 }
@@ -273,7 +277,7 @@ impl Reader {
     fn action(&mut self, action: Option<&MatchAction>) -> Result<Action, String> {
         let action = action.and_then(|action| action.action.as_ref());
         let mut keep = Keep::by(Threshold::ALWAYS);
-        match action.ok_or("a case has no action")? {
+        match action.ok_or("a case of a `first_match` rule has no action")? {
             StoredAction::Pass(_) => return Ok(Action::Pass),
             StoredAction::Drop(_) => return Ok(Action::Drop),
             StoredAction::Keep(_) => {}
@@ -286,7 +290,7 @@ impl Reader {
 
 fn said(rule: Option<&PolicyRule>) -> Result<&Stored, String> {
     let rule = rule.and_then(|rule| rule.rule.as_ref());
-    rule.ok_or_else(|| "a rule is empty".to_owned())
+    rule.ok_or_else(|| "a rule is empty: it has no type".to_owned())
 }
 
 fn spans(compare: &MatchCompare) -> Option<Condition> {

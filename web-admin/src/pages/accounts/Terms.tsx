@@ -132,7 +132,7 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
       </Field>
       <TextField
         label={`Monthly minimum (${currency})`}
-        help="Leave empty to use the rate card's minimum."
+        help="Leave empty to use the rate card's minimum charge."
         wrong={least === undefined ? NO_NUMBER : undefined}
         inputMode="decimal"
         value={minimum}

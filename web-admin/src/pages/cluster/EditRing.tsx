@@ -10,10 +10,10 @@ import { purposes } from "./words";
 const numbers = [
   ["partitions", "Partitions", "Leave empty to derive the number from the node count of the largest zone."],
   ["perNode", "Per node", "Partitions per node. Used only if the number of partitions is empty."],
-  ["minOwners", "Minimum owners", "Owners, each in a different zone, that a partition needs before it accepts writes."],
+  ["minOwners", "Minimum owners", "A partition accepts writes once it has this many owners, each in its own zone."],
 ] as const;
 const spans = [
-  ["minWaitMilliseconds", "Minimum owner age before writes", "10 s"],
+  ["minWaitMilliseconds", "Delay before new owners accept writes", "10 s"],
   ["lookbackMilliseconds", "Keep readable after deactivation for", "1 h"],
   ["reassignAfterMilliseconds", "Replace a lost owner after", "2 m"],
 ] as const;

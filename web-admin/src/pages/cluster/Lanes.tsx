@@ -39,7 +39,7 @@ export function Lanes() {
       )}
       {!overKafka && nodes.pages && leases.pages && past && (
         <Sections>
-          <Section title="Owners of recent spans that are not yet in a block">
+          <Section title="Processes that store recent spans until they are written to a block">
             <Plain
               label="Lanes"
               columns={ofLanes}

@@ -18,7 +18,7 @@ export function Steps({ invoice, name }: Props) {
   const owed = money(invoice.total, invoice.currency);
   const correct = (
     <Act
-      title="Edit the tax, minimum, rate card and custom prices"
+      title="Edit the tax, minimum charge, rate card and custom prices"
       form={(close) => <Correct invoice={invoice} onClose={close} />}
     >
       Edit terms

@@ -134,7 +134,7 @@ const Allowed = ({ status }: { status: GetLicenceStatusResponse }) => (
   <Facts
     of={[
       ["Editions", status.editions.filter(Boolean).join(", ") || "None"],
-      ["Features", status.features.join(", ") || "None beyond the edition"],
+      ["Features", status.features.join(", ") || "No extra features"],
       ["Limits", limits(status.limits) || "Unlimited"],
       ["Support until", status.supportUntil ? asDay(status.supportUntil) : "None"],
     ]}

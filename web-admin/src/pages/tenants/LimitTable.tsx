@@ -57,7 +57,7 @@ export function LimitTable({ layers, layer, whose, search: { q = "", only }, onS
           value={only ?? "all"}
           onChoose={(next) => onSearch({ ...(q && { q }), ...(next === "set" && { only: "set" }) })}
         />
-        <p className={css.hint}>The rightmost value applies.</p>
+        <p className={css.hint}>If several columns set a limit, the rightmost value applies.</p>
         <span className={css.more}>{children}</span>
       </div>
       {Object.entries(layer.ignored).map(([name, why]) => (

@@ -72,7 +72,7 @@ pub(super) fn ratio(text: &str) -> Result<String, String> {
         .map_err(|_| format!("`{}` is not a number", cut(text)))?;
     match ratio.is_finite() && ratio > 1.0 && ratio <= 100.0 {
         true => Ok(ratio.to_string()),
-        false => Err("the factor must be above 1 and at most 100".to_owned()),
+        false => Err("the bucket growth factor must be above 1 and at most 100".to_owned()),
     }
 }
 

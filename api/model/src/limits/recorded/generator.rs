@@ -82,7 +82,7 @@ pub(super) const FIELDS: &[Recorded] = &[
         "metrics_generator.max_active_entities",
         COUNT,
         number,
-        "Maximum number of active label sets per journal or partition, however many metrics use each one. 0 means unlimited.",
+        "Maximum number of active label sets per journal or partition. A label set counts once, even if several metrics use it. 0 means unlimited.",
     )
     .zero_is_unbounded().acted_on("0"),
     of(

@@ -93,7 +93,7 @@ fn belongs(rule: &Rule, place: Place) -> Result<(), Wrong> {
         (_, Rule::Drop(_)) => "a drop rule must be a separate policy",
         (_, Rule::Composite(_) | Rule::FirstMatch(_)) => "it must be a separate policy",
         ("not" | "drop", _) if !is_condition(rule) => {
-            "only conditions that depend on the trace alone can be inverted or dropped; to keep fewer traces, lower the sample rate"
+            "`not` and `drop` accept only conditions on the trace's own content, not sample rates or budgets; to keep fewer traces, lower the sample rate"
         }
         _ => return Ok(()),
     };
