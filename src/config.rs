@@ -70,7 +70,7 @@ pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> Result<Config
         variable: &machine::variable,
         memory_bytes: machine::memory_bytes(),
         processors: machine::processors(),
-        host: machine::host(),
+        host: host(),
         target,
     };
     let Some(path) = path else {

@@ -68,22 +68,14 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let mut ports = edge::Ports::bind(settings).await?;
     let tls = tls::acceptor(&settings.server)?;
     let mut server = Server::new(settings)?;
-    let (control, mut storage) = match &settings.cluster {
-        None => {
-            tokio::select! {
-                restored = server.restore_control_log() => restored?,
-                () = signals.heard() => return Ok(()),
-            }
-            server.alone().await?
-        }
-        Some(cluster) => {
-            // It may wait for long, and nothing has been taken in yet.
-            let entered = tokio::select! {
-                entered = server.enter(cluster) => entered?,
-                () = signals.heard() => return Ok(()),
-            };
-            server.among_others(cluster, entered).await?
-        }
+    // It may wait for long, and nothing has been taken in yet.
+    let entered = tokio::select! {
+        entered = server.prepare() => entered?,
+        () = signals.heard() => return Ok(()),
+    };
+    let (control, mut storage) = match settings.cluster.as_ref().zip(entered) {
+        None => server.alone().await?,
+        Some((cluster, entered)) => server.among_others(cluster, entered).await?,
     };
     let gateway = server.gateway(&storage.view)?;
     let (routing, receiving) = (settings.routing.clone(), &server.stages.receive);
@@ -246,6 +238,14 @@ impl<'a> Server<'a> {
             stores,
             registry,
         })
+    }
+
+    /// Finds the cluster, or restores the control log of a single process that has lost it.
+    async fn prepare(&mut self) -> Result<Option<cluster::Entered>> {
+        match &self.settings.cluster {
+            Some(cluster) => self.enter(cluster).await.map(Some),
+            None => self.restore_control_log().await.map(|()| None),
+        }
     }
 
     /// With its journal on its own disk.

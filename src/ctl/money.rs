@@ -41,7 +41,7 @@ impl Unit {
             .name()
             .ends_with("/overrides.proto");
         let is_budget = is_override && leaf.name == BUDGET_OVERRIDE;
-        Self::of(leaf.field).or(is_budget.then_some(Self::Money))
+        Self::of(leaf.field).or_else(|| is_budget.then_some(Self::Money))
     }
 
     pub(super) fn hint(self) -> &'static str {

@@ -219,14 +219,9 @@ async fn traces_that_were_taken_out_are_nowhere() {
         server.client().span_ids(&trace).await.expect("an answer"),
         Vec::<String>::new()
     );
-    let left = files_with(&data, order.as_bytes());
+    let mut left = files_with(&data, order.as_bytes());
     // Who asked for it, and for what, is in the control log and its backup.
-    let left: Vec<_> = left
-        .iter()
-        .filter(|path| {
-            !path.starts_with(data.join("control")) && !path.ends_with("@control.backup")
-        })
-        .collect();
+    left.retain(|it| !it.starts_with(data.join("control")) && !it.ends_with("@control.backup"));
     assert!(left.is_empty(), "{order} is in {left:?}");
     assert!(set_aside.exists(), "the other traces stay");
 }

@@ -77,12 +77,8 @@ impl Frontend {
         let open = async {
             let mut open = client(&peer).open(request).await?.into_inner();
             let opened = open.message().await?;
-            Ok((
-                opened.ok_or_else(|| {
-                    Status::internal("the peer did not return a snapshot of its recent spans")
-                })?,
-                open,
-            ))
+            let missing = || Status::internal("the peer returned no snapshot of its recent spans");
+            Ok((opened.ok_or_else(missing)?, open))
         };
         let (opened, open) = match timeout(wait.saturating_add(OPENS_WITHIN), peer.call(open))
             .await
