@@ -59,7 +59,7 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
       onClose();
     },
   });
-  const sentences = (plan.data as { outcome?: Outcome } | undefined)?.outcome?.sentences ?? [];
+  const { sentences = [], warnings = [] } = (plan.data as { outcome?: Outcome } | undefined)?.outcome ?? {};
   const isUnanswered = [Code.Unavailable, Code.DeadlineExceeded].some((code) => code === made.error?.code);
   // The newer word counts; and once it is written, what would be written again is nobody's question.
   const last = (!isUnanswered && made.submittedAt > plan.dataUpdatedAt && made.error) || plan.error;
@@ -94,6 +94,7 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
           "Complete the form to preview the change."
         ) : sentences.length ? (
           <>
+            {warnings.length > 0 && <Warnings texts={warnings} />}
             Planned changes:
             <ul>
               {sentences.map((sentence) => (
@@ -115,3 +116,15 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
     </Dialog>
   );
 }
+
+/** Shows the consequences that a dry run reports, such as the data that a shorter retention deletes. */
+const Warnings = ({ texts }: { texts: string[] }) => (
+  <section className={css.warning} aria-label="Warnings">
+    <b>Before you apply this change</b>
+    {texts.map((text) => (
+      <p key={text}>
+        <Prose>{text}</Prose>
+      </p>
+    ))}
+  </section>
+);

@@ -5,6 +5,7 @@ import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { expect, test } from "./server";
+import { sendTrace } from "./spans";
 
 test("a tenant is made, found by its label, held back and let go", async ({ page }) => {
   await page.goto("tenants");
@@ -100,6 +101,30 @@ test("a limit goes back to what it was, and its past is seen on the page itself"
   await form.getByRole("button", { name: "Roll back limits" }).click();
   await page.getByRole("link", { name: "Limits", exact: true }).click();
   await expect(row.getByText("80 MB/s (in effect)")).toBeAttached();
+});
+
+test("the preview of a shorter retention warns about the data that it deletes", async ({ page, start }) => {
+  const takt = await start();
+  await sendTrace(takt.otlp, 1, [{ name: "GET /old" }]);
+  // The server writes its spans to a block when it stops. The wait makes that block older than the new retention.
+  await takt.away(() => new Promise((done) => setTimeout(done, 2_000)));
+  await page.goto(`${takt.console}defaults?q=compaction.block_retention`);
+  await page.getByRole("button", { name: "Change", exact: true }).click();
+  const form = page.getByRole("dialog");
+  const warnings = form.getByRole("region", { name: "Warnings" });
+
+  await form.getByRole("textbox").fill("1s");
+  await expect(warnings).toContainText("deletes 1 of the 1 blocks of tenant single-tenant");
+  await expect(warnings.getByRole("code").last()).toHaveText("takt block restore");
+  await expect(warnings).toBeInViewport({ ratio: 1 });
+  await expect(form.getByRole("button", { name: "Set limit" })).toBeEnabled();
+  expect(await faults(page)).toEqual([]);
+
+  await form.getByRole("textbox").fill("720h");
+  await expect(warnings).toContainText("No stored block is deleted now.");
+  await form.getByRole("textbox").fill("soon");
+  await expect(form.getByRole("alert")).toBeVisible();
+  await expect(warnings).toBeHidden();
 });
 
 test("a change in one window is seen in another within a second", async ({ page, context }) => {
