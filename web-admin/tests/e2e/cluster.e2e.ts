@@ -34,6 +34,23 @@ test("an empty first page is the good news, and a tenant whose traces are all dr
   await expect(page.getByText("All traces are kept.")).toBeVisible();
 });
 
+test("Attention shows the whole text of a server problem, with commands as code", async ({ page, start }, info) => {
+  const blocks = info.outputPath("blocks");
+  const config = `control: { auth: { anonymous: admin } }
+storage: { backend: local, local: { path: "${blocks}" } }`;
+  await start(config);
+  const second = await start(config);
+  await page.goto(second.console);
+  const problem = page.getByRole("listitem").filter({ hasText: "The store belongs to another installation" });
+  await expect(problem.getByRole("code").filter({ hasText: /^takt / })).toBeVisible();
+  await expect(problem).not.toContainText("`");
+  for (const width of [1440, 390]) {
+    await page.setViewportSize({ width, height: 900 });
+    await expect(problem.getByRole("paragraph")).toBeInViewport({ ratio: 1 });
+    expect(await faults(page)).toEqual([]);
+  }
+});
+
 test("partitions are made where none are, and move with their node", async ({ page, start }) => {
   const takt = await start(NODE);
   await page.goto(`${takt.console}ring`);

@@ -29,7 +29,7 @@ export function Attention() {
       {data && data.needs.length > 0 && (
         <ul className={css.needs} aria-label="Items that need attention">
           {data.needs.map((need) => (
-            <Row key={`${need.what} ${need.subject?.name}`} need={need} />
+            <Row key={`${need.what} ${need.subject?.name} ${need.why}`} need={need} />
           ))}
         </ul>
       )}
@@ -48,7 +48,9 @@ export function Attention() {
 const Row = ({ need }: { need: Need }) => (
   <li>
     <div className={need.grave ? css.grave : css.due}>
-      <b>{need.what}</b>
+      <b>
+        <Prose>{need.what}</Prose>
+      </b>
       <p>
         <Prose>{capital(need.why)}</Prose>
         {need.since > 0n && <small>Since {asMoment(need.since)}</small>}
