@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { createClient } from "@connectrpc/connect";
 import type { Page, Request } from "@playwright/test";
 import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
@@ -181,6 +182,22 @@ test("pictures of every page", async ({ page, start }) => {
     await button(/^Change$/).click();
     await page.getByRole("dialog").getByRole("textbox").fill("80MB");
   });
+});
+
+test("picture of the quick start", async ({ page, start }) => {
+  // Sends the request from the guide, so that the picture shows what its readers see.
+  const request = readFileSync("../docs/start.md", "utf8").match(/-d '(\{"resourceSpans".*?\})'\n/s)?.[1] ?? "";
+  const body = request.replaceAll("'$((T - 1))'", String(Math.floor(Date.now() / 1000) - 1));
+  const takt = await start("");
+  await fetch(`${takt.otlp}/v1/traces`, { method: "POST", headers: { "content-type": "application/json" }, body });
+  await page.setViewportSize({ width: 1280, height: 480 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  await page.goto(takt.url);
+  await page.getByRole("row", { name: /checkout/ }).click();
+  await page.getByRole("treegrid", { name: "Spans" }).getByText("charge card").click();
+  await page.getByText("card declined").waitFor();
+  await page.mouse.move(0, 0);
+  await page.screenshot({ path: "test-results/pictures/first.png" });
 });
 
 test("pictures of a bad day", async ({ page, start }) => {
