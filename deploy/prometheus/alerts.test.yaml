@@ -34,6 +34,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - { series: 'takt_problems{job="takt", instance="a", kind="disk_full"}', values: 0x9 1x20 }
+      - { series: 'takt_problems{job="takt", instance="a", kind="no_view"}', values: 0x9 1x3 0x16 }
+      - { series: 'takt_problems{job="takt", instance="a", kind="clock"}', values: 0x30 }
+    alert_rule_test:
+      - { alertname: TaktProblemReported, eval_time: 14m, exp_alerts: [] }
+      - alertname: TaktProblemReported
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, job: takt, kind: disk_full }
+            exp_annotations:
+              summary: "a reports a problem of the kind `disk_full`."
+              runbook: docs/runbooks.md#taktproblemreported
+
+  - interval: 1m
+    input_series:
       - { series: 'takt_canary_failures_total{job="takt", instance="a", kind="kept", check="search"}', values: 0x9 1+1x20 }
       - { series: 'takt_canary_failures_total{job="takt", instance="a", kind="kept", check="by_id"}', values: 0x9 1x20 }
     alert_rule_test:

@@ -19,6 +19,14 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
           runbook: docs/runbooks.md#taktprocessdown
 
+      - alert: TaktProblemReported
+        expr: takt_problems{job=~"takt.*|.*/takt.*"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem of the kind `{{ $labels.kind }}`."
+          runbook: docs/runbooks.md#taktproblemreported
+
       - alert: TaktCanaryFailing
         expr: sum by (job, check) (increase(takt_canary_failures_total{job=~"takt.*|.*/takt.*"}[5m])) > 0
         for: 10m
