@@ -349,7 +349,8 @@ fn read(
             "it does not start with a backup header",
         ));
     };
-    if header.version != VERSION || header.level > LEVEL {
+    // Format 1 is format 2 without the `Earlier` parts.
+    if header.version > VERSION || header.level > LEVEL {
         let (version, level) = (header.version, header.level);
         return Err(RestoreError::TooNew { version, level });
     }
