@@ -11,3 +11,8 @@ lint:
 breaking:
   use:
     - WIRE_JSON
+    # WIRE_JSON allows deletions, which break programs that were written against a release.
+    - ENUM_VALUE_NO_DELETE
+    - FIELD_NO_DELETE
+    - PACKAGE_SERVICE_NO_DELETE
+    - RPC_NO_DELETE
