@@ -34,7 +34,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs docs budgets verify fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -47,7 +47,10 @@ test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, m
 
 # Beside the browser, which leaves a processor idle for much of its time and must not be kept waiting.
 test-adoption:
-	nice $(MAKE) --jobs=1 --keep-going test-sdks test-deploy test-docs
+	nice $(MAKE) --jobs=1 --keep-going test-sdks test-deploy test-docs test-compat
+
+test-compat: $(PYTHON) $(KAFKA) ## opens what each release stored and checks that its interface still exists, with the server that the tests have built
+	$(UNITTEST) tests/compat
 
 test-sdks: $(PYTHON) $(NODE) ## each SDK through the one scenario, and the provider through OpenTofu, against the server that the tests have built
 	$(call in_sdks,$(SDKS),test)
@@ -77,14 +80,25 @@ verify: $(PYTHON) $(NODE) $(CONSOLE) ## everything a machine can check without r
 	$(CARGO_TARGET_DIR)/debug/codegen --check
 	cargo test --workspace --locked --test layers
 	cargo test --workspace --locked --bin takt config::tests::every_field_has_a_reason_and_the_reference_page_is_current
-	cd api/proto && $(BUF) lint && $(BUF) breaking --against released.binpb
+	cd api/proto && $(BUF) lint
+	$(MAKE) verify-contract
 	cd web-admin && $(BUF) generate --output node_modules/.gen && diff -r src/api/gen node_modules/.gen/src/api/gen
 	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py
 	$(call in_sdks,$(filter-out rust,$(SDKS)),verify)
+	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
+	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat .
 	cargo fetch --quiet --locked
 	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
 	$(TOOLS)/python/bin/typos
+
+# RELEASE.conflicts lists the breaking changes that a later release has already shipped. Nothing may be added to it.
+verify-contract: $(NODE) ## checks api/proto for breaking changes against every release
+	cd api/proto && for release in released/*.binpb; do \
+		known=$${release%.binpb}.conflicts; test -f $$known || known=/dev/null; \
+		$(BUF) breaking --against $$release 2>&1 | sed -E 's/^[^ ]*:[0-9]+:[0-9]+://; s/ See https:.*//' | diff $$known - \
+			|| { echo "api/proto is incompatible with $$release" >&2; exit 1; }; \
+	done
 
 fix: $(PYTHON) $(NODE) $(MODULES) ## writes what verify checks, where a machine can
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py --write
@@ -226,8 +240,11 @@ release: release-key deploy-tools $(PYTHON) $(if $(BINARY),,dist-binary) ## tarb
 release-key:
 	@test -f "$(KEY)" || { echo 'make release needs KEY=FILE to sign with: ssh-keygen -t ed25519 -f FILE makes one' >&2; exit 1; }
 
-release-contract: $(NODE) ## with each release: what later versions of the contract are held against
-	cd api/proto && $(BUF) build -o released.binpb
+release-contract: $(NODE) $(PYTHON) $(KAFKA) ## records the API, the interface and the stored formats of the release RELEASE=NAME, whose binary is BINARY=FILE
+	@test -n "$(RELEASE)" -a -x "$(BINARY)" || { echo 'make release-contract needs RELEASE=NAME and BINARY=FILE' >&2; exit 1; }
+	@test ! -e api/proto/released/$(RELEASE).binpb || { echo 'release $(RELEASE) is already recorded, and a record is never replaced' >&2; exit 1; }
+	cd api/proto && $(BUF) build --exclude-source-info -o released/$(RELEASE).binpb
+	TOOLS=$(TOOLS) $(TOOLS)/python/bin/python tests/compat/record.py $(RELEASE) $(BINARY) . || { rm api/proto/released/$(RELEASE).binpb; exit 1; }
 
 $(MODULES): web-admin/package.json web-admin/package-lock.json
 	npm ci --prefix web-admin --no-audit --no-fund --loglevel=error

@@ -1,0 +1,81 @@
+"""Records what a release stores and offers: `record.py RELEASE BINARY CHECKOUT [SCENARIO...]`. See README.md."""
+
+import json
+import shutil
+import sys
+import tarfile
+import time
+from pathlib import Path
+
+import interface
+from harness import Json, sandbox
+from observe import RELEASES, open_fixture, restore_backup, serve_saved_view
+from scenarios import SCENARIOS
+
+# Results count as final when they have not changed for this long.
+STABLE_SECONDS = 15
+
+
+def write_fixture(binary: str, scenario: str, archive: Path) -> dict[str, int]:
+    """Returns the number of spans that each tenant must have."""
+
+    def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        return entry.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+    with sandbox(binary) as box, tarfile.open(archive, "x:xz") as packed:
+        fixture = SCENARIOS[scenario](box)
+        paths = fixture.pop("paths")
+        (box.directory / "fixture.json").write_text(json.dumps(fixture | {"packed_at": int(time.time()) + 1}))
+        for path in (*paths, "fixture.json"):
+            packed.add(box.directory / path, path, filter=anonymous)
+    return dict(fixture["spans"])
+
+
+def record_scenario(binary: str, release: str, scenario: str) -> Json:
+    spans = write_fixture(binary, scenario, RELEASES / release / f"{scenario}.tar.xz")
+    first_seen: dict[str, float] = {}
+
+    def is_complete(observed: Json) -> bool:
+        return {tenant: found["spans"] for tenant, found in observed["results"]["tenants"].items()} == spans
+
+    def is_settled(observed: Json) -> bool:
+        since = first_seen.setdefault(json.dumps(observed), time.monotonic())
+        return is_complete(observed) and time.monotonic() - since > STABLE_SECONDS
+
+    observed = open_fixture(binary, release, scenario, is_settled)
+    if not is_complete(observed) or observed["after a clean stop"] != {"stored spans": spans, "bad files": []}:
+        raise RuntimeError(f"{release} does not read its own `{scenario}` as {spans}: {observed['after a clean stop']}")
+    return observed
+
+
+def record(release: str, binary: str, checkout: Path, scenarios: list[str]) -> None:
+    def save(name: str, recorded: object) -> None:
+        text = json.dumps(recorded, indent=1, sort_keys=True, ensure_ascii=False)
+        (RELEASES / release / f"{name}.json").write_text(text + "\n")
+
+    save("command-line", {command: " ".join(names) for command, names in interface.command_line(binary).items()})
+    save("configuration", interface.configuration_keys(binary))
+    save("metrics", sorted(interface.registered_metrics(checkout)))
+    for scenario in scenarios:
+        save(scenario, record_scenario(binary, release, scenario))
+    save("backup", restore_backup(binary, release))
+    save("view", serve_saved_view(binary, release))
+
+
+def main() -> None:
+    if len(sys.argv) < 4:
+        sys.exit(__doc__)
+    release, binary, checkout, *scenarios = sys.argv[1:]
+    directory = RELEASES / release
+    if directory.exists():
+        sys.exit(f"release {release} is already recorded, and a record is never replaced")
+    directory.mkdir(parents=True)
+    try:
+        record(release, binary, Path(checkout), scenarios or list(SCENARIOS))
+    except BaseException:
+        shutil.rmtree(directory)
+        raise
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,115 @@
+"""Compares the binary in `TAKT` with what was recorded from each release."""
+
+import json
+import os
+import time
+import unittest
+from typing import Any
+
+import interface
+from harness import ROOT, Json, sandbox
+from observe import RELEASES, Fixture, open_fixture, restore_backup, serve_saved_view
+from scenarios import CLUSTER
+
+TAKT = os.environ["TAKT"]
+
+
+def recorded(name: str) -> dict[str, Any]:
+    """Returns the file `NAME.json` of each release that has one."""
+    found = {file.parent.name: json.loads(file.read_text()) for file in sorted(RELEASES.glob(f"*/{name}.json"))}
+    assert found, f"no release has {name}.json"
+    return found
+
+
+def differences(expected: Any, actual: Any, path: str = "") -> list[str]:
+    """Compares two JSON values. Objects in `actual` may have more keys, because responses gain fields."""
+    if isinstance(expected, dict) and isinstance(actual, dict):
+        pairs = [(key, value, actual.get(key)) for key, value in expected.items()]
+    elif isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
+        pairs = [(index, value, actual[index]) for index, value in enumerate(expected)]
+    else:
+        return [] if expected == actual else [f"{path}: expected {expected!r}, found {actual!r}"]
+    return [line for key, one, other in pairs for line in differences(one, other, f"{path}/{key}")]
+
+
+def is_from_an_earlier_month(results: Json) -> bool:
+    written_at = int(results["control plane"]["audit log"][0]["at"]) // 10**9
+    return time.gmtime(written_at)[:2] != time.gmtime()[:2]
+
+
+class Releases(unittest.TestCase):
+    def assert_none(self, problems: list[str]) -> None:
+        if problems:
+            self.fail("\n" + "\n".join(problems))
+
+    def check_fixture(self, release: str, scenario: str, expected: Json) -> None:
+        lines = set(expected.pop("interface"))
+        metrics = {line for line in lines if line.startswith("metric ")}
+        # A control plane that was off into a later month defers usage reports for 24 hours. Until then its ledger
+        # has only what the release had already posted.
+        max_usage = expected["results"].pop("usage", {}) if is_from_an_earlier_month(expected["results"]) else {}
+
+        def is_settled(observed: Json) -> bool:
+            return not differences(expected["results"], observed["results"]) and metrics <= set(observed["interface"])
+
+        observed = open_fixture(TAKT, release, scenario, is_settled)
+        missing = [f"missing: {line}" for line in sorted(lines - set(observed["interface"]))]
+        self.assert_none(differences(expected, observed) + missing)
+        if max_usage:
+            usage = observed["results"]["usage"]
+            self.assertTrue(any(usage.values()) and all(usage[key] <= max_usage[key] for key in usage), usage)
+
+    def check_scenario(self, scenario: str) -> None:
+        for release, expected in recorded(scenario).items():
+            with self.subTest(release):
+                self.check_fixture(release, scenario, expected)
+
+    def test_a_crashed_process(self) -> None:
+        self.check_scenario("single")
+
+    def test_merged_blocks_and_the_state_of_sampler_and_generator(self) -> None:
+        self.check_scenario("features")
+
+    def test_the_bucket_of_a_cluster_that_lost_its_disks(self) -> None:
+        self.check_scenario("cluster")
+
+    def test_records_in_kafka(self) -> None:
+        self.check_scenario("kafka")
+
+    def test_a_process_with_unstored_spans_does_not_join_a_cluster(self) -> None:
+        for release in recorded("single"):
+            with self.subTest(release), sandbox(TAKT) as box:
+                with self.assertRaises(RuntimeError):
+                    box.start(Fixture(box, release, "single").config, CLUSTER)
+                self.assertIn("not yet in a block", box.log()[-1])
+
+    def test_a_control_backup(self) -> None:
+        for release, expected in recorded("backup").items():
+            with self.subTest(release):
+                self.assert_none(differences(expected, restore_backup(TAKT, release)))
+
+    def test_a_saved_view(self) -> None:
+        for release, expected in recorded("view").items():
+            with self.subTest(release):
+                self.assert_none(differences(expected, serve_saved_view(TAKT, release)))
+
+    def test_no_command_or_flag_disappears(self) -> None:
+        released: dict[str, set[str]] = {"takt no-such-command": set(), "takt serve": {"--no-such-flag"}}
+        for commands in recorded("command-line").values():
+            for command, names in commands.items():
+                released.setdefault(command, set()).update(names.split())
+        # The two made-up names show that the check can fail.
+        missing = interface.missing_from_command_line(TAKT, released)
+        self.assertEqual(missing, ["takt no-such-command", "takt serve --no-such-flag"])
+
+    def test_no_configuration_key_disappears(self) -> None:
+        for release, keys in recorded("configuration").items():
+            with self.subTest(release):
+                unknown = interface.unknown_keys(TAKT, [*keys, interface.UNKNOWN_KEY])
+                self.assertEqual(list(unknown), [interface.UNKNOWN_KEY])
+
+    def test_no_registered_metric_disappears(self) -> None:
+        registered, source = interface.registered_metrics(ROOT), "".join(interface.sources(ROOT))
+        for release, names in recorded("metrics").items():
+            with self.subTest(release):
+                self.assert_none([name for name in names if name not in registered and f'"{name}"' not in source])
