@@ -265,7 +265,7 @@ impl Membership {
     async fn report_isolation(&self, problems: &Problems) {
         let problem = Problem::critical(
             format!("Process `{}` is isolated from its cluster", self.node),
-            "Another process took over its journal, and it cannot reach the control plane. The cluster's results are \
+            "The cluster is working, but this process receives nothing from the control plane. The cluster's results are \
              partial whenever it accepts spans. Check the network, `control.tls` and `control.advertise_address`.",
         );
         let mut is_isolated = false;
@@ -291,7 +291,7 @@ impl Standing for Membership {
             .isolated_for()
             .is_some_and(|it| it < ISOLATED_UNREADY_FOR)
         {
-            return Err("Isolated from the cluster: another process took over this process's journal, and the control plane is unreachable".to_owned());
+            return Err("Isolated from the cluster: the other processes are working, but this process receives nothing from the control plane".to_owned());
         }
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }

@@ -25,7 +25,7 @@ use takt_journal::{AppendError, OpenError};
 use takt_kit::Tasks;
 use takt_meter::Meter;
 use takt_peers::{Census, Tenure};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub use self::control::{Control, ControlPlane};
 pub use self::isolation::Isolation;
@@ -320,34 +320,74 @@ impl Shared {
                     sleep(TICK).await;
                 }
             };
-            tokio::select! {
+            let is_taken_over = tokio::select! {
                 biased;
-                () = own.held.lost() => {}
-                () = reopen => {}
+                () = own.held.lost() => true,
+                () = reopen => true,
                 () = own.groups.failed() => return Err(LaneFailed(log)),
                 () = tasks.stopped() => {
-                    match self.finish(&own, tasks).await {
-                        Ok(()) => tracing::info!(%log, "journal closed"),
-                        Err(why) => tracing::warn!(%log, %why, "cannot close the journal; leaving it for another process to take over"),
-                    }
+                    self.close(&own, tasks).await;
                     census.let_go(&log);
                     return Ok(());
                 }
-            }
-            tracing::warn!(%log, "another process took over this process's journal");
-            self.parts.metrics.fenced.inc();
-            census.let_go(&log);
-            self.isolation.iter().for_each(Isolation::note_takeover);
+                () = self.unreachable_and_idle(&own) => false,
+            };
+            self.isolation.iter().for_each(Isolation::note);
             lanes.set_own(None);
-            // Requests whose entry is under way hear what became of it: in the next log they might be a second time.
-            let settle = async move {
-                let _settled = tokio::time::timeout(LEAVE_FOR, own.held.stop_intake()).await;
+            let retire = async move {
+                if is_taken_over {
+                    tracing::warn!(%log, "another process took over this process's journal");
+                    self.parts.metrics.fenced.inc();
+                    census.let_go(&log);
+                    // Requests whose entry is under way hear what became of it: in the next log they might be a second time.
+                    let _settled = timeout(LEAVE_FOR, own.held.stop_intake()).await;
+                } else {
+                    tracing::warn!(%log, "other processes cannot reach this process; closing its journal");
+                    lanes.add(Arc::clone(&own.lane));
+                    let _or_taken_over =
+                        timeout(FLUSH_TURN, Box::pin(self.close(&own, tasks))).await;
+                    lanes.remove(&own.lane);
+                    census.let_go(&log);
+                }
                 drop(own);
             };
-            let (Some(next), ()) = futures::join!(self.open_own(lanes, tasks), settle) else {
+            let (Some(next), ()) = futures::join!(self.open_own(lanes, tasks), retire) else {
                 return Ok(());
             };
             own = next;
+        }
+    }
+
+    async fn close(&self, own: &Running, tasks: &Tasks) {
+        let log = own.held.name();
+        match self.finish(own, tasks).await {
+            Ok(()) => tracing::info!(%log, "journal closed"),
+            Err(why) => {
+                tracing::warn!(%log, %why, "cannot close the journal; leaving it for another process to take over");
+            }
+        }
+    }
+
+    /// Completes when other processes cannot reach this one and its journal receives no spans. Such a process keeps its
+    /// lease, so no other process takes the journal over.
+    async fn unreachable_and_idle(&self, own: &Running) {
+        let Some(isolation) = &self.isolation else {
+            return std::future::pending().await;
+        };
+        let arrivals = own.lane.arrivals.as_ref().map(|it| &it.log);
+        let ends =
+            || [Some(own.lane.live.log()), arrivals].map(|log| log.map(|it| *it.watch().borrow()));
+        loop {
+            let before = ends();
+            if isolation
+                .is_unreachable(&*self.parts.control, own.held.name())
+                .await
+            {
+                isolation.note();
+                if ends() == before {
+                    return;
+                }
+            }
         }
     }
 
@@ -421,7 +461,7 @@ impl Shared {
                     | Unfinished::End(AppendError::Failed(_)) => RETRY,
                     _ => LEAVE_FOR,
                 };
-                let _over = tokio::time::timeout(pause, tasks.stopped()).await;
+                let _over = timeout(pause, tasks.stopped()).await;
             }
         }
     }

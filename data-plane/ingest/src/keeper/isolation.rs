@@ -1,25 +1,32 @@
 //! Detects that the rest of the cluster works without this process.
 //!
-//! A takeover needs a lease, so it proves that the control plane was available. A process that lost its journal and still
-//! cannot reach the control plane is therefore isolated. Every journal that it opens makes the cluster's results partial.
+//! A process is isolated if it receives nothing from the control plane although the control plane is available. A takeover of
+//! its journal proves that availability, because it needs a lease. So does a lease that the process itself is granted. Every
+//! journal that an isolated process has open makes the cluster's results partial.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use takt_follower::Following;
+use takt_journal::bucket::Name;
 use takt_model::UnixNano;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+use super::Control;
+
+/// An available control plane confirms the view of a process several times in this period.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(6);
 
 /// Clones share the state.
 #[derive(Debug, Clone)]
 pub struct Isolation {
     following: Following,
-    takeover: Arc<Mutex<Option<Takeover>>>,
+    evidence: Arc<Mutex<Option<Evidence>>>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Takeover {
+struct Evidence {
     noticed: Instant,
     /// When the control plane had last confirmed the view at that time.
     confirmed_at: Option<UnixNano>,
@@ -30,22 +37,39 @@ impl Isolation {
     pub fn new(following: Following) -> Self {
         Self {
             following,
-            takeover: Arc::default(),
+            evidence: Arc::default(),
         }
     }
 
-    pub(super) fn note_takeover(&self) {
-        *self.takeover.lock() = Some(Takeover {
+    /// Records that the control plane is available. The process is isolated until its view is confirmed again.
+    pub(super) fn note(&self) {
+        *self.evidence.lock() = Some(Evidence {
             noticed: Instant::now(),
-            confirmed_at: self.following.status().confirmed_at,
+            confirmed_at: self.confirmed_at(),
         });
     }
 
-    /// Returns the time since this process lost its journal, unless it has heard from the control plane since.
+    /// Checks for some seconds whether this process can connect to the control plane, but not the reverse. `log` is its journal.
+    pub(super) async fn is_unreachable(&self, control: &dyn Control, log: &Name) -> bool {
+        let before = self.confirmed_at();
+        // After an outage, a lease can be granted just before the view is confirmed. The second round rules that out.
+        for _ in 0..2 {
+            sleep(CONFIRMED_WITHIN).await;
+            if self.confirmed_at() != before || !control.acquire(log).await {
+                return false;
+            }
+        }
+        self.confirmed_at() == before
+    }
+
+    /// Returns the time since this process last found that it is isolated, unless its view has been confirmed since.
     #[must_use]
     pub fn duration(&self) -> Option<Duration> {
-        let takeover = (*self.takeover.lock())?;
-        let is_isolated = takeover.confirmed_at == self.following.status().confirmed_at;
-        is_isolated.then(|| takeover.noticed.elapsed())
+        let evidence = (*self.evidence.lock())?;
+        (evidence.confirmed_at == self.confirmed_at()).then(|| evidence.noticed.elapsed())
+    }
+
+    fn confirmed_at(&self) -> Option<UnixNano> {
+        self.following.status().confirmed_at
     }
 }
