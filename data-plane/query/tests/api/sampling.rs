@@ -151,6 +151,8 @@ async fn whole_results(fixture: &Fixture) -> Vec<Value> {
         assert_eq!(traces[0]["serviceStats"]["red"]["spanCount"], 2);
     }
     assert!(results[3].to_string().contains("root"), "{}", results[3]);
+    // The margin of error treats the parts of a trace in two blocks as two traces.
+    results[0]["message"].take();
     results
 }
 
