@@ -129,18 +129,14 @@ pub(crate) async fn filled_by_another_program(takt: &Path) -> anyhow::Result<()>
     one_more(&server, 0).await?;
     ledger.acknowledge(0);
     // Each change is large, so that few of them use up the reserve.
-    let networks: Vec<_> = (0..60).map(|host| format!("10.0.{host}.0/24")).collect();
-    let networks = networks.join(",");
+    let value = "x".repeat(250);
+    let selectors = (0..32).map(|number| format!(r#"'{{ span.a{number} = "{value}" }}'"#));
+    let selectors = selectors.collect::<Vec<_>>().join(", ");
+    let realm = format!("{{tenant: single-tenant, allow: [{selectors}]}}");
     let change = |server: &Server, number: u32| {
         let name = format!("policy-{number}");
         let create = ["access-policy", "create", &name, "--scopes", "traces:read"];
-        let more = [
-            "--realms",
-            "{tenant: single-tenant}",
-            "--networks",
-            &networks,
-        ];
-        server.tell(&[&create[..], &more].concat())
+        server.tell(&[&create[..], &["--realms", &realm]].concat())
     };
     let reports = async |server: &Server, expected: u64| {
         let is_reported = || async {
