@@ -95,16 +95,13 @@ async fn a_process_that_lost_its_disk_gets_its_retention_and_revocations_back() 
     ctl(&server, &["token", "create", "leaked", "--policy", "read"]);
     let revoked = ctl(&server, &["token", "revoke", "leaked", "-o", "json"]);
     let revoked: serde_json::Value = serde_json::from_str(&revoked).expect("JSON");
-    let revision = revoked["outcome"]["revision"].as_str().expect("a revision");
+    let revision = revoked["outcome"]["revision"].as_u64().expect("a revision");
     let token = ctl(&server, &["token", "get", "leaked", "-o", "json"]);
     // Routine changes would wait for half a minute.
     let backed_up = eventually(Duration::from_secs(15), || async {
         let (_, status) = takt(dir.path(), &["store", "status"]);
         let saved = status.split("includes revision ").nth(1).unwrap_or("0");
-        ensure!(
-            saved.trim().parse::<u64>()? >= revision.parse()?,
-            "{status}"
-        );
+        ensure!(saved.trim().parse::<u64>()? >= revision, "{status}");
         Ok(())
     });
     backed_up.await.expect("a revocation is backed up at once");

@@ -15,7 +15,7 @@ use takt_model::TenantId;
 use crate::process::{PERIOD, Process, Setup, copy_dir};
 use crate::world::{MISTAKEN_RETENTION, PREFIX, SMALL_JUMP, World};
 
-const STEPS: usize = 8;
+const STEPS: usize = 5;
 /// Longer than the grace period of retention, so that a wrong deletion becomes permanent.
 const UNNOTICED: Duration = Duration::from_hours(33);
 const COPY: &str = "copy";

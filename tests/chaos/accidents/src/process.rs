@@ -97,7 +97,11 @@ impl Process {
         let [first, control] = &stages;
         let mut installation = setup.installation(problems.clone());
         let catalogue = setup.catalogue(setup.store().with_access(installation.access()));
-        let settings = takt_log::Settings::new(setup.dir.clone());
+        let settings = takt_log::Settings {
+            // A single voter has no use for frequent heartbeats, and they would take most of a run's time.
+            election_timeout: Duration::from_secs(2),
+            ..takt_log::Settings::new(setup.dir.clone())
+        };
         installation.restore_log(&settings).await?;
         let log =
             takt_log::open(settings, takt_log::Parts::new(clock()), control, registry).await?;
@@ -145,7 +149,7 @@ impl Process {
         let settings = takt_compact::Settings {
             busy: Duration::from_secs(1),
             idle: Duration::from_secs(1),
-            ask: Duration::from_millis(400),
+            ask: Duration::from_millis(900),
             verify_within: Duration::ZERO,
             ..takt_compact::Settings::default()
         };
