@@ -67,6 +67,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     for line in consequences(&settings, view.as_ref()).await? {
         println!("{line}");
     }
+    if status.backup_revision.is_some() {
+        println!("This installation's control log replaces the current backup.");
+    }
+    if status.is_in_use_elsewhere {
+        println!("The current owner is running. It stops compaction, retention and backups.");
+    }
     if dry_run {
         println!(
             "Dry run: nothing was changed. Without `--dry-run`, installation {id} becomes the owner."

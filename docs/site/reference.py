@@ -172,7 +172,7 @@ def registered(source: str):
     for variable, parent, prefix in re.findall(r'let (\w+) = (\w+)\.sub_registry_with_prefix\("(\w+)"\)', source):
         prefixes[variable] = f"{prefixes.get(parent, '')}{prefix}_"
     source = re.sub(r'let help =\s+("[^"]*");([^;]*?)\bhelp\b', r"\2\1", source)
-    pair = r'(?:(\w+)\.register\w*)?\(\s*"([a-z_]+)",\s*"([A-Z](?:[^"\\]|\\.)*)"(?:,[^;"]*?Unit::(\w+))?'
+    pair = r'(?:(\w+)\.register\w*)?\(\s*"([a-z_]+)",\s*"([A-Z0-9](?:[^"\\]|\\.)*)"(?:,[^;"]*?Unit::(\w+))?'
     for registry, name, text, unit in re.findall(pair, source):
         name = prefixes.get(registry, "") + name + (f"_{unit.lower()}" if unit else "")
         if name.startswith(("takt_", "tempo_", "tempodb_")):

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus_client::registry::Registry;
-use takt_domain::{CommandId, RECONCILER, licences};
+use takt_domain::{CommandId, RECONCILER, State, licences};
 use takt_kit::{Clock, Tasks};
 use takt_log::{DialError, Handle, Leader, Proposal, ProposeError, ReadError};
 use takt_model::UnixNano;
@@ -203,10 +203,8 @@ impl Reconciler {
         let commands = plan(&state, &observed, &self.settings.waits, now);
         status.planned = commands.len();
         for (place, command) in (0_u64..).zip(commands) {
-            // Named by its place in the plan and the revision that was planned on, so that a plan that is carried
-            // out twice is carried out once.
             let proposal = Proposal {
-                id: CommandId::internal(Uuid::from_u64_pair(place, state.revision.0)),
+                id: command_id(&state, place),
                 actor: RECONCILER.to_owned(),
                 fingerprint: None,
                 command,
@@ -260,4 +258,14 @@ impl Reconciler {
         }
         Ok(())
     }
+}
+
+/// Names a command by its place in the plan and the state that was planned on, so that a plan that is carried out twice is carried out once.
+///
+/// The revision alone would not do. Views and backups recognise a log by its last command, and an old copy of a log reaches the same
+/// revisions with other contents.
+fn command_id(state: &State, place: u64) -> CommandId {
+    let last = state.last_command().map_or(Uuid::nil(), |id| id.0);
+    let name = [state.revision.0.to_be_bytes(), place.to_be_bytes()].concat();
+    CommandId::internal(Uuid::new_v5(&last, &name))
 }

@@ -19,6 +19,9 @@ pub(super) struct LocalRecord {
     pub(super) beat: u64,
     /// Whether every block that Takt has written to the store comes from this installation.
     pub(super) may_claim: bool,
+    /// The revision of a backup that the control log was found to lack, for commands that cannot open the log.
+    #[serde(default)]
+    pub(super) lacks_backup: Option<u64>,
     /// A restore that no heartbeat has reported yet.
     pub(super) restored: Option<Restore>,
 }

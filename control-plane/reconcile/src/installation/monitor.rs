@@ -185,7 +185,11 @@ impl Monitor {
             },
             verdict => verdict?,
         };
-        let installation = &self.installation;
+        let installation = &mut self.installation;
+        installation.local.lacks_backup = match verdict {
+            Verdict::StaleLog { backup } => Some(backup),
+            _ => None,
+        };
         installation.access.set(installation.level(&verdict));
         let problems = &installation.problems;
         problems.set("store_ownership", installation.problem(&verdict));

@@ -109,13 +109,8 @@ pub(super) struct Position {
 }
 
 impl Position {
-    /// Prefers a recent command with a random id. The ids of internal commands repeat in logs that have diverged.
     pub(super) fn of(state: &State) -> Option<Self> {
-        const RECENT: u64 = 1024;
-        let recent = state.seen.iter().map(|(id, revision, _)| (id, revision));
-        let recent = recent.filter(|(_, revision)| revision.0 + RECENT > state.revision.0);
-        let random = recent.filter(|(id, _)| !id.is_internal()).last();
-        let (id, revision) = random.or_else(|| state.seen.newest())?;
+        let (id, revision) = state.seen.newest()?;
         Some(Self {
             revision: revision.0,
             command: id.0.to_string(),

@@ -47,12 +47,21 @@ impl Installation {
             Some(cluster) => cluster.location.read::<Binding>().await?,
             None => None,
         };
+        let backup = heartbeat.as_ref().and_then(|it| it.backup.as_ref());
+        let backup_revision = backup.map(|it| it.revision);
         let lost_beats = self.settings.cluster.is_none().then_some(0);
         let verdict = match self.compare(id, owner.as_ref(), heartbeat.as_ref(), lost_beats) {
             Some(Verdict::Unclaimed)
                 if self.local.may_claim || !blocks.has_takt_blocks().await? =>
             {
                 None
+            }
+            None => {
+                let lacks = self
+                    .local
+                    .lacks_backup
+                    .filter(|it| Some(*it) == backup_revision);
+                lacks.map(|backup| Verdict::StaleLog { backup })
             }
             verdict => verdict,
         };
@@ -75,9 +84,7 @@ impl Installation {
                 && heartbeat
                     .as_ref()
                     .is_some_and(|it| it.running && is_other(it)),
-            backup_revision: heartbeat
-                .as_ref()
-                .and_then(|it| Some(it.backup.as_ref()?.revision)),
+            backup_revision,
             last_heartbeat: heartbeat.map(|it| it.holder).zip(written),
             problem,
         })

@@ -5,7 +5,8 @@ use takt_kit::{AccessLevel, Problem, Safeguard};
 use super::Installation;
 use super::records::{Heartbeat, Owner};
 
-const TAKE_OVER: &str = "run `takt store take-over --dry-run` with this process's configuration";
+const TAKE_OVER: &str =
+    "run `takt store take-over` with this process's configuration, first with `--dry-run`";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {

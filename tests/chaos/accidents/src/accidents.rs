@@ -119,11 +119,8 @@ impl Run {
     }
 
     async fn lengthen_retention(&mut self) -> Result<()> {
-        self.world.retention += Duration::from_hours(24);
-        self.world
-            .process
-            .set_retention(self.world.retention)
-            .await?;
+        let day = Duration::from_hours(24);
+        self.world.lengthen_retention(day).await?;
         // Much less than the interval of routine backups.
         tokio::time::sleep(PERIOD / 5).await;
         Ok(())

@@ -126,6 +126,22 @@ impl World {
         }
     }
 
+    /// How early a block may expire. Nothing can tell a clock that is a few hours ahead if the store has the same clock.
+    fn early(&self) -> Duration {
+        match self.is_directory {
+            true => SMALL_JUMP,
+            false => Duration::ZERO,
+        }
+    }
+
+    /// A longer retention does not bring back what may have expired early.
+    pub(crate) async fn lengthen_retention(&mut self, by: Duration) -> Result<()> {
+        let (now, kept) = (self.time.now(), self.retention - self.early());
+        self.spans.retain(|_, at| now.since(*at) < kept);
+        self.retention += by;
+        self.process.set_retention(self.retention).await
+    }
+
     /// Acknowledges a span, and stores what the journal holds as the block builder does.
     async fn write(&mut self) -> Result<()> {
         self.written += 1;
@@ -167,12 +183,7 @@ impl World {
         let expired = observer.read_expired(&tenant, &stored).await?;
         let result = self.process.catalogue.blocks(&tenant).await?;
         let has = |metas: &[Arc<Meta>], trace| metas.iter().any(|meta| meta.may_hold(trace));
-        // Nothing can tell a clock that is a few hours ahead if the store has the same clock.
-        let early = if self.is_directory {
-            SMALL_JUMP
-        } else {
-            Duration::ZERO
-        };
+        let early = self.early();
         // The operator has asked for a shorter retention, although by mistake.
         let is_asked_for = self.process.retention() == MISTAKEN_RETENTION;
         for (&trace, &at) in &self.spans {
