@@ -12,6 +12,8 @@ use takt_trace::scan::{ScannedSpan, room, scan};
 use crate::tenant::{Arrival, CutPolicy, TenantLive};
 use crate::{Live, SegmentSize};
 
+/// A record that was received this long before the control log's latest entry has its time from a wrong clock, or is a very old backlog.
+const MAX_BEHIND_LOG: Duration = Duration::from_hours(24);
 /// How long a saturated store waits before it looks again whether blocks were written.
 const SATURATED_PAUSE: Duration = Duration::from_millis(50);
 
@@ -132,9 +134,11 @@ impl Live {
         let Some(body) = body else {
             return covered;
         };
+        let of_control_log = self.inner.parts.view.load().decided_at;
         let arrival = Arrival {
             offset: record.offset,
             at: record.received,
+            is_clock_behind: of_control_log.since(record.received) > MAX_BEHIND_LOG,
             body: &body,
             limits,
             room: room(self.inner.settings.max_record_bytes),

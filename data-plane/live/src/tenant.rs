@@ -129,6 +129,8 @@ impl State {
 pub(crate) struct Arrival<'a> {
     pub(crate) offset: Offset,
     pub(crate) at: UnixNano,
+    /// Whether `at` is known to be too early. Spans that seem to come from the future then keep their time.
+    pub(crate) is_clock_behind: bool,
     pub(crate) body: &'a [u8],
     pub(crate) limits: DecodeLimits,
     /// See [`Decoder::append_within`].
@@ -181,7 +183,9 @@ impl TenantLive {
         );
         let columns = &mut piece.columns;
         for row in before..columns.len() {
-            stand_in_the_past(columns, row, &mut piece.arrivals.ahead, arrival.at);
+            if !arrival.is_clock_behind {
+                stand_in_the_past(columns, row, &mut piece.arrivals.ahead, arrival.at);
+            }
             let trace = columns.trace[row] as usize;
             let id = columns.traces.id[trace];
             if piece.arrivals.note(trace, arrival.offset, arrival.at) && !earlier.has(id) {
@@ -510,6 +514,7 @@ mod tests {
         for record in 1..5 {
             assert!(!live.has_oversized(), "{record} spans are within 400 bytes");
             let arrival = Arrival {
+                is_clock_behind: false,
                 offset: Offset(record.into()),
                 at: UnixNano::from_secs(record.into()),
                 body: &body(record),

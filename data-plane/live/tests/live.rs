@@ -9,7 +9,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prometheus_client::registry::Registry;
 use prost::Message as _;
-use takt_follower::ViewHandle;
+use takt_follower::{View, ViewHandle};
 use takt_journal::{Cut, Cuts, Fsync, Intake as _, Journal, Note, Offset};
 use takt_kit::tenants::MAX_TENANTS;
 use takt_kit::{ManualClock, Tasks};
@@ -455,5 +455,39 @@ async fn what_a_follower_has_sealed_goes_when_it_is_stored_wherever_the_mark_is(
     for (cuts, left) in [(earlier(1, 9), 2), (earlier(2, 1), 2), (earlier(2, 9), 0)] {
         live.release_covered(&cuts);
         assert_eq!((spans(&live).len(), cuts.mark()), (left, Offset(0)));
+    }
+}
+
+#[tokio::test]
+async fn spans_keep_their_time_when_the_clock_is_far_behind_the_control_log() {
+    let (now, a_year) = (1_800_000_000, 365 * 24 * 3600);
+    // Without the log's evidence, the sender's clock is taken to be ahead.
+    for (decided_at, filed_under) in [(now, now), (now - a_year, now - a_year)] {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let journal = journal(dir.path());
+        let parts = Parts {
+            log: Arc::new(journal.clone()),
+            view: ViewHandle::new(View {
+                decided_at: UnixNano::from_secs(decided_at),
+                ..View::default()
+            }),
+            clock: Arc::new(ManualClock::at(UnixNano::from_secs(now - a_year))),
+            metrics: Metrics::default(),
+            meter: None,
+        };
+        let live = Live::new(Settings::default(), parts);
+        live.begin(&Cuts::default());
+        tasks.spawn("live", live.clone().run(tasks.clone()));
+        let mut sent = ExportTraceServiceRequest::decode(&*request(1, 1)).unwrap();
+        let span = &mut sent.resource_spans[0].scope_spans[0].spans[0];
+        span.start_time_unix_nano = UnixNano::from_secs(now).0;
+        span.end_time_unix_nano = span.start_time_unix_nano + 1;
+        let (tenant, received) = (TenantId::single(), UnixNano::from_secs(now - a_year));
+        let appended = journal.append(&tenant, received, sent.encode_to_vec().into());
+        appended.await.unwrap();
+        assert!(live.catch_up(WAIT).await);
+        let end = live.segments(&tenant)[0].columns().traces.end[0];
+        assert_eq!(UnixNano(end).as_secs(), filed_under);
+        tasks.stop();
     }
 }
