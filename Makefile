@@ -34,7 +34,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -212,11 +212,15 @@ sim-journal: ## the journal in a bucket under faults: SEEDS of them from FIRST o
 	cargo build --locked --workspace --bin sim-journal $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
+accident-test: ## runs SEEDS random sequences of operator accidents, starting at seed FIRST; WITHOUT_SAFEGUARDS=1 checks that each disabled safeguard is noticed
+	cargo build --locked --workspace --bin takt-accidents $(ALSO)
+	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(WITHOUT_SAFEGUARDS),--without-safeguards)
+
 explore: ## every random test from a seed of the day, where the others take the same one each time, and the pages that start clusters; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
 	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
 	$(MAKE) crash-test cluster-test scale-test sampling-test fuzz differential SEED=$(DAY)
-	$(MAKE) sim sim-journal FIRST=$(DAY)
+	$(MAKE) sim sim-journal accident-test FIRST=$(DAY)
 	$(MAKE) test-docs SLOW=1
 
 # No path of this machine and no time but the last commit's gets into the binary. RUSTFLAGS would displace the flags of .cargo.
