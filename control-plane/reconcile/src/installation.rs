@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
+use takt_kit::rate::Throttle;
 use takt_kit::{AccessLevel, Clock, Problems, Safeguard, StoreAccess};
 use takt_log::RestoreError;
 
@@ -121,6 +122,8 @@ pub struct Installation {
     problems: Problems,
     clock: Arc<dyn Clock>,
     is_layout_checked: bool,
+    /// Limits the warnings about a local record that cannot be saved.
+    save_warnings: Throttle,
 }
 
 impl Installation {
@@ -136,6 +139,7 @@ impl Installation {
         });
         Self {
             is_layout_checked: settings.cluster.is_none(),
+            save_warnings: Throttle::every(Duration::from_mins(1)),
             settings,
             local,
             access,

@@ -226,14 +226,6 @@ impl Meter {
         }
     }
 
-    /// The log of arrivals has other records now, from offset 0 on.
-    pub async fn count_arrivals_anew(&self) {
-        if let Some((_, counted_to)) = &mut self.0.counts.lock().arrivals {
-            *counted_to = 0;
-        }
-        self.write_down().await;
-    }
-
     /// Counts a record of a log and its spans, unless it was counted before. They come in their order. Of a copy only that it was
     /// kept counts here: the rest did where it was copied from.
     pub fn record(&self, log: LogId, record: &Record, spans: u64, view: &View) {

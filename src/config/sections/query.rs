@@ -56,7 +56,7 @@ pub(super) fn read(
             api_timeout: fields.value("api_timeout", "30s", "Query timeout. 0 means no limit."),
             max_query_expression_size_bytes: expression.as_usize(),
             max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Maximum number of queries in progress per tenant. Further queries are rejected with HTTP 429."),
-            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Maximum number of OR alternatives that the `q` filter of a tags query can expand to. A larger filter matches everything."),
+            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Maximum number of OR alternatives that the `q` filter of a tags query can expand to. A query with a larger filter is rejected."),
             concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently. It reads one row group from each block, plus up to three extra row groups. Higher values hide object store latency; lower values save memory."),
             workers: fields.value_or(
                 "workers",

@@ -1,12 +1,11 @@
 //! What a process remembers on its own disk about the store that it used last.
 
 use std::io::{self, Write as _};
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::Settings;
 use super::records::{Owner, Restore, decode, encode};
+use super::{Installation, Settings};
 
 const FILE: &str = "store.json";
 
@@ -52,15 +51,19 @@ impl LocalRecord {
             }
         }
     }
+}
 
+impl Installation {
     /// A failure is logged, because a full disk must not stop the check of the store.
-    pub(super) async fn save(&self, dir: &Path) {
-        let (dir, bytes) = (dir.to_owned(), encode(self));
+    pub(super) async fn save_local_record(&self) {
+        let (dir, bytes) = (self.settings.dir.clone(), encode(&self.local));
         let save = move || {
             std::fs::create_dir_all(&dir)?;
             takt_kit::file::replace(&dir.join(FILE), |file| file.write_all(&bytes))
         };
-        if let Err(error) = takt_kit::blocking(save).await {
+        if let Err(error) = takt_kit::blocking(save).await
+            && self.save_warnings.passes()
+        {
             tracing::warn!(%error, file = FILE, "cannot record which store this process uses");
         }
     }

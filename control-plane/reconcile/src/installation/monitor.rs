@@ -70,7 +70,7 @@ struct Monitor {
 impl Installation {
     /// Starts the monitor in `tasks`, and waits briefly for its first check.
     pub async fn start(self, control: Control, tasks: &Tasks) {
-        self.local.save(&self.settings.dir).await;
+        self.save_local_record().await;
         if let Control::Replica { log, .. } = &control {
             log.record_cluster_id().await;
         }
@@ -166,11 +166,8 @@ impl Monitor {
             let may_beat = result.is_ok() && self.verdict == Some(Verdict::Owner);
             result = result.and(self.write(may_beat, running).await);
         }
-        let Installation {
-            local, settings, ..
-        } = &self.installation;
-        if *local != before {
-            local.save(&settings.dir).await;
+        if self.installation.local != before {
+            self.installation.save_local_record().await;
         }
         result
     }

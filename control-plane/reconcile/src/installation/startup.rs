@@ -19,7 +19,7 @@ impl Installation {
     /// # Errors
     /// When they do not belong together, or the cluster's bucket is unreachable.
     pub async fn check_layout(&mut self, is_member: bool) -> Result<(), InstallationError> {
-        self.local.save(&self.settings.dir).await;
+        self.save_local_record().await;
         let checked = self.bind(is_member).await;
         if let (Err(error), Some(cluster)) = (&checked, &self.settings.cluster)
             && error.is_misconfiguration()
@@ -105,7 +105,7 @@ impl Installation {
     /// When there is a backup and it cannot be restored.
     pub async fn restore_log(&mut self, log: &takt_log::Settings) -> Result<(), InstallationError> {
         // Before a log exists: from then on, a missing record would be taken for an upgrade.
-        self.local.save(&self.settings.dir).await;
+        self.save_local_record().await;
         if log.start != Start::Alone || log.file().exists() || !Safeguard::Restore.is_enabled() {
             return Ok(());
         }
@@ -139,7 +139,7 @@ impl Installation {
             at: self.clock.now().as_secs(),
             revision: revision.0,
         });
-        self.local.save(&self.settings.dir).await;
+        self.save_local_record().await;
     }
 
     /// Returns the owner's heartbeat, if the owner is a single process whose backup this process may restore.
