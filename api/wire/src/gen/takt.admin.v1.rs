@@ -6581,7 +6581,7 @@ pub struct GetAccountResponse {
 pub struct GetUsageRequest {
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
-    /// Month in UTC, such as `2026-11`. If empty, all retained months are returned.
+    /// Empty: all retained months. Otherwise, a month in UTC, such as `2026-11`.
     #[prost(string, tag = "2")]
     pub period: ::prost::alloc::string::String,
 }

@@ -57,8 +57,8 @@ class AccessPolicyService:
 class TokenService:
     def __init__(self, caller: Caller) -> None:
         self.create_token = Unary(caller, "/takt.admin.v1.TokenService/CreateToken", takt.admin.v1.access_pb2.CreateTokenRequest, takt.admin.v1.access_pb2.CreateTokenResponse)
-        """Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
-        token has not been used, the server returns a new secret and invalidates the previous one."""
+        """Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
+        minutes and the token has not been used, the server returns a new secret and invalidates the previous one."""
         self.get_token = Unary(caller, "/takt.admin.v1.TokenService/GetToken", takt.admin.v1.access_pb2.GetTokenRequest, takt.admin.v1.access_pb2.GetTokenResponse)
         """Returns a token by name, without its secret."""
         self.list_tokens = Paged(caller, "/takt.admin.v1.TokenService/ListTokens", takt.admin.v1.access_pb2.ListTokensRequest, takt.admin.v1.access_pb2.ListTokensResponse, takt.admin.v1.access_pb2.Token)

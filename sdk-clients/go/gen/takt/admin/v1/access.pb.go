@@ -320,7 +320,7 @@ func (x *AccessPolicySpec) GetStamps() []*Stamp {
 	return nil
 }
 
-// A tenant that an access policy covers, and the spans in it that are visible.
+// A realm: a tenant that an access policy covers, and which of its spans are visible.
 type Realm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A tenant ID, or * for all current and future tenants.
@@ -1381,8 +1381,8 @@ type CreateTokenResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Token   *Token                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a repeated command
-	// if the token is older than ten minutes, revoked or already used.
+	// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
+	// same `command_id` if the token is older than ten minutes, revoked or already used.
 	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

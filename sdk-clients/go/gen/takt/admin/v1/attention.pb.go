@@ -120,7 +120,7 @@ type Need struct {
 	Grave bool `protobuf:"varint,2,opt,name=grave,proto3" json:"grave,omitempty"`
 	// Human-readable summary, such as `Node takt-3 is lost`.
 	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`
-	// The cause, or what to know before you act.
+	// Details of the problem: its cause, or what to know before you act.
 	Why string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
 	// Time at which the problem began, in Unix nanoseconds. 0 if unknown.
 	Since         uint64 `protobuf:"fixed64,5,opt,name=since,proto3" json:"since,omitempty"`

@@ -251,7 +251,8 @@ type Refusal struct {
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
 	// The gRPC status code of the response. 0 for a successful dry run.
 	Code uint32 `protobuf:"varint,5,opt,name=code,proto3" json:"code,omitempty"`
-	// Stable reason code, more specific than the one returned to the caller. `DRY_RUN` for a successful dry run.
+	// Reason code for the rejection. It can be more specific than the code that the caller received. `DRY_RUN` for a
+	// successful dry run.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The tenant that the request was about, if known.
 	Tenant        string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`

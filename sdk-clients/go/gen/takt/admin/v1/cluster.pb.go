@@ -176,7 +176,7 @@ type ClusterMember struct {
 	// Address at which other nodes reach the member.
 	Address string      `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	Role    ClusterRole `protobuf:"varint,3,opt,name=role,proto3,enum=takt.admin.v1.ClusterRole" json:"role,omitempty"`
-	// True if the member responded. It then reported `level`, `revision` and `applied`.
+	// True if the member responded. Only then are `level`, `revision` and `applied` set.
 	Answers bool `protobuf:"varint,4,opt,name=answers,proto3" json:"answers,omitempty"`
 	// Highest feature level that the member supports.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`

@@ -22,13 +22,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Options that all mutating requests share.
+// Options shared by all requests that change something.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-	// commands, the server returns the original events and the current state of the resource. Reusing the ID for a
+	// changes, the server returns the original events and the current state of the resource. Reusing the ID for a
 	// different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-	// so a retry counts as a new command.
+	// so a retry counts as a new request.
 	CommandId string `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// Validate the request and return the events that it would write, without writing anything.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -90,7 +90,7 @@ func (x *Change) GetIfMatch() uint64 {
 	return 0
 }
 
-// The result of a mutating request.
+// The result of a request that changes something.
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Revision of the control log (its total number of events) after the change.
@@ -99,8 +99,8 @@ type Outcome struct {
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Events that the change produced. Empty if nothing had to change.
 	Events []*v1.Event `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
-	// True if a command with this ID already ran, so this is its original result. `events` is empty if the history no
-	// longer reaches back to that command.
+	// True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
+	// if the history no longer reaches back to the original request.
 	Repeated bool `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// A human-readable sentence for each event.
 	Sentences []string `protobuf:"bytes,5,rep,name=sentences,proto3" json:"sentences,omitempty"`

@@ -101,7 +101,7 @@ type Job struct {
 	Batch string `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
 	// Priority from 0 to 9. Jobs with a higher priority run first.
 	Priority uint32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The work to do.
+	// Description of the work that the job does.
 	Payload *v1.JobPayload `protobuf:"bytes,7,opt,name=payload,proto3" json:"payload,omitempty"`
 	// Earliest start time, in Unix nanoseconds.
 	NotBefore uint64 `protobuf:"fixed64,8,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
@@ -851,7 +851,7 @@ func (x *CreateJobsRequest) GetJobs() []*JobDraft {
 type CreateJobsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// The new jobs, in request order. Empty if this command already ran.
+	// The new jobs, in request order. Empty if the request is a retry with the same `change.command_id`.
 	Jobs          []*Job `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1011,7 +1011,7 @@ func (x *RedactTracesRequest) GetHereOnly() bool {
 type RedactTracesResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// The redaction job. Empty if this command already ran.
+	// The redaction job. Empty if the request is a retry with the same `change.command_id`.
 	Job           *Job `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

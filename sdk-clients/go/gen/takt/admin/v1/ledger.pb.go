@@ -29,11 +29,11 @@ const (
 	InvoiceLineKind_INVOICE_LINE_KIND_UNSPECIFIED InvoiceLineKind = 0
 	// A charge for a quantity of usage.
 	InvoiceLineKind_INVOICE_LINE_KIND_USAGE InvoiceLineKind = 1
-	// The top-up from the usage charges to the minimum fee.
+	// The extra charge that raises the usage charges to the minimum fee.
 	InvoiceLineKind_INVOICE_LINE_KIND_MINIMUM InvoiceLineKind = 2
-	// A deduction paid from a credit.
+	// An amount that a credit covers, deducted from the invoice.
 	InvoiceLineKind_INVOICE_LINE_KIND_CREDIT InvoiceLineKind = 3
-	// A deduction paid from a commitment.
+	// An amount that a commitment covers, deducted from the invoice.
 	InvoiceLineKind_INVOICE_LINE_KIND_COMMITMENT InvoiceLineKind = 4
 	// Tax on the charges.
 	InvoiceLineKind_INVOICE_LINE_KIND_TAX InvoiceLineKind = 5
@@ -95,9 +95,9 @@ type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tenant ID.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The number of the last posting.
+	// Sequence number of the last ledger entry (posting).
 	Postings uint64 `protobuf:"varint,2,opt,name=postings,proto3" json:"postings,omitempty"`
-	// The hash of the last posting, in hex.
+	// Hash of the last ledger entry (posting), in hex.
 	Hash string `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Balances by ledger account and currency. The balances in each currency sum to zero.
 	Balances []*v1.EntryLine `protobuf:"bytes,4,rep,name=balances,proto3" json:"balances,omitempty"`
@@ -193,7 +193,7 @@ func (x *Account) GetVersion() uint64 {
 // A tenant's billing terms and the period in which they take effect.
 type DatedTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// First month in which this applies, such as `2026-11`.
+	// First month in which these terms apply, such as `2026-11`.
 	From          string    `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	Terms         *v1.Terms `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1308,7 +1308,7 @@ func (x *GetAccountResponse) GetAccount() *Account {
 type GetUsageRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: all retained periods. Otherwise, one month in UTC, such as `2026-11`.
+	// Empty: all retained months. Otherwise, a month in UTC, such as `2026-11`.
 	Period        string `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1488,7 +1488,7 @@ func (x *Budget) GetForecast() uint64 {
 type ListPostingsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Return only postings in this month, such as `2026-11`.
+	// Return only ledger entries in this month, such as `2026-11`.
 	Period string `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
 	// Maximum number of results per page. 0 means the default of 1000.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -1558,7 +1558,7 @@ func (x *ListPostingsRequest) GetPageToken() string {
 
 type ListPostingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Postings, sorted by number.
+	// Ledger entries (postings), sorted by number.
 	Postings []*v1.Posting `protobuf:"bytes,1,rep,name=postings,proto3" json:"postings,omitempty"`
 	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -1981,7 +1981,7 @@ type RetireUsageSourceRequest struct {
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	// Name of the usage source to retire.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// Last epoch that the source may have used.
+	// Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
 	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,9 +31,9 @@ const (
 	LicenceState_LICENCE_STATE_UNLICENSED LicenceState = 1
 	// A valid licence is installed.
 	LicenceState_LICENCE_STATE_VALID LicenceState = 2
-	// The best installed licence expires within 30 days.
+	// The installed licence with the best status expires within 30 days.
 	LicenceState_LICENCE_STATE_EXPIRING LicenceState = 3
-	// The best installed licence has expired and is in its grace period. Everything still works.
+	// The installed licence with the best status has expired and is in its grace period. Everything still works.
 	LicenceState_LICENCE_STATE_GRACE LicenceState = 4
 	// All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
 	LicenceState_LICENCE_STATE_DEGRADED LicenceState = 5
@@ -657,7 +657,7 @@ func (x *AddRevocationsRequest) GetEnvelope() string {
 type AddRevocationsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// Epoch of the revocation list now in effect.
+	// Version number (epoch) of the revocation list now in effect.
 	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -86,7 +86,7 @@ type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Number that distinguishes runs of the node with this name.
+	// Number that identifies the current run of the node. It tells apart restarts under the same name.
 	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Current state of the node.
 	State NodeState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.NodeState" json:"state,omitempty"`
@@ -217,14 +217,14 @@ func (x *Node) GetVersion() uint64 {
 	return 0
 }
 
-// An exclusive right that one node has at a time.
+// A lease: the exclusive right of one node to run a task.
 type Lease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the lease.
 	Lease string `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	// Node that owns the lease.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// The run of that node that owns the lease.
+	// Incarnation of the owning node: the number that identifies its current run.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The fencing token.
 	Fence uint64 `protobuf:"varint,4,opt,name=fence,proto3" json:"fence,omitempty"`

@@ -315,7 +315,7 @@ func (x *WantedPolicy) GetSpec() *v1.PolicySpec {
 	return nil
 }
 
-// The changes made by replacing a policy set. Empty if nothing changed or the command already ran.
+// The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
 type PolicyDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policies that were added.
@@ -379,7 +379,7 @@ func (x *PolicyDifference) GetChanged() []*ChangedPolicy {
 	return nil
 }
 
-// A policy that is not in the new set.
+// A policy that was removed because it is not in the new policy set.
 type RemovedPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ID of the removed policy.
@@ -1799,7 +1799,7 @@ type Recommendation struct {
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// Policies that applying the recommendation adds.
 	Policies []*v1.PolicySpec `protobuf:"bytes,3,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Traces that would have been kept with these policies added.
+	// Totals for the traces that would have been kept if the recommended policies had been in effect too.
 	Forecast *TraceCounts `protobuf:"bytes,4,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	// True if recommendations of this kind were dismissed.
 	Dismissed     bool `protobuf:"varint,5,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
@@ -2014,7 +2014,7 @@ type ListRecommendationsResponse struct {
 	// All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
 	// the day.
 	Seen *TraceCounts `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
-	// The part of `seen` that the current policies would keep if they started without learned state.
+	// The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
 	Kept          *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -898,7 +898,7 @@ type AuditEntry struct {
 	Principal string `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"`
 	// Network address of the actor. Empty for automatic changes by the control plane.
 	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
-	// UUID of the command.
+	// The `command_id` (idempotency key) of the request that made the change.
 	CommandId string `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// Events that the change produced.
 	Events []*v1.Event `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`

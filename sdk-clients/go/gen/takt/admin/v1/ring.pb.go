@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The purpose of a ring.
+// The kind of work that a ring divides between nodes.
 type RingPurpose int32
 
 const (
@@ -138,7 +138,7 @@ func (PartitionState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_ring_proto_rawDescGZIP(), []int{1}
 }
 
-// The set of partitions for one purpose.
+// A ring: the set of partitions for one kind of work, such as ingestion.
 type Ring struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ring  RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
@@ -150,7 +150,7 @@ type Ring struct {
 	Active uint32 `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"`
 	// Number of partitions that serve only reads.
 	Inactive uint32 `protobuf:"varint,5,opt,name=inactive,proto3" json:"inactive,omitempty"`
-	// Highest ownership epoch issued so far.
+	// Highest ownership epoch issued so far. The epoch increases each time a partition gets a new owner.
 	Epoch uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Version of the spec. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`

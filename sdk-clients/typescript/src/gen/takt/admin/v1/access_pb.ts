@@ -130,7 +130,7 @@ export const AccessPolicySpecSchema: GenMessage<AccessPolicySpec> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_access, 1);
 
 /**
- * A tenant that an access policy covers, and the spans in it that are visible.
+ * A realm: a tenant that an access policy covers, and which of its spans are visible.
  *
  * @generated from message takt.admin.v1.Realm
  */
@@ -660,8 +660,8 @@ export type CreateTokenResponse = Message<"takt.admin.v1.CreateTokenResponse"> &
   token?: Token | undefined;
 
   /**
-   * The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a repeated command
-   * if the token is older than ten minutes, revoked or already used.
+   * The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
+   * same `command_id` if the token is older than ten minutes, revoked or already used.
    *
    * @generated from field: string secret = 3;
    */
@@ -1380,8 +1380,8 @@ export const AccessPolicyService: GenService<{
  */
 export const TokenService: GenService<{
   /**
-   * Creates a token. The secret appears only in this response. If you repeat the command within ten minutes and the
-   * token has not been used, the server returns a new secret and invalidates the previous one.
+   * Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
+   * minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
    *
    * @generated from rpc takt.admin.v1.TokenService.CreateToken
    */

@@ -178,7 +178,8 @@ export type Refusal = Message<"takt.admin.v1.Refusal"> & {
   code: number;
 
   /**
-   * Stable reason code, more specific than the one returned to the caller. `DRY_RUN` for a successful dry run.
+   * Reason code for the rejection. It can be more specific than the code that the caller received. `DRY_RUN` for a
+   * successful dry run.
    *
    * @generated from field: string reason = 6;
    */

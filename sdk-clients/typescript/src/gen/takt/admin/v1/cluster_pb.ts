@@ -94,7 +94,7 @@ export type ClusterMember = Message<"takt.admin.v1.ClusterMember"> & {
   role: ClusterRole;
 
   /**
-   * True if the member responded. It then reported `level`, `revision` and `applied`.
+   * True if the member responded. Only then are `level`, `revision` and `applied` set.
    *
    * @generated from field: bool answers = 4;
    */

@@ -15,16 +15,16 @@ export const file_takt_admin_v1_common: GenFile = /*@__PURE__*/
   fileDesc("Chp0YWt0L2FkbWluL3YxL2NvbW1vbi5wcm90bxINdGFrdC5hZG1pbi52MSJRCgZDaGFuZ2USEgoKY29tbWFuZF9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEhUKCGlmX21hdGNoGAMgASgESACIAQFCCwoJX2lmX21hdGNoIo8BCgdPdXRjb21lEhAKCHJldmlzaW9uGAEgASgEEg8KB2RyeV9ydW4YAiABKAgSKgoGZXZlbnRzGAMgAygLMhoudGFrdC5jb250cm9sLmxvZy52MS5FdmVudBIQCghyZXBlYXRlZBgEIAEoCBIRCglzZW50ZW5jZXMYBSADKAkSEAoId2FybmluZ3MYBiADKAliBnByb3RvMw", [file_takt_control_log_v1_log]);
 
 /**
- * Options that all mutating requests share.
+ * Options shared by all requests that change something.
  *
  * @generated from message takt.admin.v1.Change
  */
 export type Change = Message<"takt.admin.v1.Change"> & {
   /**
    * Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-   * commands, the server returns the original events and the current state of the resource. Reusing the ID for a
+   * changes, the server returns the original events and the current state of the resource. Reusing the ID for a
    * different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-   * so a retry counts as a new command.
+   * so a retry counts as a new request.
    *
    * @generated from field: string command_id = 1;
    */
@@ -54,7 +54,7 @@ export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_common, 0);
 
 /**
- * The result of a mutating request.
+ * The result of a request that changes something.
  *
  * @generated from message takt.admin.v1.Outcome
  */
@@ -81,8 +81,8 @@ export type Outcome = Message<"takt.admin.v1.Outcome"> & {
   events: Event[];
 
   /**
-   * True if a command with this ID already ran, so this is its original result. `events` is empty if the history no
-   * longer reaches back to that command.
+   * True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
+   * if the history no longer reaches back to the original request.
    *
    * @generated from field: bool repeated = 4;
    */

@@ -65,7 +65,7 @@ export type Job = Message<"takt.admin.v1.Job"> & {
   priority: number;
 
   /**
-   * The work to do.
+   * Description of the work that the job does.
    *
    * @generated from field: takt.control.log.v1.JobPayload payload = 7;
    */
@@ -455,7 +455,7 @@ export type CreateJobsResponse = Message<"takt.admin.v1.CreateJobsResponse"> & {
   outcome?: Outcome | undefined;
 
   /**
-   * The new jobs, in request order. Empty if this command already ran.
+   * The new jobs, in request order. Empty if the request is a retry with the same `change.command_id`.
    *
    * @generated from field: repeated takt.admin.v1.Job jobs = 2;
    */
@@ -544,7 +544,7 @@ export type RedactTracesResponse = Message<"takt.admin.v1.RedactTracesResponse">
   outcome?: Outcome | undefined;
 
   /**
-   * The redaction job. Empty if this command already ran.
+   * The redaction job. Empty if the request is a retry with the same `change.command_id`.
    *
    * @generated from field: takt.admin.v1.Job job = 2;
    */

@@ -30,14 +30,14 @@ export type Account = Message<"takt.admin.v1.Account"> & {
   tenant: string;
 
   /**
-   * The number of the last posting.
+   * Sequence number of the last ledger entry (posting).
    *
    * @generated from field: uint64 postings = 2;
    */
   postings: bigint;
 
   /**
-   * The hash of the last posting, in hex.
+   * Hash of the last ledger entry (posting), in hex.
    *
    * @generated from field: string hash = 3;
    */
@@ -86,7 +86,7 @@ export const AccountSchema: GenMessage<Account> = /*@__PURE__*/
  */
 export type DatedTerms = Message<"takt.admin.v1.DatedTerms"> & {
   /**
-   * First month in which this applies, such as `2026-11`.
+   * First month in which these terms apply, such as `2026-11`.
    *
    * @generated from field: string from = 1;
    */
@@ -741,7 +741,7 @@ export type GetUsageRequest = Message<"takt.admin.v1.GetUsageRequest"> & {
   tenant: string;
 
   /**
-   * Empty: all retained periods. Otherwise, one month in UTC, such as `2026-11`.
+   * Empty: all retained months. Otherwise, a month in UTC, such as `2026-11`.
    *
    * @generated from field: string period = 2;
    */
@@ -833,7 +833,7 @@ export type ListPostingsRequest = Message<"takt.admin.v1.ListPostingsRequest"> &
   tenant: string;
 
   /**
-   * Return only postings in this month, such as `2026-11`.
+   * Return only ledger entries in this month, such as `2026-11`.
    *
    * @generated from field: string period = 2;
    */
@@ -866,7 +866,7 @@ export const ListPostingsRequestSchema: GenMessage<ListPostingsRequest> = /*@__P
  */
 export type ListPostingsResponse = Message<"takt.admin.v1.ListPostingsResponse"> & {
   /**
-   * Postings, sorted by number.
+   * Ledger entries (postings), sorted by number.
    *
    * @generated from field: repeated takt.control.log.v1.Posting postings = 1;
    */
@@ -1078,7 +1078,7 @@ export type RetireUsageSourceRequest = Message<"takt.admin.v1.RetireUsageSourceR
   source: string;
 
   /**
-   * Last epoch that the source may have used.
+   * Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
    *
    * @generated from field: uint64 epoch = 3;
    */
@@ -2168,21 +2168,21 @@ export enum InvoiceLineKind {
   USAGE = 1,
 
   /**
-   * The top-up from the usage charges to the minimum fee.
+   * The extra charge that raises the usage charges to the minimum fee.
    *
    * @generated from enum value: INVOICE_LINE_KIND_MINIMUM = 2;
    */
   MINIMUM = 2,
 
   /**
-   * A deduction paid from a credit.
+   * An amount that a credit covers, deducted from the invoice.
    *
    * @generated from enum value: INVOICE_LINE_KIND_CREDIT = 3;
    */
   CREDIT = 3,
 
   /**
-   * A deduction paid from a commitment.
+   * An amount that a commitment covers, deducted from the invoice.
    *
    * @generated from enum value: INVOICE_LINE_KIND_COMMITMENT = 4;
    */

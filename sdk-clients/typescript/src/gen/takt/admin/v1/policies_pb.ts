@@ -133,7 +133,7 @@ export const WantedPolicySchema: GenMessage<WantedPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 2);
 
 /**
- * The changes made by replacing a policy set. Empty if nothing changed or the command already ran.
+ * The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
  *
  * @generated from message takt.admin.v1.PolicyDifference
  */
@@ -168,7 +168,7 @@ export const PolicyDifferenceSchema: GenMessage<PolicyDifference> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_policies, 3);
 
 /**
- * A policy that is not in the new set.
+ * A policy that was removed because it is not in the new policy set.
  *
  * @generated from message takt.admin.v1.RemovedPolicy
  */
@@ -885,7 +885,7 @@ export type Recommendation = Message<"takt.admin.v1.Recommendation"> & {
   policies: PolicySpec[];
 
   /**
-   * Traces that would have been kept with these policies added.
+   * Totals for the traces that would have been kept if the recommended policies had been in effect too.
    *
    * @generated from field: takt.admin.v1.TraceCounts forecast = 4;
    */
@@ -999,7 +999,7 @@ export type ListRecommendationsResponse = Message<"takt.admin.v1.ListRecommendat
   seen?: TraceCounts | undefined;
 
   /**
-   * The part of `seen` that the current policies would keep if they started without learned state.
+   * The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
    *
    * @generated from field: takt.admin.v1.TraceCounts kept = 3;
    */

@@ -83,7 +83,7 @@ export type Need = Message<"takt.admin.v1.Need"> & {
   what: string;
 
   /**
-   * The cause, or what to know before you act.
+   * Details of the problem: its cause, or what to know before you act.
    *
    * @generated from field: string why = 4;
    */

@@ -298,7 +298,7 @@ export type AddRevocationsResponse = Message<"takt.admin.v1.AddRevocationsRespon
   outcome?: Outcome | undefined;
 
   /**
-   * Epoch of the revocation list now in effect.
+   * Version number (epoch) of the revocation list now in effect.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -440,14 +440,14 @@ export enum LicenceState {
   VALID = 2,
 
   /**
-   * The best installed licence expires within 30 days.
+   * The installed licence with the best status expires within 30 days.
    *
    * @generated from enum value: LICENCE_STATE_EXPIRING = 3;
    */
   EXPIRING = 3,
 
   /**
-   * The best installed licence has expired and is in its grace period. Everything still works.
+   * The installed licence with the best status has expired and is in its grace period. Everything still works.
    *
    * @generated from enum value: LICENCE_STATE_GRACE = 4;
    */

@@ -28,7 +28,7 @@ export type Node = Message<"takt.admin.v1.Node"> & {
   node: string;
 
   /**
-   * Number that distinguishes runs of the node with this name.
+   * Number that identifies the current run of the node. It tells apart restarts under the same name.
    *
    * @generated from field: uint64 incarnation = 2;
    */
@@ -106,7 +106,7 @@ export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_nodes, 0);
 
 /**
- * An exclusive right that one node has at a time.
+ * A lease: the exclusive right of one node to run a task.
  *
  * @generated from message takt.admin.v1.Lease
  */
@@ -126,7 +126,7 @@ export type Lease = Message<"takt.admin.v1.Lease"> & {
   node: string;
 
   /**
-   * The run of that node that owns the lease.
+   * Incarnation of the owning node: the number that identifies its current run.
    *
    * @generated from field: uint64 incarnation = 3;
    */

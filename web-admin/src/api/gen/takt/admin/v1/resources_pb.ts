@@ -490,7 +490,7 @@ export type AuditEntry = Message<"takt.admin.v1.AuditEntry"> & {
   address: string;
 
   /**
-   * UUID of the command.
+   * The `command_id` (idempotency key) of the request that made the change.
    *
    * @generated from field: string command_id = 5;
    */
