@@ -13,7 +13,7 @@ const slow = { latency: { above_ns: "2000000000" } };
 const SAMPLING: [tenant: string, name: string, rule: JsonObject][] = [
   ["alder-bank", "errors", { status_code: { status_codes: ["SPAN_STATUS_ERROR"] } }],
   ["alder-bank", "slow", slow],
-  ["alder-bank", "a twentieth", { probabilistic: { share: 50_000_000 } }],
+  ["alder-bank", "baseline", { probabilistic: { share: 50_000_000 } }],
   ["delta-retail", "slow", slow],
   ["delta-retail", "slower", slow],
   ["ember-energy", "nothing", { drop: { policies: [{ always_sample: {} }] } }],

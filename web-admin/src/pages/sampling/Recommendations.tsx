@@ -34,7 +34,7 @@ export function Recommendations({ set }: { set: PolicySet }) {
     ...MEASURES.map(
       ([of, name]): Column<Recommendation> => ({
         name,
-        width: "92px",
+        width: "104px",
         number: true,
         cell: (one) => {
           const { after, now } = forecast(data?.seen?.[of], data?.kept?.[of], one.forecast?.[of]) ?? {};
