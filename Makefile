@@ -36,12 +36,12 @@ INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get inst
 
 .PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
-run: $(CONSOLE) ## the server, on loopback with data under ./takt-data; CONFIG=FILE for anything else
+run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
-console: web-admin/dist/console/index.html.gz ## only the pages, for whoever builds with cargo
+console: web-admin/dist/console/index.html.gz ## builds only the console, for a binary that you build with cargo
 
-test: tools $(CONSOLE) ## every test, with an S3 and an Azure stand-in, Redis, memcached, Kafka, Prometheus, OpenTelemetry's SDK and Collector, and a browser
+test: tools $(CONSOLE) ## runs every test, with S3 and Azure emulators, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and Collector, and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked --tests
 	$(MAKE) --jobs=2 --output-sync=recurse test-console test-adoption
 
@@ -52,27 +52,27 @@ test-adoption:
 test-compat: $(PYTHON) $(KAFKA) ## opens what each release stored and checks that its interface still exists, with the server that the tests have built
 	$(UNITTEST) tests/compat
 
-test-sdks: $(PYTHON) $(NODE) ## each SDK through the one scenario, and the provider through OpenTofu, against the server that the tests have built
+test-sdks: $(PYTHON) $(NODE) ## tests each SDK with the shared scenario, and the Terraform provider with OpenTofu, against the built server
 	$(call in_sdks,$(SDKS),test)
 
-test-deploy: $(PYTHON) $(VERSITYGW) prometheus deploy-tools ## chart, compose files, alerts, image and packages, likewise
+test-deploy: $(PYTHON) $(VERSITYGW) prometheus deploy-tools ## tests the chart, compose files, alerts, image and packages against the built server
 	$(UNITTEST) deploy/tests
 
-test-console: $(CHROMIUM) ## the console in a browser, against the server that the tests have built
+test-console: $(CHROMIUM) ## tests the console in a browser against the built server
 	cd web-admin && npx vitest run && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console --project budgets --grep-invert @quiet
 
-docs: $(PYTHON) $(CONSOLE) ## the site of docs/, with the reference that the program gives
+docs: $(PYTHON) $(CONSOLE) ## builds the documentation site, with the reference pages that the binary generates
 	cargo build --locked --workspace --bin takt
 	$(TOOLS)/python/bin/python docs/site/build.py $(CARGO_TARGET_DIR)/debug/takt $(TOOLS) $(CARGO_TARGET_DIR)/site
 
-test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA)) ## links and commands of the site, against the server that the tests have built; SLOW=1 with clusters
+test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA)) ## tests the links and commands of the site against the built server; SLOW=1 includes the pages that start clusters
 	$(UNITTEST) docs/tests
 
-budgets: $(CHROMIUM) $(CONSOLE) ## what pages of the console cost, on a quiet machine
+budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's pages; use an idle machine
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(PYTHON) $(NODE) $(CONSOLE) ## everything a machine can check without running the server; changes nothing
+verify: $(PYTHON) $(NODE) $(CONSOLE) ## runs all checks that need no server; changes no file
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
@@ -100,7 +100,7 @@ verify-contract: $(NODE) ## checks api/proto for breaking changes against every 
 			|| { echo "api/proto is incompatible with $$release" >&2; exit 1; }; \
 	done
 
-fix: $(PYTHON) $(NODE) $(MODULES) ## writes what verify checks, where a machine can
+fix: $(PYTHON) $(NODE) $(MODULES) ## formats the code and regenerates the files that verify checks
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py --write
 	cargo build --quiet --locked --workspace --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen
@@ -110,105 +110,105 @@ fix: $(PYTHON) $(NODE) $(MODULES) ## writes what verify checks, where a machine 
 	cargo fmt --all
 	$(TOOLS)/python/bin/typos --write-changes
 
-bench: ## the tables of docs/performance.md, on this machine; held against those last committed, which RECORD=1 replaces; PEER=http://host:3200 asks a second server the same
+bench: ## measures the tables of docs/performance.md and compares them with the recorded ones; RECORD=1 records the results; PEER=http://host:3200 also queries a second server
 	cargo build --locked --release --workspace --bin takt --bin takt-bench
 	$(CARGO_TARGET_DIR)/release/takt-bench --takt $(CARGO_TARGET_DIR)/release/takt $(if $(PEER),--peer $(PEER)) $(if $(RECORD),--record) $(BENCH_ARGS)
 	cargo run --locked --release --package takt-gateway --example cost
 	cargo run --locked --release --package takt-meter --example metering
 
-bench-scale: ## one process against three on the same cores; BEFORE=BINARY runs an earlier one beside them
+bench-scale: ## compares one process with three on the same cores; BEFORE=BINARY also runs another binary
 	cargo build --locked --release --workspace --bin takt --bin takt-bench
 	$(CARGO_TARGET_DIR)/release/takt-bench --scale --takt $(CARGO_TARGET_DIR)/release/takt $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
 
-bench-roles: $(KAFKA) ## roles apart over a broker of Kafka: what each costs, how soon a span is found, how fast a backlog is read
+bench-roles: $(KAFKA) ## measures separate roles over Kafka: CPU per role, time until a span is found, and backlog throughput
 	cargo build --locked --release --workspace --bin takt --bin takt-bench
 	$(CARGO_TARGET_DIR)/release/takt-bench --roles $(dir $(KAFKA)) --takt $(CARGO_TARGET_DIR)/release/takt $(BENCH_ARGS)
 
-bench-control: ## the control plane's figures: long histories, large logs, a cluster with real syncs
+bench-control: ## measures the control plane with long histories, large logs and a cluster that syncs to disk
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
 
-bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## what deciding and explaining cost; with NEZHA=DIR of that data set's traces and lists of faults, also what is kept of them
+bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## measures sampling decisions and explanations; NEZHA=DIR also measures which faults of that data set are kept
 	cargo build --locked --release --workspace --bin takt --example sampling
 	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(if $(NEZHA),$(NEZHA) $(TAIL_SAMPLING))
 
-compare-imports: $(TAIL_SAMPLING) ## the policies of a Collector's CONFIG=FILE, imported and in its own processor, on the same TRACES=FILE
+compare-imports: $(TAIL_SAMPLING) ## compares the policies imported from a Collector's CONFIG=FILE with the Collector's own processor on TRACES=FILE
 	cargo build --locked --workspace --example imports
 	$(CARGO_TARGET_DIR)/debug/examples/imports $< $(or $(CONFIG),data-plane/sampling/examples/imports/collector.yaml) $(or $(TRACES),tests/golden/shop-3k/shop-3k.otlp.zst)
 
-bench-generator: ## what metrics from spans cost, for a span and for a series
+bench-generator: ## measures the metrics generator per span and per series
 	cargo run --locked --release --package takt-generator --example generator
 
-bench-blocks: ## finding something among 100,000 blocks of 1,000 tenants, behind a store that takes 20 ms a request
+bench-blocks: ## measures lookups among 100,000 blocks of 1,000 tenants, with a store latency of 20 ms
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)
 
 demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
-demo: ## sends a sample to the server of `make run` and asks for it; OTLP= and API= where it listens elsewhere, TOKEN= and TENANT= where it asks for them
+demo: ## sends sample traces to the server of `make run` and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
 	$(QUICK) send tests/golden/shop-3k/shop-3k.otlp.zst --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
 	$(QUICK) query '{ status = error }' $(if $(API),--endpoint $(API)) $(SHOWN)
 
-cluster: ## three voters of the control plane as processes on loopback, over ./takt-cluster
+cluster: ## runs three control plane voters on localhost, with their data in ./takt-cluster
 	cargo build --locked --release --workspace --bin takt
 	deploy/cluster/run $(CARGO_TARGET_DIR)/release/takt
 
-scale: $(CONSOLE) $(VERSITYGW) $(HAPROXY) ## a cluster on loopback, over ./takt-scale: three processes, an S3 server and a balancer
+scale: $(CONSOLE) $(VERSITYGW) $(HAPROXY) ## runs three processes, an S3 server and a load balancer on localhost, with their data in ./takt-scale
 	cargo build --locked --profile quick
 	deploy/scale/run $(CARGO_TARGET_DIR)/quick/takt $(VERSITYGW)
 
-roles: $(CONSOLE) $(KAFKA) ## every role apart on loopback, over ./takt-roles: a broker of Kafka, two zones
+roles: $(CONSOLE) $(KAFKA) ## runs each role as a separate process on localhost, with Kafka and two zones, and the data in ./takt-roles
 	cargo build --locked --profile quick
 	deploy/roles/run $(CARGO_TARGET_DIR)/quick/takt $(dir $(KAFKA))
 
 chaos:
 	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
 
-scale-test: chaos ## 3 to 6 to 2 processes under load, with KILLS kills, pauses, cuts, and a bucket that is away for AWAY_SECONDS
+scale-test: chaos ## scales from 3 to 6 to 2 processes under load, with KILLS kills, pauses, network partitions, and a bucket outage of AWAY_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
 
-crash-test: chaos ## kills the server at random moments and counts what is left; CRASH_SECONDS bounds it
+crash-test: chaos ## kills the server at random moments for CRASH_SECONDS and checks that no span is lost
 	$(CARGO_TARGET_DIR)/debug/takt-chaos server --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(CRASH_SECONDS) $(if $(SEED),--seed $(SEED))
 
-cluster-test: chaos $(KAFKA) ## the control plane's cluster under CLUSTER_SECONDS of faults, then roles over three brokers with KILLS kills; SEED=n makes the same faults come again
+cluster-test: chaos $(KAFKA) ## injects faults into the control plane for CLUSTER_SECONDS, then kills Kafka roles KILLS times; SEED=n repeats a run
 	$(CARGO_TARGET_DIR)/debug/takt-chaos cluster --takt $(CARGO_TARGET_DIR)/debug/takt --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(if $(SEED),--seed $(SEED))
 	$(CARGO_TARGET_DIR)/debug/takt-chaos kafka --takt $(CARGO_TARGET_DIR)/debug/takt --jars $(dir $(KAFKA)) --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
 sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kills, a pause and a lag of LAG_SECONDS; BUCKET=1 as a cluster without Kafka
 	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) $(if $(BUCKET),,--jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS))
 
-tempo-test: tools $(CONSOLE) ## records, blocks and metrics from spans, each against the Tempo whose binary is TEMPO=FILE
+tempo-test: tools $(CONSOLE) ## compares Kafka records, blocks and span metrics with the Tempo binary TEMPO=FILE
 	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
 	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) tests/services/run $(TOOLS) cargo test --workspace --locked --test end_to_end -- --ignored --nocapture tempo::
 
-upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## a cluster, and roles over Kafka, as the Helm chart rolls them out and back with spans flowing, and as the compose files start them; BEFORE=BINARY is the former release
+upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## upgrades and rolls back the Helm chart's deployments under load, and starts the compose files; BEFORE=BINARY is the previous release
 	$(UNITTEST) deploy/tests '*_in_full.py'
 
-outage-test: chaos ## a data plane without its control plane for OUTAGE_SECONDS, restarted meanwhile
+outage-test: chaos ## runs and restarts a data plane without its control plane for OUTAGE_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)
 
-store-test: ## 50,000 spans a second while the object store is away for OUTAGE_SECONDS
+store-test: ## sends 50,000 spans a second during an object store outage of OUTAGE_SECONDS
 	cargo build --locked --profile quick --workspace --bin takt --bin takt-chaos
 	$(CARGO_TARGET_DIR)/quick/takt-chaos store --takt $(CARGO_TARGET_DIR)/quick/takt --seconds $(OUTAGE_SECONDS)
 
-week-test: ## a week of stored blocks in minutes, with outages and workers killed all the time; WEEK_ARGS="--seed 2"
+week-test: ## simulates a week of compaction and retention with outages and killed workers; WEEK_ARGS="--seed 2"
 	cargo run --locked --release --package takt-week -- $(WEEK_ARGS)
 
-fuzz: ## FUZZ_SECONDS of mutated input for each reader of foreign bytes
+fuzz: ## fuzzes each parser of untrusted input for FUZZ_SECONDS
 	cargo build --locked --workspace --bin takt-fuzz $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-fuzz --seconds $(FUZZ_SECONDS) $(if $(SEED),--seed $(SEED))
 
-worst-request: $(KAFKA) ## what requests cost the server for their length: the known ones, then FUZZ_SECONDS of looking for worse ones
+worst-request: $(KAFKA) ## measures the cost per byte of known expensive requests, then searches for worse ones for FUZZ_SECONDS
 	cargo build --locked --profile quick --workspace --bin takt --bin takt-fuzz
 	$(CARGO_TARGET_DIR)/quick/takt-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(CARGO_TARGET_DIR)/quick/takt
 
-differential: ## CASES of random queries, each answered by the engine and by the slow evaluator; SEED is the first
+differential: ## compares the engine with the reference evaluator on CASES random queries, starting at SEED
 	cargo build --locked --release --workspace --example differential
 	$(CARGO_TARGET_DIR)/release/examples/differential $(CASES) $(SEED)
 
-sim: ## the control-plane cluster under faults: SEEDS of them from FIRST on; SEED=n runs one again, TRACE=FILE says what happens
+sim: ## simulates the control plane under faults for SEEDS seeds from FIRST; SEED=n repeats one, and TRACE=FILE logs its events
 	cargo build --locked --workspace --bin sim $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace $(TRACE)) $(if $(FLAW),--flaw $(FLAW)),--seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(SIM_SECONDS),--within $(SIM_SECONDS)))
 
-sim-journal: ## the journal in a bucket under faults: SEEDS of them from FIRST on; FLAW=NAME leaves a rule out
+sim-journal: ## simulates bucket journals under faults for SEEDS seeds from FIRST; FLAW=NAME disables one rule
 	cargo build --locked --workspace --bin sim-journal $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
@@ -216,7 +216,7 @@ accident-test: ## runs SEEDS random sequences of operator accidents, starting at
 	cargo build --locked --workspace --bin takt-accidents $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(WITHOUT_SAFEGUARDS),--without-safeguards)
 
-explore: ## every random test from a seed of the day, where the others take the same one each time, and the pages that start clusters; DAY=n repeats a day
+explore: ## runs every random test with today's date as the seed, and the pages that start clusters; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
 	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
 	$(MAKE) crash-test cluster-test scale-test sampling-test fuzz differential SEED=$(DAY)
@@ -230,7 +230,7 @@ dist-binary: native console
 	CFLAGS="$(PATHS:%=-ffile-prefix-map=%)" CXXFLAGS="$(PATHS:%=-ffile-prefix-map=%)" \
 		cargo build --locked --profile dist --bin takt --config 'build.rustflags = [$(PATHS:%="--remap-path-prefix=%",)]'
 
-image: deploy-tools $(if $(BINARY),,dist-binary) ## the container image, as dist/takt.image.tar; BINARY=FILE takes one that is built
+image: deploy-tools $(if $(BINARY),,dist-binary) ## builds the container image as dist/takt.image.tar; BINARY=FILE uses an existing binary
 	mkdir -p dist
 	deploy/release/image $(or $(BINARY),$(CARGO_TARGET_DIR)/dist/takt) dist/takt.image.tar
 
