@@ -5,6 +5,7 @@
 
 mod agreed;
 mod apply;
+mod attention;
 mod backup;
 mod call;
 mod connection;

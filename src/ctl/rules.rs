@@ -146,7 +146,11 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
     if !wrong.is_empty() {
         bail!("{}", wrong.trim_end());
     }
-    writeln!(said, "{count} rules in {} groups are valid", groups.len())?;
+    writeln!(
+        said,
+        "The rules are valid (rules: {count}, groups: {})",
+        groups.len()
+    )?;
     Ok((groups, said))
 }
 
@@ -217,7 +221,7 @@ groups:
     fn a_rule_file_is_in_order_or_says_where_it_is_not() {
         let (groups, said) = check(&FILE.replace("> 2s", "> 2")).unwrap();
         assert_eq!(groups[0].rules.len(), 2);
-        assert_eq!(said, "2 rules in 1 groups are valid\n");
+        assert_eq!(said, "The rules are valid (rules: 2, groups: 1)\n");
         let (_, said) = check(&FILE.replace("> 2s", "")).unwrap();
         assert!(said.starts_with(
             "group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison"

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::schema::OUTCOME;
 use super::table::{Columns, harmless, obeyed, table};
-use super::{money, text, usage};
+use super::{attention, money, text, usage};
 
 /// What names a thing, see resources.proto.
 const SUBJECT: &str = "takt.admin.v1.Subject";
@@ -89,6 +89,9 @@ fn people(message: &DynamicMessage) -> String {
             (Value::Message(_), _) => {}
             (Value::List(items), Kind::Message(of)) if of.full_name() == usage::USAGE => {
                 text.push_str(&usage::show(items));
+            }
+            (Value::List(items), Kind::Message(of)) if of.full_name() == attention::NEED => {
+                text.push_str(&attention::show(items));
             }
             (Value::List(items), Kind::Message(of)) => text.push_str(&many(&of, items, None)),
             _ if value.is_default_for_field(&field) => {}

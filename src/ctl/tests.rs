@@ -94,7 +94,7 @@ async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
     rules("{ } | rate() > 1");
     assert_eq!(
         server.ctl(&set).await,
-        "1 rules in 1 groups are valid\nversion 2\n"
+        "The rules are valid (rules: 1, groups: 1)\nversion 2\n"
     );
     expect_test::expect![[r##"
         # from tenant, version 2

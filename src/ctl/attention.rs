@@ -1,0 +1,51 @@
+//! Attention's items in full. A table would truncate the advice.
+
+use prost_reflect::Value;
+use takt_wire::takt::admin::v1::Need;
+
+use super::table::harmless;
+use super::text::show_time;
+
+pub(super) const NEED: &str = "takt.admin.v1.Need";
+
+pub(super) fn show(needs: &[Value]) -> String {
+    let needs = needs.iter().filter_map(Value::as_message);
+    let needs = needs.filter_map(|need| need.transcode_to::<Need>().ok());
+    let text: String = needs.map(|need| item(&need)).collect();
+    match text.is_empty() {
+        true => "Nothing needs attention.\n".to_owned(),
+        false => text,
+    }
+}
+
+fn item(need: &Need) -> String {
+    let severity = if need.grave { "problem" } else { "warning" };
+    let mut text = format!("{severity}  {}", harmless(&need.what, ""));
+    if let Some(subject) = need.subject.as_ref().filter(|it| !it.name.is_empty()) {
+        text += &format!(" ({})", harmless(&subject.name, ""));
+    }
+    if need.since > 0 {
+        text += &format!(", since {}", show_time(need.since));
+    }
+    if !need.why.is_empty() {
+        text += &format!("\n{:9}{}", "", harmless(&need.why, ""));
+    }
+    text + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_advice_is_not_truncated() {
+        let why = "Do this. ".repeat(30);
+        let need = Need {
+            grave: true,
+            what: "It broke".to_owned(),
+            why: why.clone(),
+            ..Need::default()
+        };
+        assert_eq!(item(&need), format!("problem  It broke\n         {why}\n"));
+    }
+}
