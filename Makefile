@@ -42,7 +42,7 @@ run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CO
 console: web-admin/dist/console/index.html.gz ## builds only the console, for a binary that you build with cargo
 
 test: tools $(CONSOLE) ## runs every test, with S3 and Azure emulators, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and Collector, and a browser
-	tests/services/run $(TOOLS) cargo test --workspace --locked --tests
+	tests/services/run $(TOOLS) cargo test --workspace --locked --tests --no-fail-fast
 	$(MAKE) --jobs=2 --output-sync=recurse test-console test-adoption
 
 # Beside the browser, which leaves a processor idle for much of its time and must not be kept waiting.
