@@ -46,7 +46,7 @@ const columns: readonly Column<OidcIssuer>[] = [
 const follows = ({ claim, pattern, policy }: ClaimMapping) => (
   <>
     If <code>{claim}</code> matches <code>{pattern}</code>, the user gets{" "}
-    {policy ? `the policy ${policy}` : "the policy named by the first capture group"}.
+    {policy ? `the policy ${policy}` : "the policy whose name is the text in the pattern's first capture group"}.
   </>
 );
 

@@ -165,7 +165,9 @@ function Realms({ draft: { realms, mode, reveal }, put }: Part) {
         <>
           <Field label="When a trace contains hidden spans">
             <select value={mode} onChange={(event) => put({ mode: Number(event.target.value) })}>
-              <option value={RedactionMode.ATTRIBUTES}>Show only their IDs, name, kind, times and status</option>
+              <option value={RedactionMode.ATTRIBUTES}>
+                Show only each hidden span's IDs, name, kind, times and status
+              </option>
               <option value={RedactionMode.SPANS}>Omit those spans</option>
               <option value={RedactionMode.HIDE}>Hide the whole trace</option>
             </select>
@@ -205,7 +207,7 @@ function Stamps({ draft: { stamps }, put }: Part) {
           <input
             aria-label={`Values of ${key || "the attribute"}`}
             placeholder="red, blue"
-            title="If the attribute is missing, Takt sets it to the first value"
+            title="Allowed values. If a span lacks the attribute, Takt adds it with the first value in this list"
             spellCheck={false}
             value={values}
             onChange={(event) => one(at, { values: event.target.value })}

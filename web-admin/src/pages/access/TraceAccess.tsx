@@ -65,7 +65,7 @@ export function TraceAccess({ onDone }: { onDone?: () => void }) {
       ) : (
         <>
           {mayCreate && <Create onMade={setMade} />}
-          {mayCreate === false && <p>Ask an administrator for such a token.</p>}
+          {mayCreate === false && <p>Ask an administrator for a token that can read traces.</p>}
           <form onSubmit={submit}>
             <TextField label="Existing token" type="password" autoComplete="off" value={typed} onWrite={type} />
             <Button type="submit" disabled={!token || isPending}>

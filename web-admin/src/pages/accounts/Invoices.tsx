@@ -34,7 +34,7 @@ export function Invoices({ tenant }: { tenant: string }) {
         columns={columns}
         rows={rows}
         id={({ invoice }) => invoice}
-        empty="No invoices yet. The first is drafted three days after the end of the first month with billing terms."
+        empty="No invoices yet. After you set billing terms, Takt creates a draft invoice three days after each month ends."
       />
     </Section>
   );

@@ -95,7 +95,7 @@ export function Remove({ partition: { ring, partition, version }, onClose }: Pro
     >
       <TextField
         label={`Type ${partition} to discard data that is not yet stored`}
-        help="If you leave this blank, the partition is removed only if it is empty."
+        help="Leave this field blank to remove the partition only if it has no data left to store."
         value={typed}
         inputMode="numeric"
         onWrite={type}

@@ -8,13 +8,13 @@ import type { Purpose } from "./purposes";
 import { purposes } from "./words";
 
 const numbers = [
-  ["partitions", "Partitions", "Leave empty to derive the number from the node count of the largest zone."],
-  ["perNode", "Per node", "Partitions per node. Used only if the number of partitions is empty."],
+  ["partitions", "Partitions", "Leave empty to use “Per node” times the number of nodes in the largest zone."],
+  ["perNode", "Per node", "Partitions per node. Used only if the “Partitions” field is empty."],
   ["minOwners", "Minimum owners", "A partition accepts writes once it has this many owners, each in its own zone."],
 ] as const;
 const spans = [
   ["minWaitMilliseconds", "Delay before new owners accept writes", "10 s"],
-  ["lookbackMilliseconds", "Keep readable after deactivation for", "1 h"],
+  ["lookbackMilliseconds", "Time that an inactive partition stays readable", "1 h"],
   ["reassignAfterMilliseconds", "Replace a lost owner after", "2 m"],
 ] as const;
 type Name = (typeof numbers)[number][0] | (typeof spans)[number][0];
@@ -93,7 +93,7 @@ export function AddPartitions({ ring: { ring }, onClose }: { ring: Ring; onClose
   return (
     <Change
       title="Add partitions"
-      warning="The control plane removes partitions above the ring's target count. To keep them, edit the ring and raise the count."
+      warning="Takt removes partitions that exceed the number set for the ring. To keep the new partitions, edit the ring and raise that number."
       method={RingService.method.addPartitions}
       request={count ? { ring, which: { case: "count", value: count } } : undefined}
       action="Add partitions"

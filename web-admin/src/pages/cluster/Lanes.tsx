@@ -30,7 +30,7 @@ export function Lanes() {
       {error && <Refusal error={error} />}
       {overKafka && (
         <p>
-          With Kafka, each partition is a lane. See{" "}
+          With Kafka, each partition is a lane (a stream of recent spans). See{" "}
           <Link to="/ring/$purpose" params={{ purpose: "ingest" }} className={css.link}>
             Partitions
           </Link>{" "}
@@ -49,7 +49,7 @@ export function Lanes() {
                 past,
               )}
               id={({ id }) => id}
-              empty="No lanes to show. This single process handles all recent spans. With cluster.enabled, each process has its own lane."
+              empty="No lanes to show. This single process handles all recent spans. With cluster.enabled, each process has its own lane (a stream of recent spans)."
             />
             <p className={page.faint}>
               A failed process appears here after it is marked as lost, by default after 30 s.

@@ -70,7 +70,7 @@ export function Ring() {
             columns={columns(partitions, known, purposes[purpose])}
             rows={partitions}
             id={({ partition }) => String(partition)}
-            empty="No partitions yet. They are created when nodes that can own them join."
+            empty="No partitions yet. Takt creates them when a node with the required role joins the cluster."
           />
         </Sections>
       )}

@@ -39,7 +39,7 @@ export function likely({
   restored,
   revived,
 }: Pick<Fate, "outcome" | "share" | "restored" | "revived">): string | undefined {
-  if (revived) return "A late span caused a policy to keep this trace.";
+  if (revived) return "A late span, which arrived after the first decision, caused a policy to keep this trace.";
   if (share === undefined) return undefined;
   if (share >= 1) return "All similar traces are kept.";
   if (share <= 0) return "No similar traces are kept.";

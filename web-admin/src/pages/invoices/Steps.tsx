@@ -121,7 +121,11 @@ function Draft({ invoice, says }: { invoice: Invoice; says: string }) {
     />
   );
   return (
-    <Act main={says === "Create new draft"} title="Uses the current prices, terms and credits" form={form}>
+    <Act
+      main={says === "Create new draft"}
+      title="The new draft uses the current prices, terms and credits"
+      form={form}
+    >
       {says}
     </Act>
   );

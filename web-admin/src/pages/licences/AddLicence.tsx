@@ -54,7 +54,7 @@ export function RemoveLicence({ licence: { licence, version }, onClose }: { lice
   return (
     <Change
       title={`Remove ${licence}`}
-      warning="Features and limits that only this licence grants will no longer apply."
+      warning="You lose the features and limits of this licence, unless another licence also grants them."
       method={removeLicence}
       request={reason.trim() ? { licence, reason } : undefined}
       ifMatch={version}

@@ -88,7 +88,7 @@ export function Recommendations({ set }: { set: PolicySet }) {
         ) : !data ? (
           `Analysing ${seen}…`
         ) : rows.length ? (
-          `The columns show how much would have been kept of ${seen}. A pattern is a distinct structure of calls between operations.`
+          `The columns show what each recommendation would have kept, based on ${seen}. A pattern is the set of calls between operations in a trace.`
         ) : (
           `No recommendations, based on ${seen}.`
         )}

@@ -36,7 +36,7 @@ export function Apply({ set: { tenant, version }, it, onClose }: Props) {
 export const Dismiss = ({ set: { tenant }, it, onDone, onClose }: Props & { onDone: () => void }) => (
   <Change
     title={`Dismiss a recommendation for ${tenant}`}
-    warning="Recommendations of this type will be hidden for all users of this tenant. You can still apply it later."
+    warning="Recommendations of this type will be hidden for all users of this tenant. You can still apply this recommendation later."
     method={PolicyService.method.dismissRecommendation}
     request={{ tenant, recommendation: it.id }}
     action="Dismiss recommendation"

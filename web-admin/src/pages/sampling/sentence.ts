@@ -111,7 +111,7 @@ function said({ rule }: PolicyRule): Said {
     case "volumetric":
       return { amount: `${percent(it.share)} of the volume, favouring small groups,` };
     case "adaptive":
-      return { amount: `${rate(it)}, more where ${it.keys.join(", ")} is rare,` };
+      return { amount: `${rate(it)}, more for rare values of ${it.keys.join(", ")},` };
     case "anomaly": {
       const bound = it.maxShare ? `, limited over time to ${percent(it.maxShare)} of all traces` : "";
       return {

@@ -23,7 +23,7 @@ export function Reach({ limit }: { limit: string }) {
     all.length > 0 && (
       <p>
         This change affects {count(reached)} of {several(all.length, "tenant")}.
-        {reached < all.length && " The others override this limit."}
+        {reached < all.length && " The other tenants override this limit."}
       </p>
     )
   );

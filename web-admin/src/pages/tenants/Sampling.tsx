@@ -45,7 +45,7 @@ export function Sampling() {
       <header>
         <p>
           {policies.length
-            ? "A trace is kept if any policy keeps it, unless one drops it."
+            ? "A trace is kept if any policy keeps it, unless a drop policy matches it."
             : "All traces are kept. After you add a policy, only traces that a policy keeps are stored."}
           {day && policies.length > 0 && ` Kept ${day.when}: ${keptOf(day)}.`}
         </p>

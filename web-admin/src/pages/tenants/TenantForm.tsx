@@ -40,7 +40,7 @@ export function TenantFields({ said, onSay }: { said: Said; onSay: (said: Said) 
       </Field>
       <TextField
         label="Cell"
-        help="The cell that serves this tenant. Leave empty to allow any cell."
+        help="The cell (a separate deployment) that stores this tenant's spans. Leave empty to allow any cell."
         value={said.cell}
         spellCheck={false}
         onWrite={(text) => onSay({ ...said, cell: text.trim() })}

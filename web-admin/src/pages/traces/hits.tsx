@@ -57,7 +57,7 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
 
 const sampled: Column<Hit> = {
   name: "Sampled",
-  hint: "Sample rate of similar traces. Empty if all are kept",
+  hint: "Fraction of similar traces that sampling keeps. Empty if it keeps all of them",
   width: "84px",
   small: false,
   number: true,
