@@ -25,12 +25,12 @@ fn remark(rule: &Rule, remarks: &mut Remarks) {
             "Takt and the Collector keep the same fraction of traces, but not the same traces: Takt samples by trace randomness so that metrics can be weighted \
              (set `hash_salt: default-hash-seed` to keep the same traces as the Collector)"
         }
-        Rule::Latency(rule) if rule.up_to_ns.is_some() => "the Collector rounds durations down to milliseconds, and also matches a longer trace if its first spans are within the thresholds",
+        Rule::Latency(rule) if rule.up_to_ns.is_some() => "the Collector rounds durations down to milliseconds, and it can match a trace that is longer than the upper threshold, if the duration of the trace's first spans is between the two thresholds",
         Rule::Latency(_) => "the Collector rounds durations down to milliseconds: a trace that exceeds the threshold by less than 1 ms matches only in Takt",
         Rule::NumericAttribute(_) => "Takt compares floats by value; the Collector treats every non-integer value as 0",
         Rule::BooleanAttribute(rule) if !rule.value => "in the Collector, `value: false` also matches an attribute that is a string or a number; in Takt, such an attribute does not count as `false`",
         Rule::StringAttribute(rule) if rule.enabled_regex_matching || rule.values.contains(&String::new()) => "a span attribute with an empty value can match in Takt, but never in the Collector",
-        Rule::BytesLimiting(_) => "Takt counts bytes as they were sent and keeps a fair sample; the Collector counts resources again for each trace, and keeps the traces that arrive first",
+        Rule::BytesLimiting(_) => "Takt counts bytes as they were sent and keeps a fair sample when traffic exceeds the limit; the Collector counts shared resource attributes again for each trace, and keeps the traces that arrive first",
 Rule::RateLimiting(_) | Rule::Composite(_) => "when traffic exceeds the budget, the Collector keeps the traces that arrive first, while Takt keeps a fair sample",
         _ => return,
     });

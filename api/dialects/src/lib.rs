@@ -56,7 +56,7 @@ fn other_samplers(document: &Value, path: &str) -> Vec<String> {
     };
     let remark = |name| {
         format!(
-            "`{name}`: not imported: keep it in the Collector, or the data that it drops will reach the imported policies"
+            "`{name}`: not imported: keep it in the Collector, because otherwise the data that this processor drops will reach the imported policies"
         )
     };
     names.filter(drops).map(remark).collect()

@@ -80,7 +80,7 @@ pub(crate) fn export<T>(
             let rule = said(spec.rule.as_ref())?;
             match timeless(spec, rule, remarks).and_then(|()| translate(spec, rule, remarks)) {
                 Err(why) if matches!(rule, Rule::Drop(_)) => remarks.say(format!(
-                    "this policy was not exported, so the other sampler keeps more traces: {why}"
+                    "this policy was not exported, so the other sampler keeps more traces than Takt: {why}"
                 )),
                 translated => all.push(translated?),
             }
@@ -96,7 +96,7 @@ fn timeless(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<()>
     }
     if matches!(rule, Rule::Drop(_) | Rule::FirstMatch(_)) {
         return Err(Error::new(
-            "schedules cannot be exported, so this policy would drop traces at all times; if you want that, remove its start, end and weekly hours",
+            "schedules cannot be exported, so this policy would drop traces at all times; to export it anyway, remove its start, end and weekly hours",
         ));
     }
     remarks.say(

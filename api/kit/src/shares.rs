@@ -81,7 +81,7 @@ pub enum Refused {
     #[error(transparent)]
     Full(Exhausted),
     #[error(
-        "{held} bytes are in use by {whose}, with a fair share of {share} bytes; the remaining memory is reserved for others"
+        "{held} bytes are in use by {whose}, with a fair share of {share} bytes; no more memory is granted, because the remaining memory is reserved for others"
     )]
     OverShare {
         whose: Whose,

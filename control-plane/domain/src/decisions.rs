@@ -129,7 +129,7 @@ rejections! {
     TooMany(usize) => Invalid.at("segments", "SEGMENTS_TOO_MANY"),
     #[error("segment `{0}` is listed twice")]
     NamedTwice(SegmentId) => Invalid.at("segments", "SEGMENT_NAMED_TWICE"),
-    #[error("segment `{0}` must replace at least one other segment")]
+    #[error("segment `{0}` is the result of a compaction, so it must replace at least one other segment")]
     ReplacesNothing(SegmentId) => Invalid.at("replaced", "SEGMENT_REPLACES_NOTHING"),
     #[error("segment `{0}` is already retired")]
     Retired(SegmentId) => Conflict.at("segment", "SEGMENT_RETIRED"),

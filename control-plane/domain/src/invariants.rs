@@ -24,42 +24,42 @@ pub struct Invariant {
 pub const OF_STATES: &[Invariant] = &[
     Invariant {
         id: "VERSIONS_PAST",
-        says: "no version is later than the revision of the state",
+        says: "no resource has a version that is later than the current revision of the control plane",
         holds: versions_past,
     },
     Invariant {
         id: "OVERRIDES_OWNED",
-        says: "overrides are set for tenants that are there and not deleted",
+        says: "overrides are set only for tenants that exist and are not deleted",
         holds: overrides_owned,
     },
     Invariant {
         id: "LEASES_FENCED",
-        says: "no two leases have the same fencing token, and none has a later one than was given out",
+        says: "every lease has a unique fencing token, and no token is higher than the last token issued",
         holds: leases_fenced,
     },
     Invariant {
         id: "COMMANDS_REMEMBERED",
-        says: "remembered commands are bounded, and none is later than the revision of the state",
+        says: "the number of stored command ids is within its limit, and no command is later than the current revision",
         holds: commands_remembered,
     },
     Invariant {
         id: "LEDGER_BALANCED",
-        says: "the balances of a book sum to zero in every currency",
+        says: "the account balances in a tenant's ledger sum to zero in every currency",
         holds: ledger::balanced,
     },
     Invariant {
         id: "LEDGER_CREDITS_BACKED",
-        says: "what is left of credits and commitments is what their accounts say, and none is below zero",
+        says: "the remaining amounts of credits and commitments match the ledger accounts and are not negative",
         holds: ledger::credits_backed,
     },
     Invariant {
         id: "LEDGER_CHAINED",
-        says: "the entries a book keeps follow from one another and are balanced, and none is beyond the head",
+        says: "every ledger entry is balanced, links to the previous entry, and is not later than the ledger's latest posting",
         holds: ledger::chained,
     },
     Invariant {
         id: "LEDGER_NUMBERED",
-        says: "no two invoices have one number, and none is beyond the last",
+        says: "every invoice number is unique and is not higher than the last number issued",
         holds: ledger::numbered,
     },
 ];
@@ -100,12 +100,12 @@ pub struct StepInvariant {
 pub const OF_STEPS: &[StepInvariant] = &[
     StepInvariant {
         id: "STEPS_COUNTED",
-        says: "a batch is folded once, where it was decided, and leads as far as it has events",
+        says: "a batch of events is applied once, at the revision for which it was created, and each event increases the revision by one",
         holds: steps_counted,
     },
     StepInvariant {
         id: "LEASES_HELD",
-        says: "a fencing token keeps the holder it was given to, and comes after all given out before",
+        says: "the holder of a fencing token never changes, and a new token is higher than all earlier tokens",
         holds: leases_held,
     },
 ];
@@ -127,12 +127,16 @@ fn steps_counted(before: &State, batch: &Batch, after: &State) -> Result<(), Str
     let steps = batch.events.len() as u64;
     let wrong = if batch.decided_at != before.revision {
         let (decided, found) = (batch.decided_at, before.revision);
-        Some(format!("decided at {decided}, folded into {found}"))
+        Some(format!(
+            "a batch for revision {decided} was applied at revision {found}"
+        ))
     } else if after.revision.0 != before.revision.0 + steps {
         let (before, after) = (before.revision, after.revision);
-        Some(format!("{steps} events lead from {before} to {after}"))
+        Some(format!(
+            "the revision changed from {before} to {after}, but the batch has {steps} events"
+        ))
     } else if after.at < before.at {
-        Some("the newest decision became older".to_owned())
+        Some("the time of the latest change moved backwards".to_owned())
     } else if before.seen(batch.command).is_some() {
         Some(format!("command {} was folded before", batch.command))
     } else if after.seen(batch.command) != Some(after.revision) {
@@ -175,7 +179,7 @@ fn held(kind: &str, before: &Holders, after: &Holders, last: Fence) -> Result<()
         .find(|(fence, holder)| before.get(fence) != Some(holder));
     match stolen {
         Some((fence, (what, node))) => Err(format!(
-            "{kind} `{what}` came to `{node}` under token {}, and {} was given out before",
+            "{kind} `{what}` was assigned to `{node}` with the old fencing token {}; a new token must be higher than {}",
             fence.0, last.0
         )),
         None => Ok(()),
@@ -195,7 +199,7 @@ fn versions_past(state: &State) -> Result<(), String> {
         .chain(jobs);
     match rows.find(|version| *version > state.revision) {
         Some(version) => Err(format!(
-            "something has version {version} at {}",
+            "a resource has version {version}, which is later than the current revision {}",
             state.revision
         )),
         None => Ok(()),
@@ -218,7 +222,7 @@ fn distinct(kind: &str, fences: impl Iterator<Item = Fence>, last: Fence) -> Res
     for fence in fences {
         if fence > last || !seen.insert(fence) {
             return Err(format!(
-                "a {kind} has token {}, the last is {}",
+                "a {kind} has fencing token {}, which is a duplicate or is higher than the last token issued ({})",
                 fence.0, last.0
             ));
         }
@@ -236,7 +240,9 @@ fn overrides_owned(state: &State) -> Result<(), String> {
             .get(tenant)
             .is_some_and(|row| row.standing != Standing::Deleted);
         if !there && !values.fields.is_empty() {
-            return Err(format!("tenant `{tenant}` is not there and has overrides"));
+            return Err(format!(
+                "tenant `{tenant}` has overrides, but is deleted or does not exist"
+            ));
         }
     }
     Ok(())
@@ -248,7 +254,9 @@ fn commands_remembered(state: &State) -> Result<(), String> {
     for (command, revision, _) in state.seen.iter() {
         count += 1;
         if revision > state.revision || revision.0 <= newest {
-            return Err(format!("command {command} is remembered at {revision}"));
+            return Err(format!(
+                "command {command} is recorded with the invalid revision {revision}"
+            ));
         }
         newest = revision.0;
     }

@@ -194,7 +194,7 @@ rejections! {
     TooMany => Conflict.because("TOO_MANY_LICENCES"),
     #[error("licence `{0}` cannot replace itself; to renew a licence with the same id, just add it")]
     ReplacesItself(String) => Invalid.at("replaces", "LICENCE_REPLACES_ITSELF"),
-    #[error("the revocation list (epoch `{asked}`) is not newer than the installed list (epoch `{current}`)")]
+    #[error("the revocation list (sequence number `{asked}`) is not newer than the installed list (sequence number `{current}`)")]
     RevocationsOld { asked: u64, current: u64 } => Conflict.at("envelope", "REVOCATIONS_OLD"),
     #[error("the reason is {0} bytes long, but the limit is {MAX_REASON_BYTES}")]
     ReasonTooLong(usize) => Invalid.at("reason", "REASON_TOO_LONG"),

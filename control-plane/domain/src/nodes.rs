@@ -215,7 +215,7 @@ rejections! {
     BuildTooLong(usize) => Invalid.at("build", "NODE_BUILD_TOO_LONG"),
     #[error("the address is {0} bytes long, but the limit is {max}", max = MAX_ADDRESS_BYTES)]
     AddressTooLong(usize) => Invalid.at("address", "NODE_ADDRESS_TOO_LONG"),
-    #[error("node `{node}` has rejoined as incarnation `{current}`, so incarnation `{asked}` is no longer valid")]
+    #[error("node `{node}` has joined the cluster again, so requests from its earlier run (incarnation `{asked}`) are rejected; its current run is incarnation `{current}`")]
     Superseded {
         node: NodeName,
         asked: u64,

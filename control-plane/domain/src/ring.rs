@@ -355,7 +355,7 @@ rejections! {
         owners: u32,
         needed: u32,
     } => Conflict.at("partition", "PARTITION_TOO_FEW_OWNERS"),
-    #[error("partition `{partition}` cannot be activated yet; its owners can accept writes in {seconds} seconds")]
+    #[error("partition `{partition}` cannot be activated yet, because the nodes that own it need time to prepare for writes; try again in {seconds} seconds")]
     TooSoon { partition: String, seconds: u64 } => Conflict.at("partition", "PARTITION_TOO_SOON"),
     #[error("partition `{0}` is the last active partition; activate another one first")]
     LastActive(String) => Conflict.at("partition", "PARTITION_LAST_ACTIVE"),
@@ -390,7 +390,7 @@ rejections! {
     #[error("no handover of partition `{partition}` is in progress in zone `{zone}`")]
     NoHandover { partition: String, zone: Zone } => Conflict.at("zone", "PARTITION_NO_HANDOVER"),
     #[error(
-        "node `{node}` does not own partition `{partition}` in epoch `{epoch}`; the partition may have been reassigned"
+        "node `{node}` does not own partition `{partition}` under the assignment number (epoch) `{epoch}`; the partition may have been reassigned"
     )]
     Fenced {
         partition: String,

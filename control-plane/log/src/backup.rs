@@ -346,7 +346,7 @@ fn read(
     let mut source = Source::new(backup);
     let Some(Part::Header(header)) = source.next()? else {
         return Err(RestoreError::Damaged(
-            "it does not start with a backup header",
+            "the file does not start with a backup header",
         ));
     };
     // Format 1 is format 2 without the `Earlier` parts.
@@ -383,7 +383,9 @@ fn read(
         let batch = codec::batch_from(stored)?;
         let revision = batch.ends_at();
         if batch.decided_at < earlier || revision > oldest {
-            return Err(RestoreError::Damaged("its records are out of order"));
+            return Err(RestoreError::Damaged(
+                "the backup's records are out of order",
+            ));
         }
         earlier = revision;
         take(revision, encoded)?;
@@ -404,7 +406,7 @@ fn read(
         && trailer.checksum == source.checksum_before_trailer);
     if !whole {
         return Err(RestoreError::Damaged(
-            "it is truncated, or its checksum is wrong",
+            "the backup is truncated, or its checksum is wrong",
         ));
     }
     // It may have been raised while the backup was made.

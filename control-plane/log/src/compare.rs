@@ -92,7 +92,7 @@ impl Comparing {
                     node,
                     revision,
                     "this replica's state has diverged from the other voters, so it stops permanently; move its control \
-                     log file elsewhere, then restart it with an empty directory and `control.join` to copy their state"
+                     log file elsewhere, then restart it with an empty directory and `control.join` set, so that it copies the state from the other voters"
                 );
                 let mark = move |txn: &_| put_value(txn, DIVERGED, &revision.to_be_bytes());
                 self.store.write(Durability::Immediate, mark).await?;

@@ -70,7 +70,9 @@ async fn ask(members: &Members, store: &Store) -> io::Result<()> {
     }
     match open_gap(store).await? {
         None => {
-            tracing::info!("fetched the control log history before the snapshot from other nodes")
+            tracing::info!(
+                "fetched older control log history from other nodes; this node had only the history since its snapshot"
+            )
         }
         Some(gap) if exhausted == others.len() && exhausted > 0 => {
             let given_up = store.write(Durability::None, move |txn| give_up(txn, gap));

@@ -34,7 +34,7 @@ pub enum MemberError {
     #[error("this node already belongs to cluster `{0}`; a cluster can be bootstrapped only once")]
     Founded(ClusterId),
     #[error(
-        "cluster `{0}` already lists this node as a member; add another member to `control.join` and restart this node"
+        "cluster `{0}` already lists this node as a member; add the address of another member to `control.join` and restart this node, so that it joins that cluster"
     )]
     Claimed(ClusterId),
     #[error(

@@ -83,7 +83,7 @@ impl Metrics {
         );
         registry.register(
             "takt_log_lag_entries",
-            "Control log entries that a member is behind, as seen by the leader",
+            "Number of control log entries that the leader has and a member has not received yet",
             metrics.lag.clone(),
         );
         registry.register(

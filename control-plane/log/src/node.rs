@@ -172,7 +172,7 @@ pub enum OpenError {
     #[error(
         "the state in `{path}` diverged from the other voters at revision {revision} and must not be used \
          again; move the file elsewhere, then start this node with an empty directory and `control.join` to \
-         copy their state"
+         copy the state from the other voters"
     )]
     Diverged { path: PathBuf, revision: Revision },
     #[error(

@@ -65,7 +65,9 @@ impl Space {
     fn problem(self, dir: &Path) -> Option<Problem> {
         let effect = match self {
             Self::Enough => return None,
-            Self::Full => "The control log is using its reserve and still accepts all changes",
+            Self::Full => {
+                "The control log is using disk space that it reserved in advance, so it still accepts all changes"
+            }
             Self::Low => {
                 "This node accepts changes by operators, but rejects usage reports, jobs and node changes"
             }

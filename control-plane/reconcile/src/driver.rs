@@ -191,7 +191,7 @@ impl Reconciler {
         if state.doubts(now) && state.ahead.is_none() {
             tracing::warn!(
                 ahead = ?now.since(state.at),
-                "the system clock is far ahead of the latest control log entry; expiry is paused until the clock has stayed ahead for a day"
+                "the system clock is far ahead of the latest control log entry; the clock may be wrong, so the control plane expires nothing for one day, or until the clock is corrected"
             );
         }
         let stood = self.waiting.look(&state, now, Instant::now());

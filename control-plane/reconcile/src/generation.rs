@@ -68,7 +68,7 @@ pub enum GenerationError {
     )]
     Foreign(PathBuf),
     #[error(
-        "the control plane was restored as generation {0}, but this process runs an earlier generation; restart it to join"
+        "the control plane was restored from a backup (as generation {0}), but this process still uses the state from before the restore; restart it to join the restored control plane"
     )]
     Superseded(u64),
 }

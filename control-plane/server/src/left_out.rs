@@ -22,7 +22,7 @@ impl LeftOut {
         let counts = Family::default();
         registry.register(
             "takt_server_left_out_items",
-            "Usage ranges and decision segments that were skipped in a report, counted each time they were sent",
+            "Usage records and batches of sampling decisions that a node reported but the control plane skipped; an item that is sent again is counted again",
             counts.clone(),
         );
         Self(counts)
@@ -37,7 +37,7 @@ impl LeftOut {
         reason: Option<&'static str>,
     ) -> String {
         let (method, reason) = (method.path(), reason.unwrap_or_default());
-        tracing::info!(method, %tenant, items, reason, "skipped some usage ranges or decision segments in a node's report");
+        tracing::info!(method, %tenant, items, reason, "skipped some of the usage records or batches of sampling decisions that a node reported");
         self.0
             .get_or_create(&Labels { method, reason })
             .inc_by(u64::try_from(items).unwrap_or(u64::MAX));

@@ -20,7 +20,7 @@ pub(crate) fn gone_since() -> Status {
 
 /// Usage must wait until the control plane believes its clock.
 pub(crate) fn clock_unconfirmed() -> Status {
-    let text = "the control plane's clock is more than a day ahead of its log; usage for a later month is accepted after the clock has run for 24 hours, or is corrected";
+    let text = "the control plane's clock is more than a day ahead of its log, so the clock may be wrong and usage for a later month is rejected for now; correct the clock, or wait 24 hours if it is right";
     Reject::new(Code::Unavailable, "CONTROL_CLOCK_UNCONFIRMED", text)
         .retry_after(Duration::from_secs(60))
         .status()

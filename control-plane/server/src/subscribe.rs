@@ -104,7 +104,7 @@ fn moment(position: Option<wire::Position>) -> Result<Moment, Status> {
         return Ok(Moment::default());
     };
     let command = Uuid::from_slice(&position.command).map_err(|_| {
-        let text = "the `command` field of the subscription's start position must be the 16 bytes that the server sent";
+        let text = "the `command` field of the subscription's start position must be the 16-byte command id from a position that the server sent earlier";
         invalid("POSITION_INVALID", text)
     })?;
     Ok(Moment {
@@ -219,7 +219,7 @@ impl Telling {
                 tracing::warn!(
                     node = self.node,
                     error = &error as &dyn std::error::Error,
-                    "a node sent an invalid heartbeat, so it gets no leases"
+                    "a node sent an invalid heartbeat; only nodes with valid heartbeats get leases"
                 );
             }
         }

@@ -138,7 +138,7 @@ pub(crate) async fn all_here(call: &Call, id: &TenantId, instead: &str) -> Resul
         Some(cell) => Err(invalid(
             "TENANT_IN_OTHER_CELL",
             format!(
-                "tenant `{id}` has spans in cell `{cell}`, which this request would not affect, so the request was rejected; {instead}"
+                "tenant `{id}` has spans in cell `{cell}`, but this request affects only the local cell, so the request was rejected; {instead}"
             ),
         )),
         None => Ok(()),

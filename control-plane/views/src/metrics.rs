@@ -41,7 +41,7 @@ impl Metrics {
         );
         registry.register(
             "takt_views_resets",
-            "Subscribers that had to reload the full state because their revision was no longer available",
+            "Subscribers that reloaded the full control plane state because the changes that they had missed were no longer stored",
             metrics.resets.clone(),
         );
         registry.register(

@@ -38,7 +38,7 @@ fn with_budgets(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Rule {
     match (rule, &spans, &bytes) {
         (_, None, None) | (Rule::Drop(_), ..) => rule.clone(),
         (Rule::Composite(_), ..) => {
-            remarks.say("only the budget of the `composite` rule is exported; the policy's own budget is omitted");
+            remarks.say("the policy and its `composite` rule both have a budget: only the budget of the `composite` rule is exported; the policy's own budget is omitted");
             rule.clone()
         }
         _ => and([rule.clone()].into_iter().chain(spans).chain(bytes)),

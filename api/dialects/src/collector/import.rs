@@ -115,7 +115,7 @@ fn allocate(rule: &mut CompositeRule, remarks: &mut Remarks) {
     if sum > whole {
         rule.spans_per_second = rule.spans_per_second.saturating_mul(sum).div_ceil(whole);
         remarks.say(format!(
-            "in the Collector the sub-policies add up to {} spans per second, so Takt uses that as the budget",
+            "the rate allocations exceed 100%: in the Collector the sub-policies add up to {} spans per second, so Takt uses that total as the budget",
             rule.spans_per_second
         ));
     }

@@ -64,7 +64,9 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
         .or(spec.max_bytes_per_second)
         .is_some()
     {
-        remarks.say("the policy's budget is omitted, so Refinery may keep more traces");
+        remarks.say(
+            "the policy's budget is omitted from the export, so Refinery may keep more traces",
+        );
     }
     let policy = spec.name.clone();
     let (mut place, mut action, parts) = match rule {
@@ -113,7 +115,7 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
         (false, ..) => {}
         (true, [Rule::NumericAttribute(_)], _) => action["Scope"] = json!("span"),
         (true, _, Place::Veto) => {
-            return Err(Error::new("cannot export this range: in Refinery, different spans could satisfy its minimum and its maximum"));
+            return Err(Error::new("cannot export this range: in Refinery, different spans could satisfy its minimum and its maximum, so a trace could match although no span is within the range"));
         }
         (true, ..) => remarks.say("in Refinery, different spans can satisfy the minimum and the maximum, so it may keep more traces"),
     }

@@ -15,13 +15,14 @@ use crate::remarks::{Error, Remarks, Result, Translated};
 use crate::set::{ALWAYS, Names, spec};
 
 pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
-    let samplers: Map<String, Value> =
-        Fields::read(rules, |of| match of.optional::<u64>("RulesVersion")? {
+    let samplers: Map<String, Value> = Fields::read(rules, |of| {
+        match of.optional::<u64>("RulesVersion")? {
             None | Some(2) => of.required("Samplers"),
             Some(_) => Err(Error::new(
-                "`RulesVersion` is not 2: convert the rules first",
+                "`RulesVersion` is not 2: convert the rules first, because Takt imports only version 2 of Refinery's rules format",
             )),
-        })?;
+        }
+    })?;
     if samplers.len() != 1 && !samplers.contains_key(DEFAULT) {
         return Err(Error::new(
             "`Samplers` has no `__default__`: rename this tenant's environment to `__default__`",
@@ -38,7 +39,7 @@ pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         let shadow = samplers.len() > 1 && environment != DEFAULT;
         let rule = remarks.about(&name, |remarks| {
             if shadow {
-                remarks.say("imported as a shadow policy, because each Refinery environment is a separate tenant in Takt: for that tenant, keep only this policy and remove `shadow`");
+                remarks.say("imported as a shadow policy, because each Refinery environment is a separate tenant in Takt. To use this policy, apply it alone to the tenant for this environment, and remove `shadow`");
             }
             rule(sampler, remarks)
         })?;

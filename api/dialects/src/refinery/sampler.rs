@@ -9,7 +9,7 @@ use crate::fields::{Fields, MILLISECOND, SECOND, WHOLE, in_units, rounded};
 use crate::remarks::{Error, Remarks, Result};
 use crate::set::no_counterpart;
 
-const FOLLOWS: &str = "the target and keys are the same, but per-key rates differ: Takt adapts within a second and \
+const FOLLOWS: &str = "Takt and Refinery use the same sampling target and keys, but per-key rates differ: Takt adapts within a second and \
     meets the target, while Refinery keeps at least one trace per key and interval, and all traces of keys beyond `MaxKeys`";
 
 pub(super) fn read(sampler: &Value, remarks: &mut Remarks) -> Result<AdaptiveRule> {

@@ -45,9 +45,9 @@ rejections! {
     NetworkInvalid(String) => Invalid.at("spec.networks", "NETWORK_INVALID"),
     #[error("{0}")]
     SelectorInvalid(String) => Invalid.at("spec.realms.allow", "SELECTOR_INVALID"),
-    #[error("invalid stamp `{0}`: each stamp (required resource attribute) needs a unique key and a value")]
+    #[error("invalid stamp `{0}`: a stamp is a required resource attribute, and each stamp needs a unique key and a value")]
     StampInvalid(String) => Invalid.at("spec.stamps", "STAMP_INVALID"),
-    #[error("stamps are always resource attributes, so omit the prefix: write `{0}`, not `resource.{0}`")]
+    #[error("stamps (the attributes that an access policy requires on written spans) are always resource attributes, so omit the prefix: write `{0}`, not `resource.{0}`")]
     StampPlaced(String) => Invalid.at("spec.stamps", "STAMP_PLACED"),
     #[error("`{0}` must be in the future")]
     ExpiryPast(&'static str) as Self::ExpiryPast(field) => Invalid.at(field, "EXPIRY_PAST"),

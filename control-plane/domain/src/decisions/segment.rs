@@ -122,35 +122,35 @@ pub enum Filter {
 pub enum Flaw {
     #[error("it covers no journal offsets")]
     NoRanges,
-    #[error("it has more than {MAX_RANGES} offset ranges")]
+    #[error("the segment has more than {MAX_RANGES} offset ranges")]
     TooManyRanges,
-    #[error("its offset ranges are empty, overlapping or out of order")]
+    #[error("the segment's offset ranges are empty, overlapping or out of order")]
     Ranges,
     #[error("a time range ends before it starts")]
     Times,
-    #[error("its first policy version is later than its last")]
+    #[error("the segment's first policy version is later than its last policy version")]
     PolicyVersions,
-    #[error("it has more than {MAX_POLICIES} policies")]
+    #[error("the segment has more than {MAX_POLICIES} policies")]
     TooManyPolicies,
-    #[error("its policies are out of order or contain a duplicate")]
+    #[error("the segment's policies are out of order or contain a duplicate")]
     Policies,
     #[error(
-        "it counts more decisions for a policy than the traces that the policy matched, or than all traces"
+        "the counts of a policy are inconsistent: its decisions exceed its matched traces, or a count exceeds the total number of traces"
     )]
     PolicyCounts,
-    #[error("its counts overflow 64 bits")]
+    #[error("the segment's counts overflow 64 bits")]
     Counts,
     #[error(
-        "its path is empty, longer than {MAX_PATH_BYTES} bytes, or points outside the object store"
+        "the segment's path is empty, longer than {MAX_PATH_BYTES} bytes, or points outside the object store"
     )]
     Path,
-    #[error("its format version is missing")]
+    #[error("the segment's format version is missing")]
     Format,
-    #[error("one of its trace filters has invalid parameters")]
+    #[error("one of the segment's trace filters has invalid parameters")]
     Filter,
-    #[error("some of its traces are not covered by a filter")]
+    #[error("some of the segment's traces are missing from its trace filters")]
     FilterMissing,
-    #[error("it expires before the time of its newest decision")]
+    #[error("the segment's expiry time is earlier than its newest sampling decision")]
     Expiry,
 }
 

@@ -17,7 +17,9 @@ pub(crate) fn balanced(state: &State) -> Result<(), String> {
             *sums.entry(*currency).or_default() += i128::from(*amount);
         }
         let odd = sums.into_iter().find(|(_, sum)| *sum != 0);
-        odd.map(|(currency, sum)| format!("its balances in {currency} sum to {sum}"))
+        odd.map(|(currency, sum)| {
+            format!("the ledger's balances in {currency} sum to {sum} instead of zero")
+        })
     })
 }
 
@@ -28,7 +30,7 @@ pub(crate) fn credits_backed(state: &State) -> Result<(), String> {
         let commitments = || book.commitments.values();
         let mut left = credits().map(|credit| credit.remaining);
         if left.any(|left| left < 0) || commitments().any(|made| made.remaining < 0) {
-            return Some("less than nothing is left of a credit or commitment".to_owned());
+            return Some("a credit or commitment has a negative remaining amount".to_owned());
         }
         let credits = credits().map(|credit| (credit.grant.currency, credit.remaining));
         let commitments = commitments().map(|made| (made.promise.currency, made.booked()));
@@ -51,7 +53,7 @@ fn backed(
         *sums.entry(currency).or_default() += i128::from(remaining);
     }
     let odd = sums.into_iter().find(|(_, sum)| *sum != 0);
-    odd.map(|(currency, sum)| format!("{account:?} in {currency} is {sum} off what is left of it"))
+    odd.map(|(currency, sum)| format!("the balance of the {account:?} account in {currency} differs from the remaining amounts by {sum}"))
 }
 
 /// The entries a book keeps follow from one another as far as they are neighbours, none is beyond the
@@ -62,12 +64,18 @@ pub(crate) fn chained(state: &State) -> Result<(), String> {
         for posting in book.entries.values() {
             let neighbour = before.filter(|before| before.number + 1 == posting.number);
             if neighbour.is_some_and(|before| before.hash != posting.previous) {
-                return Some(format!("posting {} does not follow", posting.number));
+                return Some(format!(
+                    "posting {} does not link to the hash of the previous posting",
+                    posting.number
+                ));
             }
             if let What::Entry(entry) = &posting.what
                 && let Some((currency, sum)) = imbalance(&entry.lines)
             {
-                return Some(format!("entry {} is {sum} {currency} off", posting.number));
+                return Some(format!(
+                    "the debits and credits of entry {} differ by {sum} micro-units of {currency}",
+                    posting.number
+                ));
             }
             before = Some(posting);
         }
@@ -75,7 +83,12 @@ pub(crate) fn chained(state: &State) -> Result<(), String> {
         let head = book.head;
         let fits =
             last.number < head.number || (last.number, last.hash) == (head.number, head.hash);
-        (!fits).then(|| format!("posting {} is beyond head {}", last.number, head.number))
+        (!fits).then(|| {
+            format!(
+                "posting {} is inconsistent with the ledger's latest posting, {}",
+                last.number, head.number
+            )
+        })
     })
 }
 
@@ -85,7 +98,9 @@ pub(crate) fn numbered(state: &State) -> Result<(), String> {
     for (tenant, book) in &state.ledger.books {
         for number in book.invoices.values().filter_map(|invoice| invoice.number) {
             if number > state.ledger.last_invoice {
-                return Err(format!("invoice {number} is beyond the last"));
+                return Err(format!(
+                    "invoice number {number} is higher than the last number issued"
+                ));
             }
             if let Some(other) = numbers.insert(number, tenant) {
                 return Err(format!("{other} and {tenant} share invoice {number}"));

@@ -26,7 +26,7 @@ rejections! {
     RangeEmpty { from: u64, to: u64 } => Invalid.at("ranges", "USAGE_RANGE_EMPTY"),
     #[error(
         "source `{by}` reported `{dimension}` for tenant `{tenant}` from `{from}` to `{to}` in epoch \
-         `{epoch}`, but the next range must start at `{expected}`"
+         `{epoch}`, but the next range must start at `{expected}`, because usage ranges must have no gaps or overlaps"
     )]
     RangeMisplaced {
         by: Source,
@@ -47,7 +47,7 @@ rejections! {
         asked: u64,
     } => Conflict.at("ranges", "USAGE_RANGE_DIFFERS"),
     #[error(
-        "source `{by}` reported usage for epoch `{asked}`, which has ended; the current epoch is `{current}`"
+        "source `{by}` reported usage for epoch `{asked}`, which has ended; the current epoch is `{current}` (an epoch is a numbered series of usage reports from one source)"
     )]
     EpochClosed {
         by: Source,
@@ -77,7 +77,7 @@ rejections! {
     #[error("billing period `{1}` of tenant `{0}` is still open; close it first, or request a preview")]
     PeriodOpen(TenantId, Period) => Conflict.at("period", "PERIOD_OPEN"),
     #[error(
-        "billing period `{0}` is too old to invoice, because {KEPT_PERIODS} later periods are closed; post an adjustment instead"
+        "billing period `{0}` is too old to invoice: only the last {KEPT_PERIODS} closed periods can be invoiced; post an adjustment instead"
     )]
     PeriodForgotten(Period) => Conflict.at("period", "PERIOD_FORGOTTEN"),
 
@@ -89,8 +89,8 @@ rejections! {
     #[error("rate card `{0}` cannot be deleted, because the billing terms of tenant `{1}` use it")]
     CardInUse(CardName, TenantId) => Conflict.because("RATE_CARD_IN_USE"),
     #[error(
-        "prices cannot start on `{from}`, because today is `{today}` and usage since then is already counted; \
-         start them tomorrow or later, or specify a month to reprice all of it"
+        "prices cannot start on `{from}`, because today is `{today}` and usage up to now is already counted at the current prices; \
+         start the new prices tomorrow or later, or specify a month to reprice that whole month"
     )]
     PricesBegun { from: Start, today: Start } => Conflict.at("from", "PRICES_BEGUN"),
     #[error("rate card `{0}` has no prices at the start of billing period `{1}`")]

@@ -89,7 +89,7 @@ pub fn open_revocations(envelope: &str, trust: &Trust) -> Result<Opened<Revocati
     understood(&raw.crit, RawRevocations::NAMES)?;
     if raw.licences.len() + raw.keys.len() > MAX_REVOKED {
         return Err(malformed(format!(
-            "it lists more than {MAX_REVOKED} revocations"
+            "the file lists more than {MAX_REVOKED} revocations"
         )));
     }
     let names = raw.licences.iter().chain(&raw.keys);
@@ -138,7 +138,7 @@ impl<'a> Parts<'a> {
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
             return Err(malformed(
-                "it does not have the form `header.payload.signature`",
+                "the file does not have the form `header.payload.signature`",
             ));
         };
         let signed = &envelope.as_bytes()[..header.len() + 1 + payload.len()];
@@ -202,7 +202,7 @@ struct RawDelegation {
 fn chain(header: &Header, trust: &Trust) -> Result<(Key, Vec<Delegation>), Rejection> {
     if header.chain.len() > MAX_CHAIN {
         return Err(Rejection::ChainBroken(format!(
-            "it has {} keys, but the limit is {MAX_CHAIN}",
+            "the key chain has {} keys, but the limit is {MAX_CHAIN}",
             header.chain.len()
         )));
     }
@@ -216,7 +216,7 @@ fn chain(header: &Header, trust: &Trust) -> Result<(Key, Vec<Delegation>), Rejec
     };
     if last.key.id != header.kid {
         return Err(Rejection::ChainBroken(format!(
-            "it ends with key `{}`, but the licence is signed with `{}`",
+            "the key chain ends with key `{}`, but the licence is signed with `{}`",
             last.key.id, header.kid
         )));
     }
@@ -341,7 +341,7 @@ impl RawLicence {
         let counts = [self.products.len(), self.features.len(), self.limits.len()];
         if counts.iter().any(|count| *count > MAX_NAMES) {
             return Err(malformed(format!(
-                "it lists more than {MAX_NAMES} products, features or limits"
+                "the licence lists more than {MAX_NAMES} products, features or limits"
             )));
         }
         let single = [&self.licence, &self.customer, &self.edition];
@@ -376,7 +376,9 @@ impl RawLicence {
             revocation_epoch: self.revocation_epoch,
         };
         if claims.expires <= claims.not_before {
-            return Err(malformed("`exp` must be later than `nbf`"));
+            return Err(malformed(
+                "the expiry time (`exp`) must be later than the start time (`nbf`)",
+            ));
         }
         Ok(claims)
     }

@@ -91,7 +91,7 @@ fn belongs(rule: &Rule, place: Place) -> Result<(), Wrong> {
     let why = match (place.inside, rule) {
         ("", _) => return Ok(()),
         (_, Rule::Drop(_)) => "a drop rule must be a separate policy",
-        (_, Rule::Composite(_) | Rule::FirstMatch(_)) => "it must be a separate policy",
+        (_, Rule::Composite(_) | Rule::FirstMatch(_)) => "this rule must be a separate policy",
         ("not" | "drop", _) if !is_condition(rule) => {
             "`not` and `drop` accept only conditions on the trace's own content, not sample rates or budgets; to keep fewer traces, lower the sample rate"
         }
@@ -129,8 +129,7 @@ pub(super) fn at_the_head(rule: &Rule) -> Result<(), Wrong> {
         | Rule::Anomaly(_)
         | Rule::Extension(_) => {
             let kind = kind(rule);
-            let why =
-                "this information is not available yet when a trace starts; use the tail stage";
+            let why = "a head policy decides when a trace starts, and this information is not available yet at that time; use the tail stage";
             let inside = "head";
             Err(Fault::Misplaced { kind, inside, why }.at(kind))
         }
