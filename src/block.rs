@@ -52,7 +52,7 @@ enum Command {
     Convert(convert::Args),
     /// Export the spans in blocks as OTLP, JSON or CSV.
     Export(export::Args),
-    /// Bring back blocks that retention removed within `compaction.retention_grace`. Correct the retention first, or it removes them again.
+    /// Bring back blocks that retention removed within `compaction.retention_grace`. Increase the retention period first, or Takt removes the blocks again.
     Restore(restore::Args),
 }
 

@@ -36,14 +36,14 @@ enum Command {
         /// Trace IDs, or `-` to read them from standard input.
         #[arg(required = true)]
         traces: Vec<String>,
-        /// Use only the decision index, without reading the traces. Faster for long lists.
+        /// Use only the in-memory record of sampling decisions, without reading the traces. Faster for long lists.
         #[arg(long)]
         brief: bool,
         /// Output format. JSON output has one result per line.
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
         output: Output,
     },
-    /// List the anomalies that `anomaly` policies detected, why, and until when extra traces are kept.
+    /// List the anomalies that `anomaly` policies detected. For each anomaly, show the reason and the time until which Takt keeps extra traces.
     Anomalies,
     /// Permanently restore dropped traces, selected by ID or by a query.
     Restore {
@@ -75,14 +75,14 @@ enum Command {
         #[arg(long)]
         to: Dialect,
     },
-    /// Show what other policies would have kept from the traces received.
+    /// Test a policy file on past traffic, and show which share of the traces those policies keep.
     Simulate {
         /// Policy file in the format of `takt ctl policy get-policy-set TENANT -o yaml`, or `-` for standard input.
         file: String,
         /// How far back to simulate.
         #[arg(long, default_value = "24h")]
         since: String,
-        /// Approximate maximum number of spans to evaluate, sampled in intervals across the time range. Each trace counts as at least 10 spans. 0 means all; the server's default is 4 million.
+        /// Approximate maximum number of spans to evaluate. If the time range has more spans, Takt evaluates only some short intervals of it. Each trace counts as at least 10 spans. 0 means all; the server's default is 4 million.
         #[arg(long)]
         spans: Option<u32>,
     },

@@ -72,7 +72,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         ),
         (_, true) => {}
         (_, false) => println!(
-            "Running servers show the blocks within `storage.blocklist_poll`. Retention removes those again that are still older than their tenant's retention."
+            "Running servers show the blocks within `storage.blocklist_poll`. If a restored block is still older than its tenant's retention period, Takt removes the block again."
         ),
     }
     outcome.ended()

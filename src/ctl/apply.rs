@@ -52,7 +52,7 @@ pub(super) fn command() -> Command {
         )
         .arg(flag("yes").short('y').help("Do not ask for confirmation"))
         .arg(flag("dry-run").help("Show the changes without applying them"))
-        .arg(flag("prune").help("Delete resources that are not in the file, for each kind that the file contains"))
+        .arg(flag("prune").help("Delete resources that are not in the file, but only of the kinds that appear in the file"))
 }
 
 /// # Errors

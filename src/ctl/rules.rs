@@ -170,7 +170,7 @@ fn compile(rule: &Rule) -> Result<Vec<String>, String> {
     );
     if matches!(rule.purpose, Purpose::Alert(_)) && !compares {
         warnings.push(
-            "the query does not end with a comparison, so every series fires an alert".to_owned(),
+            "the query does not end with a comparison, so every series fires an alert; add a threshold, such as `> 1`".to_owned(),
         );
     }
     Ok(warnings)

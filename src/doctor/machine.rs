@@ -212,7 +212,7 @@ fn disk(dir: &Path, reserve: u64) -> io::Result<Finding> {
     } else if sync > SLOW_SYNC {
         Finding::warning(
             seen,
-            "every write waits for a sync: use a faster or less busy disk",
+            "syncing to this disk is slow, and every write waits for a sync: use a faster or less busy disk",
         )
     } else {
         Finding::ok(seen)

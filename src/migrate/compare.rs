@@ -69,7 +69,7 @@ pub(super) struct Args {
     /// Length of the time range to compare. Both servers must have received the same spans throughout it.
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     window: Duration,
-    /// Minimum gap between the end of the time range and now, so that all its spans have arrived.
+    /// End the time range at least this long before now, so that all spans in the range have time to arrive.
     #[arg(long, default_value = "2m", value_parser = parse_duration)]
     settle: Duration,
     /// Fixed end of the time range, in Unix seconds; replaces `--settle`.

@@ -66,7 +66,7 @@ pub(super) fn layers(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<
 }
 
 fn of_the_operator(all: &Node, remarks: &mut Remarks) -> Result<Vec<Layer>> {
-    remarks.on(all, Why::Differs, "fields that an entry omits are inherited from `*` and the configured defaults; in Tempo they are 0, which usually means no limit");
+    remarks.on(all, Why::Differs, "if a tenant's entry omits a field, Takt uses the value from the `*` entry or the configured defaults; Tempo uses 0 instead, which usually means no limit");
     let mut layers = Vec::new();
     for entry in &all.children {
         let scope = match entry.key.as_str() {

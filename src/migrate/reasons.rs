@@ -52,13 +52,13 @@ const REASONS: &[Reason] = &[
     (NotNeeded, "distributor.forwarders.*.backend", "forwarders use OTLP over gRPC unless `protocol` is `http`"),
     (NotBuilt, "ingest.kafka.sasl_oauth* ingest.kafka.sasl_msk* ingest.kafka.tls_server_name ingest.kafka.tls_insecure_skip_verify ingest.kafka.tls_min_version ingest.kafka.tls_cipher_suites", "Takt authenticates to Kafka only with a user name and password or a client certificate, and always verifies broker host names"),
     (NotNeeded, "ingest.kafka.dial_timeout ingest.kafka.*_offset_* ingest.kafka.*consumer_lag_at_startup", "a live store is ready when it has read its partitions"),
-    (Differs, "ingest.kafka.auto_create_topic_default_partitions", "Takt adds partitions to the topic as the control plane's ring grows; see docs/kafka.md"),
+    (Differs, "ingest.kafka.auto_create_topic_default_partitions", "Takt adds partitions to the topic when you increase their number with `takt ctl ring update`; see docs/kafka.md"),
     (Differs, "*.max_block_bytes", "Takt limits blocks by the memory that their spans use: see `ingest.max_block_bytes`, and `compaction.memory_bytes` for compaction"),
     (NotNeeded, "ingester live_store block_builder", "Takt keeps recent spans until they are stored in a block; the `ingest` section controls when blocks are flushed"),
 
     // Blocks.
     (NotNeeded, "storage.trace.wal", "Takt's write-ahead journal is in `data_dir`"),
-    (NotBuilt, "*parquet_dedicated_columns", "Takt's native format gives every frequent attribute its own column; in Tempo's formats, Takt reads any dedicated columns but writes only the default ones"),
+    (NotBuilt, "*parquet_dedicated_columns", "Takt's native format gives every frequent attribute its own column automatically. In Tempo's block formats, Takt can read all dedicated columns, but it writes only Tempo's default dedicated columns"),
     (NotNeeded, "storage.trace.block", "Takt has no block tuning settings; the `block_format` override selects each tenant's format"),
     (NotNeeded, "storage.trace.pool storage.trace.search", "`query.concurrent_blocks` and `query.max_memory` limit reads"),
     (NotNeeded, "storage.trace.blocklist_poll_* storage.trace.empty_tenant_deletion_*", "this setting tunes Tempo's blocklist polling"),
@@ -94,7 +94,7 @@ const REASONS: &[Reason] = &[
     (NotBuilt, "metrics_generator.storage.remote_write_add_org_id_header", "Takt always sends the `X-Scope-OrgID` header"),
     (NotNeeded, "metrics_generator.*.send_exemplars metrics_generator.*.send_native_histograms", "Takt always sends exemplars and native histograms when it has any"),
     (NotNeeded, "metrics_generator.*.queue_config metrics_generator.*.metadata_config metrics_generator.processor.*.workers metrics_generator.processor.*.max_items metrics_generator.ingest_concurrency *metrics_generator_send_*", "`metrics_generator.max_memory` and `metrics_generator.storage.max_bytes` limit the generator's queues"),
-    (ToDo, "metrics_generator.*.write_relabel_configs", "Takt does not relabel, so it sends the series that these rules drop; apply the rules at the destination"),
+    (ToDo, "metrics_generator.*.write_relabel_configs", "Takt does not apply relabeling rules, so it also sends the series that Tempo drops with these rules; apply the rules at the destination"),
     (ToDo, "metrics_generator.*.remote_write.*.headers", "Takt sends the tenant as `X-Scope-OrgID`; set other headers in the `metrics_generator.remote_write_headers` override with `takt ctl overrides change`"),
     (NotBuilt, "metrics_generator.*.tls_config metrics_generator.*.sigv4 metrics_generator.*.oauth2 metrics_generator.*.azuread metrics_generator.*.proxy_url", "remote write supports only `authorization` and `ca_file`; use a proxy for other options"),
     (NotBuilt, "metrics_generator.registry.max_label_*", "Takt always truncates label values at 2,048 bytes"),
@@ -104,7 +104,7 @@ const REASONS: &[Reason] = &[
 
     // Overrides.
     (ToDo, "overrides.per_tenant_override_config", "Takt stores overrides in the control plane; convert this file with `takt migrate overrides`"),
-    (ToDo, "overrides.user_configurable_overrides", "if tenants have such overrides, copy `overrides/` from that store and pass its files to `takt migrate overrides`; tenants then change them through the admin API"),
+    (ToDo, "overrides.user_configurable_overrides", "if tenants have user-configurable overrides, copy the `overrides/` directory from their bucket and pass its files to `takt migrate overrides`; tenants then change them through the admin API"),
     (NotNeeded, "overrides.per_tenant_override_period overrides.enable_legacy_overrides", "Takt does not read an overrides file"),
     (NotNeeded, "*max_search_bytes_per_trace", "this setting has no effect in Tempo 2 either"),
 ];

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::query::json::{items, number, text};
 
-const TOO_LATE: &str = "spans that arrive after the decision can change it only through a policy that matches single spans and has no sample rate or budget; to include them in the decision, increase `ingest.decision_wait`";
+const TOO_LATE: &str = "late spans usually do not change the sampling decision. The exception is a policy that matches single spans and has no sample rate or budget. To wait longer for late spans, increase `ingest.decision_wait`";
 
 /// Seconds since the Unix epoch, for people.
 fn moment(seconds: &Value) -> Option<String> {

@@ -265,8 +265,8 @@ impl Membership {
     async fn report_isolation(&self, problems: &Problems) {
         let problem = Problem::critical(
             format!("Process `{}` is isolated from its cluster", self.node),
-            "The cluster is working, but this process receives nothing from the control plane. The cluster's results are \
-             partial whenever it accepts spans. Check the network, `control.tls` and `control.advertise_address`.",
+            "The cluster is working, but this process receives nothing from the control plane. If this process accepts spans, \
+             queries on other processes return partial results. Check the network, `control.tls` and `control.advertise_address`.",
         );
         let mut is_isolated = false;
         loop {

@@ -50,7 +50,7 @@ impl Server<'_> {
         let elected = Family::<[(&'static str, &'static str); 1], Gauge>::default();
         self.registry.register(
             "takt_duty_active",
-            "1 while this process runs the ruler or the canary; the sum over a cluster should be 1 for each",
+            "1 if this process runs the duty (ruler or canary), otherwise 0. Exactly one process in a cluster should run each enabled duty",
             elected.clone(),
         );
         let rules = self.rules(frontend, storage)?;

@@ -149,7 +149,7 @@ impl Readiness {
         let status = self.following.status();
         let Some(age) = status.age(self.clock.now()) else {
             return Err(
-                "Control plane not reached yet, and no saved view on disk; check `control.addresses`"
+                "Control plane not reached yet, and no saved copy of tenants and limits is on disk; check `control.addresses`"
                     .to_owned(),
             );
         };
@@ -322,7 +322,7 @@ async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
         let reached = admin.following.reached(admin.services.revision());
         if timeout(IN_FORCE_WITHIN, reached).await.is_err() {
             tracing::warn!(
-                "responded to an admin request before its change took effect in this process"
+                "an admin request succeeded, but this process has not applied the change yet and still uses the old values"
             );
         }
     }

@@ -77,7 +77,7 @@ fn incarnation_of(view: &View, node: &str) -> Option<u64> {
 fn problem(node: &str) -> Problem {
     Problem::critical(
         format!("Process `{node}` has not joined its control plane"),
-        "It has no saved view of tenants, limits and sampling policies, so it accepts no spans. Check that the control \
+        "The process has no saved copy of tenants, limits and sampling policies, so it accepts no spans. Check that the control \
          plane is running, and check `control.tls`, `control.addresses` and `control.advertise_address`.",
     )
 }

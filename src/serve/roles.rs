@@ -260,7 +260,7 @@ impl Roles {
         let mut written = view.partitions.iter().filter(|it| it.standing.writable());
         let there_are = self.kafka.partitions(Topic::SPANS);
         if self.has(Role::Distributor) && !written.any(|it| it.number < there_are) {
-            return Err("No partition accepts spans yet: a partition becomes active once it has had a `live-store` for ten seconds; see `/partition/ring`".to_owned());
+            return Err("No partition accepts spans yet: a partition becomes active ten seconds after a `live-store` process is assigned to it; see `/partition/ring`".to_owned());
         }
         if self.has(Role::LiveStore) {
             // With a view of an earlier run it serves while the control plane is away.

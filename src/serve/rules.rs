@@ -147,7 +147,9 @@ async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) -> Infal
                     source = snapshot.is_active.then_some(peer);
                     board.copy(snapshot);
                 }
-                Err(error) => tracing::debug!(%error, "cannot copy the state of the rules"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot copy the state of the alerting and recording rules from the process that evaluates them");
+                }
             }
         }
         sleep(COPY_EVERY).await;

@@ -62,12 +62,12 @@ impl Callers {
         let requests_per_second = fields.value(
             "requests_per_second",
             "0",
-            "Rate limit per credential, independent of tenant limits, with a burst of ten times this value. Further requests are rejected with a retry hint. The limit is shared among the processes that receive spans. 0 means no limit.",
+            "Rate limit for each credential, independent of tenant limits. A short burst can be ten times this value. Requests above the limit are rejected with a retry hint. The limit is shared among the processes that receive spans. 0 means no limit.",
         );
         let is_open = fields.value(
             "open_to_everybody",
             "false",
-            "Confirms that other machines may reach an unprotected port. Required for non-loopback addresses with `auth: off`, with `control.auth.anonymous`, or with `control.listen_address` but no `control.tls`. Use it only on a fully trusted network.",
+            "Allows Takt to listen on an unprotected port that other machines can reach. A port is unprotected in three cases: `auth` is `off`, `control.auth.anonymous` is set, or `control.listen_address` is set without `control.tls`. Use this setting only on a fully trusted network.",
         );
         Self {
             auth,
@@ -122,7 +122,7 @@ impl Callers {
         {
             fields.refuse(
                 "open_to_everybody",
-                format!("must be `true` to use `{field}`: UDP has no credentials, so anyone who can reach {port} sends spans with the credentials in `receivers.jaeger.authorization`"),
+                format!("must be `true` to use `{field}`: UDP has no credentials to identify a sender, so anyone who can reach {port} can send spans. Takt authorizes those spans with `receivers.jaeger.authorization`"),
             );
         }
         if self.auth == Auth::Off

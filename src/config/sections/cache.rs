@@ -51,7 +51,7 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     if ttl < Duration::from_secs(1) {
         fields.refuse(
             "ttl",
-            "must be at least 1s, because only expiry removes the cached data of deleted blocks",
+            "must be at least 1s, because cached items must expire; otherwise the data of deleted blocks would stay in the cache",
         );
     }
     let servers = match (redis(fields), memcached(fields)) {
@@ -85,7 +85,7 @@ fn roles(fields: &mut Fields<'_, '_, '_>) -> BTreeSet<Role> {
     for name in names {
         match Role::ALL.into_iter().find(|role| role.name() == name) {
             Some(role) => _ = roles.insert(role),
-            None => fields.refuse("roles", format!("`{name}` is not a supported cache role; use `trace-id-index`, `parquet-footer` or `frontend-search`. Tempo's other roles are not needed: these three include filters and page indexes, and pages are cached in memory")),
+            None => fields.refuse("roles", format!("`{name}` is not a supported cache role; use `trace-id-index`, `parquet-footer` or `frontend-search`. Tempo's other roles are not needed: these three roles also cache filters and page indexes, and each process caches Parquet pages in its own memory")),
         }
     }
     roles
@@ -102,7 +102,7 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
         let endpoints = addresses(
             fields,
             "endpoint",
-            "`host:port` of the server, of some nodes of a cluster, or of the sentinels.",
+            "Redis addresses as `host:port`. List a single server, some nodes of a Redis Cluster, or the Redis Sentinel servers.",
         );
         let master: Option<String> = fields.optional(
             "master_name",

@@ -34,7 +34,7 @@ pub(super) fn read(
 ) -> Option<Canary> {
     let api = own(server.http_listen_address, server.tls.is_some());
     let otlp = own(receivers.http, receivers.tls.is_some());
-    let doc = "Sends known traces and reads them back, as `takt canary` does. Results appear in `/metrics`, and failures are logged. In a cluster, one of the processes with the `canary` role is elected to run it.";
+    let doc = "The canary sends test traces and checks that queries return them, as `takt canary` does. Results appear in `/metrics`, and failures are logged. In a cluster, one of the processes with the `canary` role is elected to run it.";
     fields.section("canary", doc, |fields| {
         let tenant: Option<TenantId> = fields.optional("tenant", "none: the canary is off", "Tenant for the canary's traces. They are stored and billed like any others, so use a dedicated tenant.");
         let stranger = fields.optional("stranger", "not checked", "A second tenant used to check isolation: it must not see the canary's traces.");

@@ -76,11 +76,11 @@ impl Cluster {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
             let cluster = Self {
                 bucket: fields.optional("bucket", "the bucket of `storage`; for a local directory, `PATH-cluster` next to it", "Bucket, container or shared directory for journals and the control plane backup. It uses the endpoint and credentials in `storage`."),
-                prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, where every name is treated as a tenant."),
+                prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, because Takt treats every directory under that prefix as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
-                interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. Halving it lowers acknowledgement latency and doubles the cost of bucket requests."),
-                max_lanes: fields.value("max_lanes", "4", "Maximum number of journals that this process takes over from stopped or lost processes and writes to blocks at the same time. Together they can use an additional `ingest.max_live_bytes` of memory."),
-                restore_after: fields.value("restore_after", "2m", "How long to wait before restoring the control plane from its backup in the bucket. This happens only if it is down and no voter still has its disk."),
+                interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
+                max_lanes: fields.value("max_lanes", "4", "When another process stops or is lost, this process can take over its journal and write the spans to blocks. This is the maximum number of such journals at the same time. Together, these journals can use an additional `ingest.max_live_bytes` of memory."),
+                restore_after: fields.value("restore_after", "2m", "How long to wait before restoring the control plane from its backup in the bucket. Takt restores the backup only if the control plane is down and all its voting nodes have lost their data."),
             };
             if cluster.max_lanes == 0 {
                 fields.refuse("max_lanes", "must be greater than zero");

@@ -23,22 +23,22 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             "memory_bytes",
             server.share(8),
             "an eighth of `server.max_memory`",
-            "Memory limit for the spans of one merge. More memory produces larger blocks.",
+            "Memory limit for the spans that compaction holds while it merges one group of blocks. More memory produces larger blocks.",
         );
         let busy: Duration = fields.value(
             "cycle",
             "5m",
-            "How often Takt checks a tenant's blocks for merging and expiry. A tenant whose blocks do not change is checked 12 times less often (hourly by default).",
+            "How often Takt checks a tenant's blocks for merging and expiry. If a tenant's blocks do not change, the interval is 12 times longer (one hour by default).",
         );
         let grace: Duration = fields.value(
             "compacted_block_retention",
             "1h",
-            "How long replaced or deleted blocks are kept for processes that still read them. Set it higher than `storage.blocklist_poll` on every process.",
+            "How long replaced or deleted blocks are kept for processes that still read them. This time must be longer than the `storage.blocklist_poll` of every process.",
         );
         let retention_grace: Duration = fields.value(
             "retention_grace",
             "24h",
-            "How long blocks that retention has removed stay in the store, so that `takt block restore` can bring them back. Redaction and tenant deletion do not wait for it.",
+            "How long blocks that retention has removed stay in the store, so that `takt block restore` can bring them back. This period does not apply to redaction or tenant deletion.",
         );
         let verify_within: Duration = fields.value(
             "verify_within",

@@ -139,7 +139,7 @@ impl Control {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, company: Company) -> Self {
         let is_cluster = company != Company::Alone;
         fields.section("control", "The control plane, which stores tenants, overrides and the history of changes.", |fields| {
-            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log and for the saved copy of its state that the data plane uses.");
+            let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log (the control plane's record of changes), and for this process's local copy of tenants, limits and policies.");
             let listen: Option<SocketAddr> = fields.optional("listen_address", "none: single node", "Address on which other control plane nodes reach this one, for Raft and forwarded changes. When it is set, the node waits for `takt ctl cluster bootstrap` or to be added to a cluster. With `cluster.enabled`, processes discover each other instead, and also forward spans and queries over this port. Without `tls`, any caller on this port is trusted, so set `tls` or keep the port private.");
             let advertise: Option<String> = fields.optional("advertise_address", "`listen_address`; in a cluster, the host name replaces `0.0.0.0`", "The `host:port` that other nodes use to reach this one, if it differs from `listen_address`.");
             let join: Option<Vec<String>> = fields.optional("join", "none", "Existing nodes to contact in order to join their cluster, such as `control-1:9096,control-2:9096`. The node retries until it is a voter, and rejoins after losing its disk.");
@@ -149,7 +149,7 @@ impl Control {
                 fields.refuse(name, "requires `control.listen_address`, so that other nodes can reach this one");
             }
             let addresses = addresses(fields, company, listen);
-            let node: Option<String> = fields.optional("node", "none; in a cluster, the host name", "Name under which this node registers with the control plane. Keep it the same while the node keeps its disk. A node without a name gets no partitions or leases, and is not counted when rate limits are divided among nodes.");
+            let node: Option<String> = fields.optional("node", "none; in a cluster, the host name", "Name under which this node registers with the control plane. Do not change the name as long as the node uses the same disk. A node without a name gets no partitions or leases, and is not counted when rate limits are divided among nodes.");
             let host = fields.surroundings().host.clone().filter(|_| is_cluster);
             let node = node.or_else(|| host.clone());
             let everywhere = listen.filter(|listen| listen.ip().is_unspecified());
@@ -170,13 +170,13 @@ impl Control {
                 node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster, derived from `node`", "Numeric ID of this node among the voters. It must never change.")),
                 queue: fields.value("queue", "256", "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
                 timeout: fields.value("timeout", "5s", "Timeout for a change to be committed and written to disk."),
-                snapshot_every: fields.value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. For a large state, Takt also waits until the new entries are as large as the state."),
+                snapshot_every: fields.value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. Takt also waits until the total size of the new entries reaches the size of the control plane's state, so a large state gets fewer snapshots."),
                 history_keep: fields.value("history_keep", "100000", "Number of recent control log events to keep, for the history and for processes that reconnect."),
-                audit_keep: fields.value("audit_keep", "400d", "Retention of user actions and billing events in `takt ctl audit`. Node reports (usage, jobs, presence) follow `history_keep` instead and do not displace these events."),
-                audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events older than `history_keep`. The oldest are removed first."),
+                audit_keep: fields.value("audit_keep", "400d", "How long user actions and billing events stay in the audit log (`takt ctl audit`). Routine reports from nodes, such as usage and job status, do not shorten this time; `history_keep` limits those reports."),
+                audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events that are no longer among the most recent `history_keep` events. When this space is full, the oldest events are removed first."),
                 election_timeout: fields.value("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
-                lease_reads: fields.value("lease_reads", "false", "Whether the leader serves consistent reads during its lease without contacting a majority. This is faster, but correct only if the clocks of all voters run at about the same rate."),
-                digest_every: fields.value("digest_every", "10000", "How often the voters compare their state, as a number of control log events. A voter that disagrees with all the others stops. 0 disables the check."),
+                lease_reads: fields.value("lease_reads", "false", "Whether the control plane leader skips contacting the other voters for consistent reads, for a short time after a majority has confirmed it as leader. This is faster, but correct only if the clocks of all voters run at about the same rate."),
+                digest_every: fields.value("digest_every", "10000", "Number of control log events after which the control plane's voters compare their state. A voter stops if its state differs from that of all other voters. 0 disables the check."),
                 elastic: is_cluster,
                 address: advertise.or_else(|| listen.map(|listen| listen.to_string())),
                 start: match listen {
@@ -203,7 +203,7 @@ impl Control {
             let reconciler = takt_reconcile::Settings { waits: waits(fields), ..takt_reconcile::Settings::default() };
             let budgets = budgets(fields);
             let auth = Auth::read(fields, &dir);
-            let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "Name of this installation in the admin API v3, where tenants and realms can refer to their cluster. If your scripts already use a cluster name, set it here.");
+            let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "Cluster name of this installation in the admin API v3. In that API, tenants and access policies can refer to a cluster by name. If your scripts already use a cluster name, set it here.");
             Self { cluster_name, log, audit_archive, reconciler, budgets, nodes, view_dir: dir.join("view"), addresses, node, zone, trust, auth }
         })
     }
@@ -222,7 +222,7 @@ fn in_cluster(
     if node.is_none_or(|node| node.contains('/')) {
         fields.refuse(
             "node",
-            "is required in a cluster and must not contain `/`, because it names this process's journals",
+            "is required in a cluster and must not contain `/`, because Takt uses it in the path of this process's journals",
         );
     }
     if !join.is_empty() {
@@ -239,7 +239,7 @@ fn addresses(
     company: Company,
     listen: Option<SocketAddr>,
 ) -> Vec<String> {
-    let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using its last view. With Kafka, only processes without the `control-plane` role use this setting.");
+    let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using the tenants, limits and policies that it last received. With Kafka, only processes without the `control-plane` role use this setting.");
     let addresses = addresses.unwrap_or_default();
     let problem = match (company, addresses.is_empty()) {
         (Company::Kafka { has_control: true }, _) => return Vec::new(),
@@ -274,14 +274,14 @@ fn budgets(fields: &mut Fields<'_, '_, '_>) -> Option<budgets::Settings> {
 }
 
 fn waits(fields: &mut Fields<'_, '_, '_>) -> Waits {
-    fields.section("waits", "Timeouts for nodes and retention of job records. The leader's values apply, so use the same values on all voters.", |fields| {
-        let lost_after: Duration = fields.value("lost_after", "30s", "Time without a heartbeat after which a node counts as lost. Its partitions are reassigned, and its leases and jobs end. The node stops that work by itself after two thirds of this time. Both sides measure elapsed time, so clock skew does not matter.");
+    fields.section("waits", "Timeouts for nodes and retention of job records. Takt uses the values of the current control plane leader. Any voter can become the leader, so use the same values on all voters.", |fields| {
+        let lost_after: Duration = fields.value("lost_after", "30s", "Time without a heartbeat after which a node counts as lost. The control plane then reassigns the node's partitions and ends its leases and jobs. A node that cannot reach the control plane stops this work by itself after two thirds of this time. The clocks of the machines do not need to be synchronized.");
         if lost_after < LOST_AFTER_MIN {
-            fields.refuse("lost_after", format!("must be {} s or more: nodes send a heartbeat every 2 s, and one missed heartbeat must not make them lose their work", LOST_AFTER_MIN.as_secs()));
+            fields.refuse("lost_after", format!("must be {} s or more: nodes send a heartbeat every 2 s, and a shorter time could mark a node as lost after one missed heartbeat", LOST_AFTER_MIN.as_secs()));
         }
         Waits {
             lost_after,
-            forget_left_after: fields.value("forget_left_after", "10m", "How long a node that left stays in the node list, once it owns nothing."),
+            forget_left_after: fields.value("forget_left_after", "10m", "How long a node stays in the node list after it has left the cluster and has no more work assigned."),
             forget_lost_after: fields.value("forget_lost_after", "1h", "How long a lost node stays in the node list. Until then it can rejoin under the same name."),
             jobs_kept: fields.value("jobs_kept", "1h", "How long records of finished jobs are kept."),
             poisoned_kept: fields.value("poisoned_kept", "168h", "How long records of repeatedly failed jobs are kept for investigation."),
@@ -359,7 +359,7 @@ impl Given for Role {
 impl Auth {
     fn read(fields: &mut Fields<'_, '_, '_>, dir: &Path) -> Self {
         fields.section("auth", "Authentication for the control plane. Access policies, tokens and OIDC issuers are stored in the control log, not in this file.", |fields| {
-            let anonymous: Anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. In a browser, it applies only to pages served by this server.");
+            let anonymous: Anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
             let certificates: Certificates<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
             let sign_in: Certificates<ClientId> = fields.value("sign_in", "", "Single sign-on for the console. Maps the name of each OIDC issuer (see `takt ctl oidc-issuer list`) to the console's public client ID at that issuer. The redirect URI is `/console/signed-in` on this server.");
             Self {

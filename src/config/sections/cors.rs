@@ -18,7 +18,7 @@ impl Cors {
     /// `None` when no origin is allowed, as by default.
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<Self> {
         fields.section("cors", doc, |fields| {
-            let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Allowed origins, such as `https://shop.example.com` or `https://*.example.com`. `*` allows every origin; in `server.cors`, browsers then send no cookies or client certificates.");
+            let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Allowed origins, such as `https://shop.example.com` or `https://*.example.com`. `*` allows every origin. If you use `*` in `server.cors`, browsers send no cookies or client certificates.");
             let allowed_headers = headers(fields, "allowed_headers", "Request headers that pages may set, such as `Authorization` and `X-Scope-OrgID`. `Accept`, `Accept-Language`, `Content-Language` and `Content-Type` are always allowed. `*` allows all headers.");
             let exposed_headers = headers(fields, "exposed_headers", "Response headers that pages may read.");
             let max_age_seconds = fields.optional("max_age", "the browser default of 5", "Number of seconds for which a browser may cache a preflight response.");

@@ -48,7 +48,7 @@ pub(super) fn read(
 ) -> Generator {
     let doc = "Span metrics and service graphs, for tenants with the `metrics_generator.processors` override. See docs/generator.md.";
     fields.section("metrics_generator", doc, |fields| {
-        let max_memory: ByteSize = fields.value_or("max_memory", server.share(16), "a 16th of `server.max_memory`", "Memory for all series and for service graph spans that wait for their client or server counterpart. One tenant can use about half of what the others leave free; series beyond that are counted under `metric_overflow`.");
+        let max_memory: ByteSize = fields.value_or("max_memory", server.share(16), "a 16th of `server.max_memory`", "Memory for all series and for service graph spans that wait for their client or server counterpart. One tenant can use about half of the memory that other tenants do not use. Above that limit, the tenant's new series are combined into overflow series with the label `metric_overflow`.");
         let host = fields.surroundings().host.clone().unwrap_or_else(|| "takt".to_owned());
         let instance = fields.value_or("instance_id", host, "the host name", "Value of the `__metrics_gen_instance` label on a single process. In a cluster, the label names the journal or partition instead.");
         let consumer_group: String = fields.value("consumer_group", "takt-metrics-generator", "Kafka consumer group in which the generator commits its offsets.");
@@ -58,7 +58,7 @@ pub(super) fn read(
         let mut settings = fields.section("registry", "Settings that apply to all generated series.", registry);
         settings.max_bytes = max_memory.as_usize();
         settings.edge_wait = fields.section("processor", "", |fields| {
-            fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long a client or server span waits for its counterpart."))
+            fields.section("service_graphs", "", |fields| fields.value("wait", "10s", "How long the service graph waits for the server span that matches a client span, or the reverse."))
         });
         let (queue_bytes, endpoints) = fields.section("storage", "Remote write destinations for samples. The series can be scraped even if there is no destination.", |fields| {
             let bytes: ByteSize = fields.value("max_bytes", "4GiB", "Disk space under `journal.dir` for samples queued while a destination is unavailable. When it is full, the oldest samples are dropped.");
@@ -75,10 +75,10 @@ pub(super) fn read(
 
 fn registry(fields: &mut Fields<'_, '_, '_>) -> Settings {
     let settings = Settings {
-        collection_interval: fields.value("collection_interval", "15s", "Interval between samples, and between checkpoints."),
+        collection_interval: fields.value("collection_interval", "15s", "How often the metrics generator produces samples and saves its progress."),
         stale_duration: fields.value("stale_duration", "15m", "How long a series can go without a matching span before it is removed."),
         external_labels: external_labels(fields),
-        tenant_label: fields.optional("inject_tenant_id_as", "none", "Name of a label to add with the tenant ID. Use it for destinations without multi-tenancy, such as Prometheus."),
+        tenant_label: fields.optional("inject_tenant_id_as", "none", "If set, Takt adds a label with this name to every series, with the tenant ID as its value. Use it for destinations without multi-tenancy, such as Prometheus."),
         ..Settings::default()
     };
     if settings.collection_interval < LEAST_INTERVAL {

@@ -49,7 +49,7 @@ impl Ingest {
                     "max_live_bytes",
                     server.share(2),
                     "half of `server.max_memory`",
-                    "Memory limit for spans that are not yet in a block. If it is reached because blocks cannot be written, newer spans wait in the journal and become searchable later.",
+                    "Memory limit for spans that are not yet in a block. Takt can reach this limit when it cannot write blocks. Newer spans then wait in the journal and become searchable later.",
                 ),
                 decision_wait: fields.value(
                     "decision_wait",
@@ -59,7 +59,7 @@ impl Ingest {
                 max_decision_wait: fields.value(
                     "max_decision_wait",
                     "2m",
-                    "Maximum time that tail sampling waits for a missing root span, if the roots of similar traces have arrived late before. Only such traces are delayed. A value below twice `decision_wait` plus two seconds disables the extra wait.",
+                    "Maximum time that tail sampling waits for the missing root span of a trace. This longer wait applies only if similar traces had late root spans. To disable it, set a value below 2 * `decision_wait` + 2s.",
                 ),
                 kafka: super::kafka::read(fields, server),
             };

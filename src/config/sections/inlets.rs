@@ -90,12 +90,12 @@ impl Inlets {
             (
                 "grpc",
                 Transport::JaegerGrpc,
-                "`PostSpans` over gRPC; the usual port is 14250.",
+                "Receiver for Jaeger's gRPC protocol (`PostSpans`); the usual port is 14250.",
             ),
             (
                 "thrift_http",
                 Transport::JaegerHttp,
-                "Thrift at `/api/traces`; the usual port is 14268.",
+                "Receiver for Jaeger Thrift over HTTP at `/api/traces`; the usual port is 14268.",
             ),
             (
                 "thrift_compact",

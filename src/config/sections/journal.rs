@@ -47,7 +47,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, largest: ByteSi
         let max_bytes: Option<ByteSize> = fields.optional(
             "max_bytes",
             "the whole disk minus `reserve_bytes`",
-            "Maximum size that the journal can reach while blocks cannot be written. Above it, writes are rejected with a retry hint.",
+            "Maximum size of the journal, which grows while Takt cannot write blocks. Above this size, writes are rejected with a retry hint.",
         );
         if segment_bytes < ByteSize::mib(1) {
             fields.refuse("segment_bytes", format!("`{segment_bytes}` would create too many files; use at least 1MiB"));

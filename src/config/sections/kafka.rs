@@ -29,12 +29,12 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
         let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
         let topic: String = fields.value("topic", "takt-ingest", "Topic for the spans of all tenants. It can be Tempo's topic. Spans waiting for a sampling decision use a second topic, with the suffix `-arrivals`.");
         let client_id = client_id(fields);
-        let consumer_group = fields.value("consumer_group", "takt", "Consumer group in which Takt commits the offsets of spans stored in blocks. A partition without a Takt checkpoint starts at this group's offset. Use `block-builder` to continue from Tempo's block builders, but only after they have stopped.");
+        let consumer_group = fields.value("consumer_group", "takt", "Consumer group in which Takt commits the offsets of spans stored in blocks. If Takt has no saved position for a partition, it starts reading at this group's offset. To continue where Tempo's block builders ended, stop them first and then set this to `block-builder`.");
         let write_timeout: Duration = fields.value("write_timeout", "8s", "Timeout for a write to the brokers, after which the client is told to retry. Exporters typically time out after ten seconds.");
         let longest: ByteSize = fields.value("producer_max_record_size_bytes", "15983616", "Maximum size of a record. Larger batches are split at trace boundaries. The topic's `max.message.bytes` must allow this size.");
         let buffered: ByteSize = fields.value_or("producer_max_buffered_bytes", server.share(8), "an eighth of `server.max_memory`", "Maximum size of the data waiting to be sent to the brokers. Above it, writes are rejected with a retry hint.");
         let tempo_records = fields.value("tempo_records", "false", "Whether to write one entry per trace, the only format that Tempo can read. It is less efficient, so enable it only while a Tempo component reads the topic. Takt reads both formats.");
-        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds partitions when the ring grows. Replication and retention use the brokers' defaults.");
+        let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds Kafka partitions when you increase the number of partitions in Takt. Replication and retention use the brokers' defaults.");
         let partitions: u32 = fields.value("auto_create_topic_default_partitions", "1", "Minimum number of partitions for a new topic.");
         let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if !topic.chars().all(is_name) || topic.len() > TOPIC_BYTES {

@@ -5,7 +5,7 @@ use takt_model::{Field, LimitError, Limits, OverridesPatch};
 use crate::config::fields::Fields;
 
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Limits {
-    let doc = "Default limits for all tenants. Set per-tenant overrides at runtime with `takt ctl overrides`; any field that they omit is inherited from here.";
+    let doc = "Default limits for all tenants. Set per-tenant overrides at runtime with `takt ctl overrides`; a tenant uses these defaults for every field that it does not override.";
     fields.section("overrides", doc, |fields| {
         fields.section(
             "defaults",

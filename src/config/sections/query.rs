@@ -18,7 +18,7 @@ pub(super) fn read(
             "max_memory",
             server.share(4),
             "a quarter of `server.max_memory`",
-            "Memory limit for all queries together. A query that would exceed it fails with an error. Each tenant gets a share, and can exceed its share only while a quarter of this memory stays free.",
+            "Memory limit for all queries together. A query that would exceed it fails with an error. Each tenant gets a share of this memory. A tenant can use more than its share only if a quarter of the total stays free.",
         );
         let one = fields.value_or(
             "max_memory_per_query",
@@ -36,7 +36,7 @@ pub(super) fn read(
             "trace_index_bytes",
             server.share(32),
             "a 32nd of `server.max_memory`",
-            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When it is full, a query may miss the parts of a trace that are furthest from its time range, and the response says so.",
+            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When this memory is full, a query may miss spans of a trace that are far outside the query's time range. The response then includes a warning.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",
@@ -44,7 +44,7 @@ pub(super) fn read(
             "a 16th of `server.max_memory`",
             "Memory for caching which spans of a block are visible to callers with restricted access. It speeds up their later queries. 0 disables the cache.",
         );
-        let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Target size of one query job, in stored bytes. A job is a set of row groups from one block.");
+        let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Target size of one query job, in stored bytes. Takt splits a query into jobs, and each job reads a part of one block.");
         let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Maximum size of a message in a streamed response. A single larger item is still sent.");
         let querier_token = querier_token(fields);
         Settings {
@@ -56,8 +56,8 @@ pub(super) fn read(
             api_timeout: fields.value("api_timeout", "30s", "Query timeout. 0 means no limit."),
             max_query_expression_size_bytes: expression.as_usize(),
             max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Maximum number of queries in progress per tenant. Further queries are rejected with HTTP 429."),
-            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Maximum number of OR alternatives that the `q` filter of a tags query can expand to. A query with a larger filter is rejected."),
-            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently. It reads one row group from each block, plus up to three extra row groups. Higher values hide object store latency; lower values save memory."),
+            max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Limits the complexity of the `q` filter in a query for tag names or values. Takt rewrites the filter as a list of alternatives joined by OR, and rejects the query if there are more than this number."),
+            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently. A block is read in parts called row groups: the query reads one row group of each block at a time, plus up to three more in total. Higher values hide object store latency; lower values save memory."),
             workers: fields.value_or(
                 "workers",
                 fields.surroundings().processors,
@@ -145,7 +145,7 @@ fn metrics(fields: &mut Fields<'_, '_, '_>) -> MetricsSettings {
             max_groups: fields.value(
                 "max_groups",
                 "100000",
-                "Maximum number of groups in one metrics function. Further groups are omitted, and the response says so.",
+                "Maximum number of groups that the `by()` clause of one metrics function can produce. Further groups are omitted, and the response says so.",
             ),
         }
     })
@@ -216,7 +216,7 @@ fn trace_by_id(fields: &mut Fields<'_, '_, '_>) -> TraceByIdSettings {
             not_found_after: fields.value(
                 "not_found_after",
                 "250ms",
-                "For callers with restricted access, a not-found response is delayed to this duration or a multiple of it. Response time then does not reveal whether a hidden trace exists, provided the store responds faster than this. 0 disables the delay.",
+                "Stops callers with restricted access from using response time to learn whether a hidden trace exists. Takt delays each not-found response to these callers until this duration, or a multiple of it, has passed. Set it higher than the store's response time. 0 disables the delay.",
             ),
         },
     )

@@ -87,7 +87,7 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, default: &'static str) -> SocketAdd
 }
 
 fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
-    let doc = "URL path that accepts spans. Exporters append the default path to their endpoint automatically.";
+    let doc = "URL path that accepts spans. OTLP exporters add `/v1/traces` to their endpoint automatically, so a different path must also be set in the exporters.";
     let path: String = fields.value("traces_url_path", "/v1/traces", doc);
     // As the Collector takes it.
     let path = format!("/{}", path.trim_start_matches('/'));

@@ -28,13 +28,13 @@ pub(super) fn read(
             query_offset: fields.value("query_offset", "10s", "How far evaluation lags behind the current time, unless the group sets `query_offset`. The lag gives spans time to arrive."),
             evaluation_timeout: fields.value("evaluation_timeout", "30s", "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
             concurrency: fields.value("concurrency", "4", "Maximum number of rule groups evaluated at the same time."),
-            resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. Alertmanager expires the alert after four times this interval without a resend."),
+            resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. If Alertmanager does not receive the alert again within four intervals, it treats the alert as resolved."),
             external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use it to link to their query. In a cluster, set it to the load balancer's URL."),
             alertmanager: endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`."),
             remote_write: endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
             request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to Alertmanager or the remote write endpoint."),
             retry_for: fields.value("retry_for", "1m", "How long a failed request is retried. After that, its alerts or samples are counted as lost."),
-            queue_capacity: fields.value("queue_capacity", "20000", "Maximum number of alerts, and of recorded samples, waiting for delivery. Excess samples are dropped; excess alerts are sent at the next evaluation."),
+            queue_capacity: fields.value("queue_capacity", "20000", "Size of the two delivery queues, one for alerts and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are sent at the next evaluation."),
         };
         if settings.evaluation_interval < MIN_INTERVAL {
             fields.refuse("evaluation_interval", "expected at least `1s`");

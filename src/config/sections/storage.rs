@@ -91,7 +91,7 @@ impl Storage {
             let blocklist_poll = fields.value(
                 "blocklist_poll",
                 "5m",
-                "How often to poll for blocks written by other processes; a process sees its own blocks immediately. Takt also repairs traces that sampling kept only in part at this interval.",
+                "How often to poll for blocks written by other processes; a process sees its own blocks immediately. At the same interval, Takt looks for traces of which sampling kept only some spans, and restores the other spans.",
             );
             let cache_bytes = fields.value_or(
                 "cache_bytes",
@@ -102,7 +102,7 @@ impl Storage {
             let merged_class = fields.optional(
                 "merged_class",
                 "the bucket's default",
-                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure, which make rarely read data cheaper. Archive classes that need a restore before reading are not supported.",
+                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure. These classes cost less for data that is rarely read. Archive classes that need a restore before reading are not supported.",
             );
             if merged_class.is_some() && kind == Kind::Local {
                 fields.refuse("merged_class", "applies only to object stores; remove it when `storage.backend` is `local`");

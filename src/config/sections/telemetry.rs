@@ -62,7 +62,7 @@ impl Telemetry {
         fields.section("telemetry", "Takt's own logs and traces.", |fields| {
             let (log_level, log_format) = fields.section("log", "Logging to standard error.", |fields| {
                 (
-                    fields.value("level", "warn,takt=info,openraft=error", "Minimum level of the messages to log, overall or per crate."),
+                    fields.value("level", "warn,takt=info,openraft=error", "Minimum level of the messages to log, for all of Takt or for one component (a Rust crate, such as `takt_query`)."),
                     fields.value("format", "text", "Log format. Use `json` for machine-readable output."),
                 )
             });

@@ -32,7 +32,7 @@ fn remote_write<'a>(item: &'a Node, draft: &mut Draft<'a>) {
         "url protobuf_message tls_config.ca_file>ca_file headers.Authorization>authorization";
     draft.carry(item, ("", &to), VERBATIM, texts);
     draft.carry(item, ("", &to), TIME, "remote_timeout");
-    let text = "while Tempo also writes to this destination, sums count each span twice; set the `metrics_generator.disable_collection` override until you switch over";
+    let text = "if Tempo and Takt both write metrics to this destination, sums over those metrics count each span twice; set the `metrics_generator.disable_collection` override until you switch over";
     draft.remarks.on(item, Why::ToDo, text);
     for kind in [
         "authorization",

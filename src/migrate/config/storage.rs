@@ -101,7 +101,7 @@ fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a
     }
     let own = format!("{}-takt", name.text);
     let text = format!(
-        "create the bucket `{own}`, or configure a different one; without a fixed prefix, Tempo treats its whole bucket as its own"
+        "create the bucket `{own}`, or configure a different one; Takt cannot share Tempo's bucket, because Tempo has no fixed prefix and therefore uses the whole bucket"
     );
     draft.remarks.on(name, Why::ToDo, text);
     draft.set(&format!("{to}{bucket}"), own, name);
