@@ -127,7 +127,7 @@ impl<'a> In<'a> {
         let most = self.rest.len() / each.max(1);
         match usize::try_from(count) {
             Ok(count) if count <= most => Ok(count),
-            _ => Err(self.damaged("a stored item count is too large for the data that follows it")),
+            _ => Err(self.damaged("a stored list declares more items than its data can contain")),
         }
     }
 
@@ -197,7 +197,7 @@ mod tests {
         let error = In::new("test", &out.0).count(1).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the index is damaged in `test`: a stored item count is too large for the data that follows it"
+            "the index is damaged in `test`: a stored list declares more items than its data can contain"
         );
     }
 }

@@ -53,7 +53,7 @@ pub enum Error {
     #[error("column `{0}` is missing or does not match the `{1}` schema")]
     Schema(String, String),
     #[error(
-        "column `{0}` has values, but `dedicatedColumns` in the block's metadata assigns no attribute key to it"
+        "column `{0}` has values, but `dedicatedColumns` in the block's metadata does not say which attribute the column stores"
     )]
     Dedicated(String),
     #[error("column `{column}` of row group {group} is not readable: {source}")]
@@ -83,7 +83,9 @@ pub enum Error {
     Missing(&'static str),
     #[error("row group {0} does not exist")]
     NoGroup(usize),
-    #[error("rows {start}..{end} are not aligned with trace boundaries in row group {group}")]
+    #[error(
+        "rows {start}..{end} are not aligned with trace boundaries in row group {group}: the range starts or ends inside a trace"
+    )]
     Rows { group: usize, start: u32, end: u32 },
 }
 

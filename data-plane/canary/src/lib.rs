@@ -133,8 +133,11 @@ impl Canary {
             Err(why) => return checks.note(Check::Metering, Err(why)),
         };
         checks.note(Check::Write, client.send(request).await)?;
-        let differs =
-            |grown| format!("the server metered {grown} bytes, but the canary sent {sent}");
+        let differs = |grown| {
+            format!(
+                "the usage that the server recorded grew by {grown} bytes, but the canary sent {sent}"
+            )
+        };
         let grown = || async {
             match client.metered(tenant).await?.increase_since(&before) {
                 grown if grown >= sent => Ok(grown),

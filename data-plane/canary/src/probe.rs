@@ -175,7 +175,7 @@ impl Told {
                 Ok(1.0 / told.unwrap_or(1.0))
             }
             (true, true, _) => Err(format!(
-                "the trace was kept at a sample rate of {share}, but its spans record the rates {shares:?}"
+                "the trace was kept at a sample rate of {share}, but different sample rates are stored in its spans: {shares:?}"
             )),
         }
     }

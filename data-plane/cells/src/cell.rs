@@ -164,13 +164,15 @@ impl Line {
         let (head, body) = answer.into_parts();
         let hold = |_| Ok::<_, std::convert::Infallible>(());
         let body = takt_http::read_body(body, MAX_ANSWER, address.timeout, hold).await;
-        let body =
-            body.map_err(|why| self.unanswered(&format!("its response was interrupted: {why:?}")))?;
+        let body = body.map_err(|why| {
+            self.unanswered(&format!("the cell's response was interrupted: {why:?}"))
+        })?;
         if head.status != StatusCode::OK {
             return Err(self.refusal(head.status, &head.headers, &body));
         }
         let answer = ExportTraceServiceResponse::decode(body);
-        let answer = answer.map_err(|_| self.unanswered("its response is not valid OTLP"))?;
+        let answer =
+            answer.map_err(|_| self.unanswered("the cell's response is not valid OTLP"))?;
         Ok(answer.partial_success.unwrap_or_default())
     }
 
@@ -201,7 +203,9 @@ impl Line {
             StatusCode::TOO_MANY_REQUESTS => Code::Exhausted,
             // The client was let in here: it cannot mend what two cells disagree on, and must not lose its spans by it.
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                return self.unanswered(&format!("it rejected this server's credentials ({text})"));
+                return self.unanswered(&format!(
+                    "the cell rejected this server's credentials ({text})"
+                ));
             }
             _ => return self.unanswered(&text),
         };
@@ -225,7 +229,7 @@ impl Line {
             tracing::warn!(
                 cell = name,
                 why,
-                "another cell is unavailable; repeats within a minute are counted but not logged"
+                "another cell is unavailable; this message is logged at most once a minute"
             );
         }
         let text = format!("cell `{name}` is unavailable: {why}");

@@ -28,7 +28,7 @@ impl Metrics {
         );
         registry.register(
             "takt_cells_mirrored_requests",
-            "Requests mirrored to a second cell",
+            "Requests copied (mirrored) to a second cell, which is another Takt installation",
             metrics.mirrored.clone(),
         );
         registry.register(

@@ -40,7 +40,7 @@ impl Dropped {
             let tenants = self.catalogue.store().list_tenants().await;
             for tenant in tenants.unwrap_or_default() {
                 if let Err(error) = self.expire(&tenant, &parts).await {
-                    tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; they stay past their retention");
+                    tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
                 }
             }
         }

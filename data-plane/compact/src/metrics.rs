@@ -28,7 +28,7 @@ impl Metrics {
         for (name, help, counter) in [
             (
                 "tempodb_compaction_blocks",
-                "Blocks that others were merged into",
+                "New blocks that compaction created by merging other blocks",
                 &metrics.blocks,
             ),
             (
@@ -77,7 +77,7 @@ impl Metrics {
             ),
             (
                 "takt_compact_backlog_seconds",
-                "How long the oldest pending compaction has been due",
+                "How long the oldest pending compaction has been waiting to run",
                 &metrics.backlog_seconds,
             ),
         ] {

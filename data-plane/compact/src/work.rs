@@ -118,7 +118,7 @@ impl<S: Source> Worker<S> {
                 }
                 Ok(None) => self.settings.ask,
                 Err(status) => {
-                    tracing::debug!(%status, "cannot lease a job from the control plane");
+                    tracing::debug!(%status, "cannot get the next job from the control plane");
                     2 * self.settings.ask
                 }
             };
@@ -145,7 +145,7 @@ impl<S: Source> Worker<S> {
                 if let Err(status) = self.control.report(job, done, total).await
                     && status.code() != tonic::Code::Unavailable
                 {
-                    tracing::warn!(job = job.job, %status, "lost the lease on a job; another worker may run it");
+                    tracing::warn!(job = job.job, %status, "this worker lost the lease on a job, so the control plane may give the job to another worker");
                     return;
                 }
             }
@@ -246,7 +246,7 @@ impl<S: Source> Worker<S> {
         match self.parts.lanes.flush(self.parts.peers.as_ref()).await {
             true => Ok(()),
             false => Err(Failure::Later(
-                "recent spans would be missed: they are not flushed to blocks yet, or a process that has some of them is not responding".to_owned(),
+                "the job must wait until all recent spans are stored in blocks: some are not flushed to blocks yet, or a process that has recent spans is not responding".to_owned(),
             )),
         }
     }

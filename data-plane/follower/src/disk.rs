@@ -53,7 +53,7 @@ pub(crate) enum Found {
 /// What is wrong with a file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
-    #[error("the file is not a saved control plane view")]
+    #[error("the file is not a saved copy of the control plane's state")]
     Magic,
     #[error("the file has unknown format version {0}; a newer version of Takt wrote it")]
     Version(u32),

@@ -136,7 +136,7 @@ impl Election {
         match (is_active, has_lease) {
             (true, true) => tracing::info!("this process now runs the {duty}"),
             (true, false) => tracing::warn!(
-                "this process now runs the {duty} without a lease, because no other process does and the control plane has not granted one"
+                "this process now runs the {duty} without a lease: the control plane has not granted a lease, and no other process is running the {duty}"
             ),
             (false, _) => tracing::info!("this process no longer runs the {duty}"),
         }
@@ -220,7 +220,7 @@ impl Election {
                 // The response to the next heartbeat confirms the lease.
                 Ok(_) => self.following.say(|_| {}),
                 Err(status) => {
-                    tracing::debug!(%status, duty = self.duty, "the lease was not granted")
+                    tracing::debug!(%status, duty = self.duty, "the control plane did not grant the lease")
                 }
             }
             sleep(ASK_EVERY).await;

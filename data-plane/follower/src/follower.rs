@@ -170,7 +170,7 @@ pub fn follow<S: Source>(
             tracing::error!(
                 error = &why as &dyn std::error::Error,
                 aside = %aside.display(),
-                "the saved control plane view is damaged and was quarantined; tenants, tokens and limits are unknown until the control plane responds"
+                "the local copy of the control plane's state is damaged and was quarantined; tenants, tokens and limits are unknown until the control plane responds"
             );
             (empty, None)
         }
@@ -319,7 +319,7 @@ impl<S: Source> Follower<S> {
                 }
                 Next::Keep(Wanted::Attention(error)) => tracing::error!(
                     error = &error as &dyn std::error::Error,
-                    "cannot save the control plane view to disk; it is in use now, but will not survive a restart"
+                    "cannot save a copy of the control plane's state to disk; this process uses the latest state now, but must fetch it again after a restart"
                 ),
             }
         }

@@ -25,7 +25,9 @@ pub(crate) enum UpdateError {
         "tenant `{tenant}` has the unknown state `{state}`; the control plane runs a newer version, so upgrade this process"
     )]
     State { tenant: TenantId, state: i32 },
-    #[error("the update goes back from revision {from} to {to} without announcing a reset")]
+    #[error(
+        "the update goes back from revision {from} to {to}, but is not marked as a reset of the control plane's state"
+    )]
     Backwards { from: Revision, to: Revision },
     #[error("the control plane's update does not specify its resource or revision")]
     Incomplete,

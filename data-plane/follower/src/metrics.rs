@@ -58,7 +58,7 @@ impl Metrics {
         );
         registry.register(
             "takt_control_view_damaged",
-            "Saved control plane views that were damaged and had to be fetched again",
+            "Times that the local copy of the control plane's state was damaged and had to be fetched again",
             metrics.damaged.clone(),
         );
         registry.register_collector(Box::new(metrics.age.clone()));

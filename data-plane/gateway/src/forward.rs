@@ -141,7 +141,7 @@ impl Forward {
         let place = self.places.try_acquire();
         let _place = place.map_err(|_| {
             away(format!(
-                "{AT_ONCE} authentication requests are already in progress"
+                "{AT_ONCE} authentication requests are already in progress, which is the limit"
             ))
         })?;
         let answer = request

@@ -301,7 +301,7 @@ impl Gateway {
             policies.retain(|policy| policy.scopes.contains(&Scope::TracesForward));
         }
         if policies.is_empty() {
-            let text = "only other cells may send `X-Takt-From-Cell`; remove the header, or add the scope `traces:forward` to the policy of the cell's token";
+            let text = "only other cells (Takt installations that forward requests) may send `X-Takt-From-Cell`; remove the header, or add the scope `traces:forward` to the policy of the cell's token";
             return Err(denied("CELL_UNKNOWN", text));
         }
         if scope.of_installation() {
@@ -491,7 +491,7 @@ fn denied(reason: &'static str, text: impl Into<String>) -> Reject {
 fn out_of_realm(tenant: &TenantId) -> Reject {
     let mut text = format!("this token has no access to the tenant `{tenant}`");
     if *tenant == TenantId::single() {
-        text += ", which owns all data while `multitenancy` is off; add a realm with that name to the token's policy";
+        text += ", which owns all data while `multitenancy` is off; add a realm with that name to the token's policy (a realm grants access to a tenant)";
     }
     denied("TENANT_OUT_OF_REALM", text)
 }

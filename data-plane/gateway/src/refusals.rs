@@ -115,7 +115,7 @@ impl Gateway {
             address,
             tenant,
             %scope,
-            "request rejected by the gateway; repeats within a minute are counted but not logged"
+            "request rejected by the gateway; similar rejections in the next minute are counted but not logged"
         );
     }
 }

@@ -194,7 +194,7 @@ impl Generator {
     /// Goes on from the last checkpoint.
     async fn recall(&mut self) {
         let checkpoint = self.last_checkpoint().await.unwrap_or_else(|error| {
-            tracing::error!(%error, "cannot read the metrics generator's last checkpoint; counters restart at 0 and count only new spans");
+            tracing::error!(%error, "cannot read the metrics generator's last checkpoint (its saved counter values); counters restart at 0 and count only new spans");
             self.sources.iter_mut().for_each(|it| it.recent = it.shown);
             Checkpoint::default()
         });
@@ -363,7 +363,7 @@ impl Generator {
             && let Err(error) = queue.append_all(samples).await
         {
             self.shared.parts.metrics.unqueued.inc_by(count);
-            tracing::warn!(%error, "cannot queue samples for remote write; the next samples will include their counts");
+            tracing::warn!(%error, "cannot queue samples for remote write; these samples are skipped, but counters are cumulative, so the next samples will have the correct totals");
         }
         Ok(())
     }
@@ -430,7 +430,7 @@ impl Source {
         if std::mem::replace(&mut self.forgotten, before) < before
             && let Err(error) = self.log.forget(before).await
         {
-            tracing::debug!(%error, "cannot release journal records that the metrics generator has processed; the journal keeps them for now");
+            tracing::debug!(%error, "cannot mark journal records as processed by the metrics generator; the journal keeps these records for now");
         }
     }
 }

@@ -18,7 +18,7 @@ const OF_TENANTS: [(&str, &str); 11] = [
     ),
     (
         "tempo_metrics_generator_registry_collections",
-        "Number of times a tenant's series were collected",
+        "Number of times the metrics generator collected the current values of a tenant's series",
     ),
     (
         "tempo_metrics_generator_registry_series_added",
@@ -70,7 +70,7 @@ const BARE: [(&str, &str); 3] = [
     ),
     (
         "tempo_metrics_generator_processor_service_graphs_dropped_spans",
-        "Spans dropped from the service graph because there was no memory to store them until their matching span arrived",
+        "Spans left out of the service graph because there was no memory to keep them while waiting for the matching client or server span",
     ),
 ];
 

@@ -76,7 +76,7 @@ impl Iterator for Scrape {
         match &mut *self.0.lock() {
             Some(rest) => rest.next().map(Ok),
             None => Some(Err(io::Error::other(
-                "this scrape was aborted because newer scrapes replaced it",
+                "this scrape was aborted to make room for newer scrapes",
             ))),
         }
     }

@@ -68,7 +68,7 @@ impl Metric {
             Self::FailedRequests => (
                 "traces_service_graph_request_failed_total",
                 Counter,
-                "Calls with an error on either side",
+                "Calls between services in which the client span or the server span has an error",
             ),
             Self::ServerSeconds => (
                 "traces_service_graph_request_server_seconds",

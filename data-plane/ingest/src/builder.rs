@@ -69,7 +69,7 @@ const PERMIT_BYTES: usize = 64 << 10;
 /// Why one attempt to store a block failed.
 #[derive(Debug, thiserror::Error)]
 enum WriteError {
-    #[error("cannot write the block's checkpoint to the journal: {0}")]
+    #[error("cannot record the block's status in the journal: {0}")]
     Note(#[from] AppendError),
     #[error("cannot encode the block: {0}")]
     Encode(#[from] takt_block::Error),
@@ -147,7 +147,7 @@ impl BlockBuilder {
         while self.parts.log.is_shared()
             && let Err(error) = self.settle(&mut cuts).await
         {
-            tracing::warn!(%error, retry_in = ?pause, "cannot check which of the journal's blocks are already stored; retrying before reading the journal");
+            tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks from this journal are already in the object store; retrying, and the journal is not read until the check succeeds");
             if !wait(&mut pause, &tasks).await {
                 return Ok(());
             }
@@ -164,7 +164,7 @@ impl BlockBuilder {
         self.parts.live.begin(&cuts);
         while let Err(error) = self.take_back(&unsettled).await {
             self.store_away.store(true, Ordering::Relaxed);
-            tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks the previous run stored; retrying before writing new blocks");
+            tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks were stored before the last restart; retrying, and no new blocks are written until the check succeeds");
             if !wait(&mut pause, &tasks).await {
                 return Ok(());
             }
@@ -195,7 +195,7 @@ impl BlockBuilder {
                 true => !store.void_block(&tenant, block).await?,
                 false => store.has_block(&tenant, block).await?,
             };
-            tracing::info!(%tenant, %block, is_stored, "the previous run stopped while writing this block");
+            tracing::info!(%tenant, %block, is_stored, "a process stopped while writing this block; `is_stored` shows whether the block reached the object store");
             if is_stored {
                 let catalogue = &self.parts.catalogue;
                 catalogue.announce_if_late(&tenant, block).await?;
@@ -212,7 +212,7 @@ impl BlockBuilder {
         if !notes.is_empty()
             && let Err(error) = self.parts.log.note(notes).await
         {
-            tracing::warn!(%error, "cannot record the state of interrupted blocks in the journal; the next start checks them again");
+            tracing::warn!(%error, "cannot record in the journal which interrupted block writes were completed; Takt checks these blocks again at the next start");
         }
         Ok(())
     }
@@ -296,7 +296,7 @@ impl BlockBuilder {
             let mut is_begun = false;
             while let Err(error) = self.write(&tenant, &sealed, &mut is_begun, tasks).await {
                 self.parts.metrics.failures.inc();
-                tracing::warn!(%tenant, block = %sealed.cut.block, %error, retry_in = ?pause, "block not stored; its spans stay in the live store");
+                tracing::warn!(%tenant, block = %sealed.cut.block, %error, retry_in = ?pause, "block not stored; Takt will retry, and until then the block's spans stay in memory in the live store");
                 if !wait(&mut pause, tasks).await {
                     return tenant;
                 }

@@ -314,7 +314,7 @@ impl Shared {
             let reopen = async {
                 loop {
                     if !census.is_open(&log) && own.held.reopen().await.is_ok() {
-                        tracing::warn!(%log, "the object that marks this journal as open was deleted from the bucket; recreated it");
+                        tracing::warn!(%log, "the object that marks this journal as open was deleted from the bucket; Takt has created the object again");
                         census.hold(&log);
                     }
                     sleep(TICK).await;
@@ -342,7 +342,7 @@ impl Shared {
                     // Requests whose entry is under way hear what became of it: in the next log they might be a second time.
                     let _settled = timeout(LEAVE_FOR, own.held.stop_intake()).await;
                 } else {
-                    tracing::warn!(%log, "other processes cannot reach this process; closing its journal");
+                    tracing::warn!(%log, "other processes cannot reach this process; this process is closing its journal so that queries can read the spans from blocks");
                     lanes.add(Arc::clone(&own.lane));
                     let _or_taken_over =
                         timeout(FLUSH_TURN, Box::pin(self.close(&own, tasks))).await;
@@ -451,10 +451,10 @@ impl Shared {
         match taken {
             Ok(()) => {
                 self.parts.metrics.takeovers.inc();
-                tracing::info!(%log, "finished and closed a journal taken over from another process");
+                tracing::info!(%log, "stored the remaining spans of a journal taken over from another process, and closed the journal");
             }
             Err(why) => {
-                tracing::warn!(%log, %why, "cannot finish a journal taken over from another process; it stays open");
+                tracing::warn!(%log, %why, "cannot store the remaining spans of a journal taken over from another process; the journal stays open");
                 // For a lane that has failed here will fail again, and two are not to take it from each other in turns.
                 let pause = match why {
                     Unfinished::Take(OpenError::Store(_))

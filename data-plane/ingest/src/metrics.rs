@@ -69,7 +69,7 @@ impl DistributorMetrics {
         );
         registry.register(
             "takt_distributor_diverted_pieces",
-            "Parts of requests sent to another process because the owner of their traces did not accept them",
+            "Batches of spans sent to a fallback process because the process that owns the traces did not accept the batch",
             metrics.diverted.clone(),
         );
         registry.register(
@@ -89,7 +89,7 @@ impl DistributorMetrics {
         );
         registry.register(
             "tempo_discarded_spans",
-            "Spans rejected, by reason; a request rejected before its spans were counted counts as one",
+            "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span",
             metrics.refused_spans.clone(),
         );
         registry.register(

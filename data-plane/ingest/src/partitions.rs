@@ -267,7 +267,11 @@ impl Keeper {
         }
         match ended {
             None => {}
-            Some(Ok(())) => tracing::info!(?work, partition, "released a Kafka partition"),
+            Some(Ok(())) => tracing::info!(
+                ?work,
+                partition,
+                "this process stopped reading a Kafka partition"
+            ),
             // It is being made; if it cannot be, that is said by who tries.
             Some(Err(why @ Ended::Kafka(takt_kafka::Error::Absent(_)))) => {
                 state.troubles.insert(job, why.to_string());

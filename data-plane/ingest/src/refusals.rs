@@ -176,7 +176,7 @@ impl Refusals {
         if let Err(error) = read()
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %path.display(), "cannot read the saved list of rejected traces; some earlier rejections will not be reported");
+            tracing::warn!(%error, path = %path.display(), "cannot read the saved list of rejected traces; trace lookups will not show that these traces were rejected");
         }
     }
 

@@ -201,7 +201,7 @@ impl Sampler {
         if copied > *self.forgotten.borrow()
             && let Err(error) = self.parts.arrivals.log.forget(copied).await
         {
-            tracing::debug!(%error, "cannot truncate the sampler's journal; the next start reads already sampled records again");
+            tracing::debug!(%error, "cannot truncate the sampler's journal; after a restart, the sampler reads some records that it has already processed");
         }
         Ok(())
     }
@@ -212,7 +212,7 @@ impl Sampler {
         };
         let (window, view) = (Arc::clone(&self.window), self.parts.view.load());
         if let Err(error) = takt_kit::blocking(move || learned::save(&path, &window, &view)).await {
-            tracing::warn!(%error, "cannot save the learned state of sampling policies; after a restart they would have to learn it again");
+            tracing::warn!(%error, "cannot save the learned state of sampling policies; after a restart, the policies would have to learn the traffic patterns again");
         }
     }
 

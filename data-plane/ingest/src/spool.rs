@@ -79,7 +79,7 @@ impl Spool {
                 let mut sent = join_all(left.iter().map(send)).await.into_iter();
                 left.retain(|record| match sent.next() {
                     Some(Err(error @ AppendError::TooLarge { .. })) => {
-                        tracing::error!(%error, tenant = %record.tenant, "acknowledged spans are lost: their record exceeds the current size limit, which is lower than when they were accepted");
+                        tracing::error!(%error, tenant = %record.tenant, "acknowledged spans are lost: the journal's record size limit was lowered after the spans were accepted, and their record is now too large");
                         false
                     }
                     Some(Ok(())) => false,

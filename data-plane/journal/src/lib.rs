@@ -173,7 +173,7 @@ pub enum AppendError {
     )]
     TooLarge { bytes: usize, limit: usize },
     #[error(
-        "cannot split the request by trace: repeating its large resources for so many traces would make it too large; send smaller batches"
+        "cannot split the request by trace: every trace needs a copy of the resource attributes, and these copies would make the request too large; send smaller batches"
     )]
     Repetitive,
     #[error("the journal's write queue is full; retry later")]

@@ -36,7 +36,7 @@ impl Metrics {
         );
         registry.register(
             "takt_journal_groups",
-            "Batched journal writes; each is one object written to the bucket, or one disk write (with one fsync if fsync is `always`)",
+            "Batched journal writes; a batch is one object in the bucket or one write to disk (followed by an fsync if `fsync` is `always`)",
             metrics.groups.clone(),
         );
         registry.register(

@@ -140,7 +140,7 @@ impl Segment {
             tracing::error!(path = %path.display(), from_byte = lost.bytes.start, to_byte = lost.bytes.end, next_record = lost.next.0, was_synced = lost.was_synced, "skipping an unreadable part of the journal; any of its spans not yet stored in a block are lost");
         }
         if next.is_none() && state.bytes < length {
-            tracing::warn!(path = %path.display(), cut_bytes = length - state.bytes, "truncating an incomplete write at the end of the journal; the write was never acknowledged, unless the disk lost data");
+            tracing::warn!(path = %path.display(), cut_bytes = length - state.bytes, "truncating an incomplete write at the end of the journal; this is normal after a crash, and no acknowledged spans are lost unless the disk itself lost data");
             metrics.torn.inc();
             file.set_len(state.bytes).map_err(io)?;
             file.sync_all().map_err(io)?;

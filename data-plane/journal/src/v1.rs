@@ -99,7 +99,7 @@ impl OldJournal {
             } = file.read()?;
             if is_torn {
                 metrics.torn.inc();
-                tracing::warn!(path = %file.path.display(), "skipping an incomplete write at the end of the journal; the write was never acknowledged, unless the disk lost data");
+                tracing::warn!(path = %file.path.display(), "skipping an incomplete write at the end of the journal; this is normal after a crash, and no acknowledged spans are lost unless the disk itself lost data");
             }
             if is_damaged {
                 metrics.lost.inc();
@@ -128,7 +128,7 @@ impl OldJournal {
                 let notes = self.notes(journal.end());
                 journal.note(notes).await.map_err(failed)?;
             } else {
-                tracing::warn!(dir = %dir.display(), "journals of both format versions have unstored spans; all are kept, and some may be stored twice");
+                tracing::warn!(dir = %dir.display(), "both the old-format journal and the new-format journal have spans that are not in blocks yet; Takt keeps all of these spans, but may store some twice");
             }
         }
         let from = resume_at.max(self.committed);

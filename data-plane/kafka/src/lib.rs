@@ -107,7 +107,7 @@ pub enum Error {
         "the end offset of the partition moved backwards: the topic was recreated or has lost records"
     )]
     Shorter,
-    #[error("cannot write the partition's checkpoints: {0}")]
+    #[error("cannot save the processing progress of the Kafka partition: {0}")]
     Notes(#[from] AppendError),
     #[error("fatal Kafka producer error: {0}")]
     Fatal(String),

@@ -210,7 +210,7 @@ impl Resume {
             previous_end = known_end,
             resume_at = start.0,
             unprocessed_records = self.lost_records,
-            "the Kafka partition was recreated or truncated; resuming at its first new record"
+            "the Kafka partition was recreated or truncated; reading continues at the first record written after that event"
         );
         Ok(())
     }

@@ -374,7 +374,7 @@ impl Live {
                 full,
                 memory_bytes,
                 limit_bytes,
-                "live store memory usage crossed its limit (`full` is true above the limit, false below it)"
+                "live store memory usage crossed its limit: `full=true` means that usage is now above the limit, and `full=false` means that it is below the limit again"
             );
         }
     }

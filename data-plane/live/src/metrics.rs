@@ -72,7 +72,7 @@ impl Metrics {
         );
         registry.register(
             "tempo_live_store_blocks_cut",
-            "Live store segments closed to be flushed as blocks",
+            "Batches of in-memory spans (segments) that the live store has completed, ready to be written as blocks",
             metrics.blocks_cut.clone(),
         );
         registry.register(

@@ -81,7 +81,7 @@ impl Metrics {
         );
         registry.register(
             "takt_meter_unkept",
-            "Times that usage of a tenant unknown to the control plane was discarded because there were too many unknown tenants",
+            "Times that a tenant's usage data was discarded, because the control plane does not know the tenant and the limit on unknown tenants was reached",
             metrics.unkept.clone(),
         );
         metrics

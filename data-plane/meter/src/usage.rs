@@ -177,7 +177,7 @@ impl Usage {
                 tracing::warn!(
                     tenant,
                     day,
-                    "discarding usage of a tenant that the control plane does not accept"
+                    "discarding a tenant's usage data, because the control plane does not accept usage reports for this tenant"
                 );
             }
         }

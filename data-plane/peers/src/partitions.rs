@@ -71,7 +71,7 @@ impl Partitions {
     pub async fn lost_since(&self, tenants: &[TenantId], start: UnixNano) -> Option<String> {
         let Some(mut losses) = self.0.losses.current().await else {
             return Some(
-                "the bucket is not responding, so it is unknown whether Kafka has lost spans"
+                "results may be incomplete: cannot read the list of Kafka data losses, because the bucket is not responding"
                     .to_owned(),
             );
         };

@@ -143,8 +143,7 @@ impl Frontend {
         }
         let places = cells.reads(tenants)?;
         if !places.elsewhere.is_empty() && !self.sees_all(tenants) {
-            let text =
-                "a token that is restricted to some spans can only query tenants in this cell";
+            let text = "a token that is restricted to some spans can only query tenants in this cell (this Takt installation), not in other cells";
             return Err(Reject::new(Code::Denied, "SELECTORS_UNFIT", text).into());
         }
         Ok(places)
@@ -248,7 +247,7 @@ async fn ask<T: Read>(
     let body = read.await.map_err(|why| match why {
         Unread::Held(failure) => failure,
         Unread::TooLarge | Unread::Slow | Unread::Broken => {
-            unavailable("its response was incomplete or timed out".to_owned())
+            unavailable("the cell's response was incomplete or timed out".to_owned())
         }
     })?;
     let said = |name: &str| {

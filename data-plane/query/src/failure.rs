@@ -37,7 +37,7 @@ pub enum Failure {
     Memory(#[from] Exhausted),
     /// The tenant, or one of its callers, has its share of the memory of all queries, and the rest is kept for others.
     #[error(
-        "the queries of {whose} use {held} bytes of memory, their fair share is {share} bytes, and the rest is reserved for others; retry when some have finished, or narrow the time range"
+        "the queries of {whose} use {held} bytes of memory, their fair share is {share} bytes, and the remaining query memory is reserved for other callers; retry when some have finished, or narrow the time range"
     )]
     OverShare {
         whose: Whose,

@@ -94,7 +94,7 @@ impl Metrics {
         );
         frontend.register(
             "queries_within_slo",
-            "Queries that count as successful for the SLO: all except those that failed with a server error",
+            "Queries that count as successful for the SLO: all queries except those that failed with a server error",
             metrics.queries_within_slo.clone(),
         );
         frontend.register(
@@ -123,7 +123,7 @@ impl Metrics {
         own.register("behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans", metrics.behind.clone());
         own.register(
             "traces_mended",
-            "Traces that sampling kept only in part and whose dropped spans were restored",
+            "Partly kept traces that Takt made complete by restoring the spans that sampling had dropped",
             metrics.mended.clone(),
         );
         metrics.register_jobs(own);

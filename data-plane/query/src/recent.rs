@@ -285,7 +285,7 @@ async fn account(
         running.lacks(unanswered(&account.missing));
     } else if account.is_unsure {
         running.lacks(
-            "the list of journals in the bucket could not be confirmed, so recent spans may be missing"
+            "recent spans may be missing: they are stored in journals, and Takt could not check that its list of journals in the bucket is up to date"
                 .to_owned(),
         );
     }

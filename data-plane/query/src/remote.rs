@@ -100,7 +100,7 @@ impl Querier {
         let answer = client.run(request);
         let answer = tokio::time::timeout(self.timeout, answer)
             .await
-            .map_err(|_| Failure::Querier("it did not respond in time".to_owned()))?
+            .map_err(|_| Failure::Querier("the querier did not respond in time".to_owned()))?
             .map_err(failure)?;
         self.missed.store(0, Ordering::Relaxed);
         let answer = answer.into_inner();

@@ -30,8 +30,8 @@ use crate::params::Invalid;
 use crate::request::time::Window;
 use crate::request::trace::TraceById;
 
-const SPLIT: &str = "this trace was sampled in two parts and one part was dropped, which will be restored unless a drop policy matched it or dropped traces are not retained";
-const REVIVING: &str = "this trace was first dropped and then kept because of a late span, and its earlier spans are still being restored";
+const SPLIT: &str = "this trace was sampled in two parts and one part was dropped. Takt will restore the dropped part if it retains dropped traces and no drop policy matched that part";
+const REVIVING: &str = "sampling dropped this trace at first, but then a late span matched a policy that keeps it; its earlier spans are still being restored";
 const GONE: &str = "the earlier spans of this trace were dropped and cannot be restored, because dropped traces are not retained (`sampling.dropped_retention`)";
 
 /// Where dropped traces are stored, and those that were refused.

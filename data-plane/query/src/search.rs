@@ -24,7 +24,7 @@ use crate::run::{Run, Sum};
 use page::Page;
 
 /// Said of questions about whole traces.
-pub(crate) const EACH_ALONE: &str = "the query ran in several cells and each cell sees only its own spans, so conditions that involve several spans of a trace do not match across cells";
+pub(crate) const EACH_ALONE: &str = "the query ran in several cells (Takt installations), and each cell sees only its own spans. A condition on several spans of a trace matches only if those spans are in the same cell";
 
 /// A search under way.
 #[derive(Debug)]

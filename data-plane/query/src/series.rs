@@ -30,8 +30,8 @@ use crate::work::{Lease, QueryContext};
 /// The hint that asks for an end of the confidence interval.
 const BOUND: &str = "bound";
 const WEIGHED: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
-const SALTED: &str = "a sampling policy sets `hash_salt`, so the traces it keeps cannot be weighted and counts do not include the traces it drops";
-const NO_CHANCE: &str = "no sampling policy keeps a fraction of all traces, so traces that match no policy are missing from the counts and the confidence intervals";
+const SALTED: &str = "a sampling policy sets `hash_salt`, so Takt cannot estimate how many traces that policy dropped; the counts do not include those dropped traces";
+const NO_CHANCE: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
 const GAPS: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
 /// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
 const COPIES: usize = 10;
@@ -210,7 +210,7 @@ impl Frontend {
         if places.cells() < 2 || !places.copies {
             return Ok(places);
         }
-        let why = "one cell receives copies of another cell's spans, which would be counted twice";
+        let why = "one cell receives copies of another cell's spans, so a query of both cells would count these spans twice";
         let homes = self.cells().homes(tenants)?;
         if homes.cells() > 1 {
             let text =
@@ -333,7 +333,7 @@ impl MetricsRun {
         let context = self.run.context();
         let (found, is_cut, held) = self.frontend.workers().run(context, read).await?;
         if is_cut {
-            missing.push("another cell returned only the most frequent values of attributes with many values, so counts of the other values may be too low".to_owned());
+            missing.push("some attributes have many distinct values, and another cell returned only the most frequent ones, so the counts of less frequent values may be too low".to_owned());
         }
         if let Sum::All(sum) = &mut self.run.sum {
             sum.add(found);

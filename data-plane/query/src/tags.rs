@@ -242,7 +242,7 @@ impl Frontend {
         for answer in others.answers(&mut missing).await? {
             add(&mut listed, answer.message);
         }
-        let cut = format!("the limit of {what} was reached, and there are more");
+        let cut = format!("the limit of {what} was reached, and there are more results");
         missing.extend(listed.cut.then_some(cut));
         Ok((listed, metrics, missing))
     }

@@ -28,7 +28,7 @@ use crate::work::{Lease, QueryContext, in_order};
 
 pub use views::DiffRefusal;
 
-pub(crate) const HELD_BACK: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered and will appear later";
+pub(crate) const HELD_BACK: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered in the sampler and will appear later";
 
 /// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
 #[derive(Debug, Clone, Default)]

@@ -249,7 +249,9 @@ impl Forwarder {
 
     /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
     async fn deliver(&self, mut copy: Copy, own_turns: Arc<Semaphore>) {
-        let mut why = "no send slot became free within a minute".to_owned();
+        let mut why =
+            "the forwarder was busy with other requests for a minute, so this request was not sent"
+                .to_owned();
         let outcome = timeout(RETRY_FOR, async {
             // Its share is for one of the two: as it came, or as it is sent.
             let request = match self.select(std::mem::take(&mut copy.request)).await {

@@ -60,7 +60,7 @@ async fn if_current(Shared(board): Shared<Board>, request: Request, next: Next) 
         Availability::Unavailable => (
             StatusCode::SERVICE_UNAVAILABLE,
             "unavailable",
-            "this process cannot reach a process that evaluates rules; check that one with `ruler.enabled` is running",
+            "this process cannot reach a process that evaluates rules; check that a process with `ruler.enabled` is running",
         ),
         Availability::Disabled => (
             StatusCode::NOT_FOUND,

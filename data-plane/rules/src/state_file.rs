@@ -26,7 +26,7 @@ impl Board {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(%error, path = %path.display(), "cannot read the saved state of alerts; rebuilding it from the spans");
+                tracing::warn!(%error, path = %path.display(), "cannot read the saved state of alerts; rebuilding the state by evaluating the rules on stored spans");
             }
         }
     }
@@ -52,7 +52,7 @@ impl Board {
                 takt_kit::file::replace(&file, |out| out.write_all(&serde_json::to_vec(&snapshot)?))
             };
             if let Err(error) = takt_kit::blocking(save).await {
-                tracing::warn!(%error, path = %path.display(), "cannot save the state of alerts; a restart would rebuild it from the spans");
+                tracing::warn!(%error, path = %path.display(), "cannot save the state of alerts; after a restart, Takt rebuilds the state by evaluating the rules on stored spans");
             }
             if is_last {
                 return Ok(());

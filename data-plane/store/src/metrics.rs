@@ -54,7 +54,7 @@ impl Metrics {
         );
         registry.register(
             "tempodb_blocklist_length",
-            "Blocks of recently accessed tenants",
+            "Number of blocks that belong to recently accessed tenants",
             metrics.blocks.clone(),
         );
         metrics

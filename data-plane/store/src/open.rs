@@ -176,7 +176,7 @@ impl Files {
         let source = match identity(&self.path) {
             Ok(id) if id == self.id => return Ok(()),
             Ok(_) => std::io::Error::other(
-                "the directory was replaced after Takt started; mount its disk if it is unmounted, otherwise restart Takt",
+                "the directory was replaced after Takt started; if its disk was unmounted, mount the disk again; if you replaced the directory on purpose, restart Takt",
             ),
             Err(error) => error,
         };

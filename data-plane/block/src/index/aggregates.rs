@@ -51,7 +51,9 @@ pub(crate) fn take(bytes: &[u8], traces: usize, spans: u64) -> Result<Aggregates
     })?;
     let counts = cells.iter().flat_map(|(_, cell)| &cell.durations);
     if counts.map(|(_, count)| u64::from(*count)).sum::<u64>() != spans {
-        return Err(input.damaged("its span count does not match the block"));
+        return Err(
+            input.damaged("the span count of the precomputed metrics does not match the block")
+        );
     }
     input.end()?;
     Ok(Aggregates {

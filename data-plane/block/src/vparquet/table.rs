@@ -117,7 +117,7 @@ impl<'a> Table<'a> {
             }
             if items.count != count {
                 return Err(general(
-                    "the column's item count does not match its sibling columns",
+                    "the column's item count does not match the other columns of the same list",
                 ));
             }
             count = items.ends.len();

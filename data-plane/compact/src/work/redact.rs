@@ -163,7 +163,7 @@ impl<S: Source> Worker<S> {
             }
         }
         Err(Failure::Later(
-            "blocks are changing faster than the traces can be removed from them".to_owned(),
+            "cannot finish removing the traces, because other operations keep changing the tenant's blocks".to_owned(),
         ))
     }
 
@@ -184,7 +184,7 @@ impl<S: Source> Worker<S> {
         match unfinished.find(|(_, cut)| *cut <= began) {
             None => Ok(()),
             Some((block, _)) => Err(Failure::Later(format!(
-                "block `{block}` is unfinished and may contain the traces; it is deleted after 15 minutes without writes"
+                "block `{block}` is unfinished and may contain the traces to remove; the job must wait until the block is complete, or until Takt deletes the block after 15 minutes without writes"
             ))),
         }
     }
@@ -226,7 +226,7 @@ impl<S: Source> Worker<S> {
         };
         takt_kit::blocking(work).await.map_err(|error| {
             Failure::Later(format!(
-                "cannot process quarantined spans, which may contain the traces: {error}"
+                "cannot process quarantined spans, which may belong to the traces to remove: {error}"
             ))
         })
     }

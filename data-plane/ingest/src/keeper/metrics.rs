@@ -24,7 +24,7 @@ impl Metrics {
         );
         registry.register(
             "unanswered_logs",
-            "Open journals that no process serves; query results are partial while there are any",
+            "Open journals whose spans are not available from any process; query results are partial while this number is above 0",
             metrics.unanswered.clone(),
         );
         registry.register(

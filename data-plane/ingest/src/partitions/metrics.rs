@@ -38,7 +38,7 @@ impl Metrics {
         );
         registry.register(
             "tempo_ingest_group_partition_lag_seconds",
-            "Age of the last record read from a partition, while unread records remain or Kafka is not responding",
+            "Consumer lag: the age of the last record read from a partition. Reported while unread records remain or Kafka is not responding",
             metrics.seconds.clone(),
         );
         registry.register(

@@ -26,7 +26,7 @@ pub(super) async fn flush_builder(live: &Live) {
         meter.write_down().await;
     }
     if let Err(error) = live.log().forget(live.low_watermark()).await {
-        tracing::warn!(%error, "cannot save the block builder's checkpoint; stored records may be counted as lost");
+        tracing::warn!(%error, "cannot save the block builder's position in the Kafka partition; Takt may later report records as lost although they are stored in blocks");
     }
 }
 
@@ -58,7 +58,7 @@ impl Keeper {
                 match self.encode(&tenant, segment).await {
                     Ok(block) => self.store(block, spans).await,
                     Err(error) => {
-                        tracing::error!(%tenant, spans, %error, "cannot encode spans that Kafka has lost; they are not stored");
+                        tracing::error!(%tenant, spans, %error, "Kafka has lost spans, and the copy in memory cannot be encoded as a block; these spans are not stored");
                     }
                 }
             }
@@ -88,9 +88,12 @@ impl Keeper {
                 .announce_if_late(&block.meta.tenant, block.meta.block)
                 .await
         };
-        if self.retry("store spans that Kafka has lost", put).await {
+        if self
+            .retry("store the in-memory copy of spans that Kafka has lost", put)
+            .await
+        {
             let meta = block.meta;
-            tracing::warn!(tenant = %meta.tenant, block = %meta.block, spans, "the live store wrote a block, because Kafka has lost records that it had read");
+            tracing::warn!(tenant = %meta.tenant, block = %meta.block, spans, "Kafka has lost records, so the live store wrote its in-memory copy of their spans to a block");
             self.parts.metrics.rescued.inc_by(spans as u64);
             catalogue.add(meta);
         }

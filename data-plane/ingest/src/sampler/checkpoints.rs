@@ -104,7 +104,7 @@ impl Checkpoints {
             if body.len() + checkpoint.len() <= self.max_record_bytes {
                 return body.extend(checkpoint);
             }
-            tracing::warn!(%tenant, bytes = *debt, "the learned state of sampling policies is too large for a journal record; a process that takes over would have to learn it again");
+            tracing::warn!(%tenant, bytes = *debt, "the learned state of sampling policies is too large for a journal record; if another process takes over sampling, the policies must learn the traffic patterns again");
         }
     }
 }
@@ -149,7 +149,7 @@ impl Recalled {
                     .or_default()
                     .advance_to(traffic),
                 Err(error) => {
-                    tracing::warn!(%tenant, %error, "cannot decode the latest checkpoint of sampling policies; continuing from their earlier state")
+                    tracing::warn!(%tenant, %error, "cannot decode the latest saved state of the sampling policies; using an earlier state instead")
                 }
             }
         }

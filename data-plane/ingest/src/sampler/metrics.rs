@@ -59,7 +59,7 @@ impl Metrics {
         let metrics = Self::default();
         registry.register(
             "takt_sampler_spans_received",
-            "Spans received by the sampler since startup, including those that were waiting at startup",
+            "Spans received by the sampler since startup, including spans that were still waiting for a decision at startup",
             metrics.received.clone(),
         );
         registry.register(
@@ -79,7 +79,7 @@ impl Metrics {
         );
         registry.register(
             "takt_sampler_policy_traces",
-            "Traces that a policy kept or dropped, or would have in shadow mode; a trace kept by several policies counts for the one with the highest sample rate",
+            "Traces that a policy kept or dropped, including the simulated decisions of policies in shadow mode. If several policies keep a trace, it counts only for the policy with the highest sample rate",
             metrics.by_policy.clone(),
         );
         registry.register(
@@ -94,7 +94,7 @@ impl Metrics {
         );
         registry.register(
             "takt_sampler_waiting_bytes",
-            "Memory used by traces waiting for a sampling decision; at the limit, traces of the tenant using the most are decided early",
+            "Memory used by traces waiting for a sampling decision; at the memory limit, the sampler decides early for the tenant that uses the most memory",
             metrics.waiting_bytes.clone(),
         );
         registry.register(
@@ -102,11 +102,11 @@ impl Metrics {
             "Sampling decisions remembered so that they can be applied to late spans",
             metrics.remembered.clone(),
         );
-        registry.register("takt_sampler_traces_reviving", "Dropped traces that are now kept because of a late span, and whose earlier spans are not restored yet", metrics.reviving.clone());
-        registry.register("takt_sampler_traces_not_revived", "Traces that stayed dropped despite a late span, because too many of the tenant's traces were already being restored", metrics.not_revived.clone());
+        registry.register("takt_sampler_traces_reviving", "Traces waiting to be restored: sampling dropped them at first, but then a late span matched a policy that keeps them", metrics.reviving.clone());
+        registry.register("takt_sampler_traces_not_revived", "Dropped traces that were not restored when a late span matched a keep policy, because too many of the tenant's traces were already being restored", metrics.not_revived.clone());
         registry.register(
             "takt_sampler_traces_held",
-            "Traces whose sampling decision was delayed because the root spans of similar traces arrived late",
+            "Traces whose sampling decision was delayed to wait for the root span, because root spans arrived late in similar traces",
             metrics.held.clone(),
         );
         registry.register("takt_sampler_spans_unjudged", "Spans kept without evaluating sampling policies, because the tenant's policy conditions are too slow", metrics.unjudged.clone());

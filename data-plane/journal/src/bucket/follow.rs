@@ -22,7 +22,9 @@ pub struct Follower {
 
 /// Notes were deleted, or are damaged, that a follower has not read.
 #[derive(Debug, thiserror::Error)]
-#[error("some checkpoints of the block builder are deleted or unreadable")]
+#[error(
+    "some of the block builder's checkpoints, which record the spans already stored in blocks, are deleted or unreadable"
+)]
 pub struct Missed;
 
 impl Follower {
@@ -68,7 +70,7 @@ impl Follower {
             Ok(Found::Absent) if !is_written => return Ok(None),
             Ok(Found::Absent | Found::Damaged) | Err(OpenError::Newer(_)) => return Err(Missed),
             Err(error) => {
-                tracing::debug!(%error, "cannot read the block builder's checkpoints; retrying");
+                tracing::debug!(%error, "cannot read the block builder's checkpoints, which record the spans already stored in blocks; retrying");
                 return Ok(None);
             }
         };

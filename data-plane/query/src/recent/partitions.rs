@@ -41,7 +41,8 @@ impl Frontend {
             needed.extend(partitions.of_ring(&view, Duty::Build));
             if view.partitions.is_empty() {
                 running.lacks(
-                    "no live store has a partition yet, so recent spans are missing".to_owned(),
+                    "no live store is reading a Kafka partition yet, so recent spans are missing"
+                        .to_owned(),
                 );
             }
         }

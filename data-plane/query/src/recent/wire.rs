@@ -33,7 +33,9 @@ pub(super) fn columns(spans: &proto::Spans) -> Result<SpanColumns, Failure> {
     };
     let decoded = Decoder::default().append(&mut columns, &spans.otlp, &all);
     decoded.map_err(|error| {
-        Failure::Querier(format!("cannot decode the spans in its response: {error}"))
+        Failure::Querier(format!(
+            "cannot decode the spans in the peer's response: {error}"
+        ))
     })?;
     for trace in &spans.traces {
         if let Some(at) = columns.traces.find(trace_id(&trace.trace_id)) {

@@ -285,7 +285,7 @@ pub(crate) fn done(response: proto::RunResponse, question: &Question) -> Result<
         }
         _ => {
             return Err(Failure::Querier(
-                "its response does not match the type of the query".to_owned(),
+                "the querier's response does not match the type of the query".to_owned(),
             ));
         }
     };
@@ -490,7 +490,8 @@ fn group(group: Group) -> proto::Group {
 
 fn from_group(message: proto::Group) -> Result<Group, Failure> {
     use proto::group::Kind;
-    let odd = || Failure::Querier("its response contains malformed metrics data".to_owned());
+    let odd =
+        || Failure::Querier("the querier's response contains malformed metrics data".to_owned());
     let kind = message.kind();
     let numbers = message.numbers.len();
     let of_means = if kind == Kind::Means { numbers } else { 0 };

@@ -33,7 +33,7 @@ const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Maximum size of [`Settled`].
 const SETTLED_BYTES: u64 = 16 << 20;
 
-const INCOMPLETE: &str = "some traces were sampled in two parts and may be missing spans until the dropped part is restored";
+const INCOMPLETE: &str = "some traces were sampled in two parts, of which one was kept and one was dropped; these traces may be missing spans until the dropped part is restored";
 
 /// For each dropped block, the traces that are also kept and have nothing left to restore, and since when that is known.
 ///
@@ -146,7 +146,7 @@ impl Frontend {
             if !missing.is_empty() {
                 // Not a partial result: nothing is known to be missing, and alerts must not depend on the dropped traces.
                 sources.warnings.push(format!(
-                    "not all dropped traces could be checked for parts of kept traces: {}",
+                    "could not check whether sampling dropped some spans of the returned traces, because not all dropped traces could be read: {}",
                     missing.join("; ")
                 ));
             }

@@ -239,7 +239,7 @@ fn reason(
             (
                 hopeless,
                 format!(
-                    "Keep 1 % of the remaining traces: {hopeless} traces have no chance of being kept by any policy, so metrics do not count them."
+                    "Keep 1 % of the remaining traces: {hopeless} traces have no chance of being kept by any policy. Metrics are estimated from kept traces, so they do not count these traces."
                 ),
             )
         }
@@ -252,7 +252,7 @@ fn reason(
             (
                 lost,
                 format!(
-                    "Keep one trace {often} for each call pattern: the current policies lose {lost} of these patterns."
+                    "Keep one trace {often} for each call pattern: the current policies keep no trace for {lost} of these patterns."
                 ),
             )
         }

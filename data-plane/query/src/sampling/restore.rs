@@ -206,7 +206,7 @@ impl Frontend {
             if self.view().admit(tenant).is_ok()
                 && let Err(error) = self.catalogue().withdraw(tenant, block).await
             {
-                tracing::warn!(%tenant, %block, %error, "cannot remove the block of an aborted restore from the catalogue");
+                tracing::warn!(%tenant, %block, %error, "a restore of dropped traces was aborted, and the block that it wrote cannot be removed from the list of blocks");
             }
             self.store().delete_block(tenant, block).await?;
             return Err(failure);
