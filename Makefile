@@ -16,6 +16,7 @@ MODULES := web-admin/node_modules/.package-lock.json
 CONSOLE := $(if $(shell command -v npm),web-admin/dist/console/index.html.gz)
 CHROMIUM ?= /usr/bin/chromium
 HAPROXY ?= /usr/sbin/haproxy
+SHELLCHECK ?= /usr/bin/shellcheck
 FUZZ_SECONDS ?= 60
 CRASH_SECONDS ?= 170
 OUTAGE_SECONDS ?= 600
@@ -72,7 +73,7 @@ budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's 
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(PYTHON) $(NODE) $(CONSOLE) ## runs all checks that need no server; changes no file
+verify: $(PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
@@ -88,6 +89,7 @@ verify: $(PYTHON) $(NODE) $(CONSOLE) ## runs all checks that need no server; cha
 	$(call in_sdks,$(filter-out rust,$(SDKS)),verify)
 	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
 	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat .
+	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
 	cargo fetch --quiet --locked
 	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
 	$(TOOLS)/python/bin/typos
@@ -257,7 +259,7 @@ $(MODULES): web-admin/package.json web-admin/package-lock.json
 web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-admin/index.html $(shell find web-admin/src -type f)
 	cd web-admin && npm run --silent build -- --logLevel warn
 
-$(CHROMIUM) $(HAPROXY):
+$(CHROMIUM) $(HAPROXY) $(SHELLCHECK):
 	$(INSTALL) $(@F)
 
 # librdkafka is built with the rest, against the system's OpenSSL.

@@ -186,7 +186,7 @@ impl Selection {
         }
         ensure!(
             !found.metas.is_empty() || !found.unreadable.is_empty(),
-            "no blocks found: specify the location that contains one directory per tenant"
+            "no blocks found: specify the location that contains one directory per tenant; if retention removed the blocks, see `takt block restore`"
         );
         found.metas.retain(|meta| meta.overlaps(time));
         Ok(Selected { tenants, ..found })

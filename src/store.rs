@@ -49,6 +49,10 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let id = view.as_ref().and_then(View::installation);
     print_status(&settings, &status, id.as_deref());
     let Command::TakeOver { dry_run, force, .. } = args.command else {
+        if let Some(problem) = &status.problem {
+            let text = format!("{}. {}", problem.summary, problem.detail);
+            println!("\n{}", harmless(&text, ""));
+        }
         return Ok(());
     };
     ensure!(
@@ -129,10 +133,6 @@ fn print_status(settings: &Settings, status: &StoreStatus, id: Option<&str>) {
             harmless(value.as_deref().unwrap_or("none"), "")
         );
     }
-    if let Some(problem) = &status.problem {
-        let text = format!("{}. {}", problem.summary, problem.detail);
-        println!("\n{}", harmless(&text, ""));
-    }
 }
 
 /// Describes what this installation deletes once it owns the store.
@@ -153,6 +153,12 @@ async fn consequences(settings: &Settings, view: Option<&View>) -> Result<Vec<St
         .filter(|it| view.tenants.get(*it).is_some_and(is_deleted));
     lines.extend(deleted.map(|tenant| {
         format!("Tenant `{tenant}` is deleted in this installation, so all of its blocks are deleted. This cannot be undone.")
+    }));
+    lines.extend(view.unfinished_redactions().iter().map(|job| {
+        format!(
+            "Redaction job {} of tenant `{}` will run. Traces that it deletes cannot be restored; `takt ctl job cancel` cancels it.",
+            job.job, job.tenant
+        )
     }));
     let limits = tenants
         .iter()

@@ -47,6 +47,7 @@ is_complete() {
 backed_up() {
 	local revision
 	revision=$(sed -n 's/^  revision: //p' | tail -n 1)
+	# shellcheck disable=SC2317 # `await` calls it.
 	has_revision() { (($(takt store status --config takt.yaml | sed -n 's/.*includes revision //p') >= revision)) && echo yes; }
 	await yes has_revision
 }
@@ -116,7 +117,7 @@ start_on_old_store() {
 # use DIRECTORY N: later commands run in DIRECTORY, against a process at the address that ends in N.
 use() {
 	mkdir -p "$HOME/$1"
-	cd "$HOME/$1"
+	cd "$HOME/$1" || exit
 	export PAGE_HOST=$NET.$2 TAKT_ENDPOINT=http://$NET.$2:3200
 }
 

@@ -15,23 +15,19 @@ type Services struct {
 	Token v1.TokenServiceClient
 	// Manages the OpenID Connect (OIDC) issuers whose tokens Takt accepts.
 	OidcIssuer v1.OidcIssuerServiceClient
-	// Manages sampling policies, which decide which of a tenant's traces are kept.
-	//
-	// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-	// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-	// policy keeps are dropped.
+	// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+	// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+	// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
 	Policy v1.PolicyServiceClient
 	// Reports problems that need an operator's attention.
 	Attention v1.AttentionServiceClient
-	// Manages segments of sampling decisions that external programs have registered.
-	//
-	// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
-	// --brief`.
+	// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
+	// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+	// `takt sampling explain --brief`.
 	Decision v1.DecisionServiceClient
-	// Manages background jobs such as compaction, retention and redaction.
-	//
-	// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-	// after a delay. A job that uses up its attempts is poisoned.
+	// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+	// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+	// failed and is no longer retried automatically.
 	Job v1.JobServiceClient
 	// Reads usage and manages the double-entry ledger.
 	//
@@ -42,19 +38,16 @@ type Services struct {
 	//
 	// The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90.
 	Billing v1.BillingServiceClient
-	// Manages licences.
-	//
-	// Licences are signed, verified offline and combined. They never block ingestion or queries.
+	// Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+	// A licence problem never blocks ingestion or queries.
 	Licence v1.LicenceServiceClient
-	// Manages the nodes (Takt processes) of the installation.
-	//
-	// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+	// Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+	// control plane.
 	Node v1.NodeServiceClient
-	// Manages journal partitions and their owners.
-	//
-	// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-	// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-	// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+	// Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+	// ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+	// serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+	// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 	// intervention.
 	Ring v1.RingServiceClient
 	// Manages the tenants of this installation.
@@ -78,10 +71,9 @@ type Services struct {
 	// `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
 	// `ResumeNode`.
 	Operation v1.OperationServiceClient
-	// Manages per-tenant limits and settings (overrides).
-	//
-	// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-	// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+	// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+	// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+	// all tenants, and Takt's startup configuration.
 	Overrides v1.OverridesServiceClient
 	// Signs users in and reports the caller's identity and permissions.
 	Session v1.SessionServiceClient
@@ -453,4 +445,5 @@ const (
 	ErrVersionMismatch             Reason = "VERSION_MISMATCH"
 	ErrWatchAmbiguous              Reason = "WATCH_AMBIGUOUS"
 	ErrZoneInvalid                 Reason = "ZONE_INVALID"
+	ErrStoreReadOnly               Reason = "STORE_READ_ONLY"
 )

@@ -58,7 +58,8 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
 
 /// Reads a line of `/ready` that names a problem of the process.
 fn problem(line: &str) -> Option<Finding> {
-    let advice = "the server's log has the details; see also docs/runbooks.md";
+    let advice =
+        "the server's log has the details; see also docs/accidents.md and docs/runbooks.md";
     match line.split_once(": ")? {
         ("problem", summary) => Some(Finding::problem(summary, advice)),
         ("warning", summary) => Some(Finding::warning(summary, advice)),
@@ -149,7 +150,7 @@ fn versions(nodes: &[Node]) -> Option<Finding> {
 
 fn need(need: Need) -> Finding {
     let seen = format!("{} ({})", need.what, need.why);
-    let advice = "see the console's first page for details, and docs/runbooks.md";
+    let advice = "see the console's first page for details; docs/accidents.md and docs/runbooks.md have the next steps";
     match need.grave {
         true => Finding::problem(seen, advice),
         false => Finding::warning(seen, advice),

@@ -58,6 +58,7 @@ impl Server<'_> {
                 .checking_policies(takt_sampling::check)
                 .with_presence(presence)
                 .with_problems(self.problems.clone())
+                .with_read_only(settings.storage.read_only)
                 .with_retention_preview(self.stores.retention_preview(settings, clock()))
                 .with_cells(
                     settings.routing.name.clone(),

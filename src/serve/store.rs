@@ -207,7 +207,7 @@ pub(crate) fn describe_impacts(impacts: &[RetentionImpact], grace: Duration) -> 
             "This cannot be undone, because `compaction.retention_grace` is 0.".to_owned()
         }
         grace => format!(
-            "`takt block restore` can bring the blocks back for {}.",
+            "You can undo this with `takt block restore` for {}.",
             in_words(grace)
         ),
     });

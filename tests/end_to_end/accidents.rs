@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::cluster::{count, finds};
 use super::maintenance::files_with;
-use super::{AT_ONCE, ctl, directory, send, shop, start};
+use super::{AT_ONCE, UNBOUNDED, complaint, ctl, directory, send, shop, start};
 
 const SOON: Duration = Duration::from_secs(60);
 const TENANT: [&str; 2] = ["--tenant", "single-tenant"];
@@ -114,9 +114,29 @@ async fn a_process_that_lost_its_disk_gets_its_retention_and_revocations_back() 
         token
     );
     let overrides = ctl(&server, &[&["overrides", "get"][..], &TENANT].concat());
-    assert!(overrides.contains("365d"), "{overrides}");
+    assert!(overrides.contains("block_retention=8760h"), "{overrides}");
     attention(&server, "restored from its backup", true).await;
     finds(&server, "", spans).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replacement_restores_the_control_log_of_an_owner_that_stops_while_it_waits() {
+    let (dir, new_dir, store) = (directory(), directory(), directory());
+    let (mut owner, _) = filled(&dir, store.path()).await;
+    set_retention(&owner, "365d", &[]);
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let prepared = Server::prepare(binary, new_dir.path(), &using(store.path(), ""));
+    let mut replacement = prepared.expect("ports are free");
+    replacement.spawn().expect("it starts");
+    let waits = eventually(SOON, || async {
+        ensure!(replacement.log().contains("has no control log"));
+        Ok(())
+    });
+    waits.await.expect("it finds the owner's backup");
+    owner.stop().await.expect("it stops");
+    replacement.ready().await.expect("it starts");
+    let overrides = ctl(&replacement, &[&["overrides", "get"][..], &TENANT].concat());
+    assert!(overrides.contains("block_retention=8760h"), "{overrides}");
 }
 
 #[tokio::test]
@@ -134,6 +154,15 @@ async fn another_installation_deletes_nothing_until_it_takes_the_store_over() {
         "{findings}"
     );
     attention(&owner, "reported by", true).await;
+
+    let redact = ["job", "redact-traces", "--query", "{ status = error }"];
+    ctl(&other, &[&redact[..], &TENANT].concat());
+    let listed = eventually(SOON, || async {
+        let (_, plan) = takt(other_dir.path(), &["store", "take-over", "--dry-run"]);
+        ensure!(plan.contains("Redaction job"), "{plan}");
+        Ok(())
+    });
+    listed.await.expect("the dry run lists a waiting redaction");
 
     let (_, refusal) = takt(other_dir.path(), &["store", "take-over"]);
     assert!(refusal.contains("owner is running"), "{refusal}");
@@ -236,6 +265,9 @@ async fn a_read_only_process_answers_queries_and_leaves_the_store_as_it_is() {
     let sent = sender.send(shop().request(0, Replay::default())).await;
     let rejection = format!("{:?}", sent.err());
     assert!(rejection.contains("storage.read_only"), "{rejection}");
+    let redact = ["job", "redact-traces", "--query", "{ status = error }"];
+    let rejection = complaint(&reader, &[&redact[..], &TENANT].concat());
+    assert!(rejection.contains("storage.read_only"), "{rejection}");
     finds(&reader, "", spans).await;
     let (is_done, said) = takt(
         reader_dir.path(),
@@ -293,6 +325,37 @@ async fn a_process_whose_storage_differs_from_its_clusters_does_not_start() {
         !nodes.contains("staging") && !nodes.contains("typo"),
         "{nodes}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_cluster_that_starts_as_a_single_process_returns_partial_results() {
+    let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: "",
+        storage: "",
+        more: UNBOUNDED,
+    };
+    let [mut server] = cluster.start(["only"]).await.expect("it starts");
+    let own = dir.path().join("only");
+    let has_heartbeat = eventually(SOON, || async {
+        let (_, status) = takt(&own, &["store", "status"]);
+        ensure!(status.contains("includes revision"), "{status}");
+        Ok(())
+    });
+    has_heartbeat.await.expect("the cluster owns its store");
+    server.kill().expect("it runs");
+    let config = fs::read_to_string(own.join("takt.yaml")).expect("its file");
+    let is_kept = |line: &&str| !line.starts_with("cluster:") && !line.starts_with("control:");
+    let lines: Vec<&str> = config.lines().filter(is_kept).collect();
+    fs::write(own.join("takt.yaml"), lines.join("\n")).expect("its file");
+
+    server.run().await.expect("it starts");
+    attention(&server, "a cluster that did not stop cleanly", true).await;
+    let (_, why) = count(&server, "").await.expect("a result");
+    assert!(why.is_some_and(|it| it.contains("may be missing")));
 }
 
 #[tokio::test]

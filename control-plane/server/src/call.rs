@@ -46,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) advisor: Advisor,
     pub(crate) retention: Option<RetentionPreview>,
     pub(crate) problems: Problems,
+    /// Whether `storage.read_only` is set.
+    pub(crate) is_read_only: bool,
     pub(crate) cells: Arc<Cells>,
     /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
     pub(crate) multitenancy: bool,

@@ -67,6 +67,7 @@ impl Services {
             advisor: Advisor::default(),
             retention: None,
             problems: Problems::default(),
+            is_read_only: false,
             cells: Arc::default(),
             multitenancy: false,
         };
@@ -126,6 +127,13 @@ impl Services {
     #[must_use]
     pub fn with_retention_preview(mut self, preview: RetentionPreview) -> Self {
         self.shared.retention = Some(preview);
+        self
+    }
+
+    /// With a read-only store, redactions are rejected instead of waiting forever.
+    #[must_use]
+    pub fn with_read_only(mut self, is_read_only: bool) -> Self {
+        self.shared.is_read_only = is_read_only;
         self
     }
 

@@ -34,7 +34,7 @@ fn disagreement(now: UnixNano, of_store: UnixNano, of_log: UnixNano) -> Option<P
         return Some(Problem::critical(
             "Retention is paused because this machine's clock differs from the store's",
             format!(
-                "The clock is {} {side} the object store's. Correct it, for example with `timedatectl set-ntp true`. Retention then resumes by itself.",
+                "The clock is {} {side} the object store's. Correct the wrong clock, on this machine or on the storage server, for example with `timedatectl set-ntp true`. Retention then resumes by itself.",
                 in_words(rounded(now.apart(of_store)))
             ),
         ));

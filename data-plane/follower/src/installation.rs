@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use takt_model::Limits;
-use takt_wire::takt::admin::v1::Resource;
 use takt_wire::takt::admin::v1::row::Row;
+use takt_wire::takt::admin::v1::{Job, JobState, Resource};
 
 use crate::access::shown;
 use crate::disk::{self, DiskError, Found};
@@ -19,6 +19,19 @@ impl View {
             Ok(Some(Row::Cluster(founding))) => Some(founding.cluster),
             _ => None,
         }
+    }
+
+    /// Returns the redaction jobs that are waiting or running.
+    #[must_use]
+    pub fn unfinished_redactions(&self) -> Vec<Job> {
+        let job = |(_, row)| match shown(row) {
+            Ok(Some(Row::Job(job))) => Some(job),
+            _ => None,
+        };
+        let jobs = self.rows.of(Resource::Job).filter_map(job);
+        jobs.filter(|it| it.kind == "redaction")
+            .filter(|it| matches!(it.state(), JobState::Waiting | JobState::Leased))
+            .collect()
     }
 }
 

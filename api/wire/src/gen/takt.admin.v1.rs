@@ -2,10 +2,10 @@
 /// Options shared by all requests that change something.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Change {
-    /// Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-    /// changes, the server returns the original events and the current state of the resource. Reusing the ID for a
-    /// different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-    /// so a retry counts as a new request.
+    /// Idempotency key that makes retries safe: a UUID, preferably random. If you repeat a request with the same ID, the
+    /// server does not apply it again, but returns the original events and the current state of the resource. The server
+    /// remembers the IDs of the last 65,536 changes. Reusing the ID for a different request, or as a different caller,
+    /// fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID, so a retry counts as a new request.
     #[prost(string, tag = "1")]
     pub command_id: ::prost::alloc::string::String,
     /// Validate the request and return the events that it would write, without writing anything.
@@ -28,8 +28,8 @@ pub struct Outcome {
     /// Events that the change produced. Empty if nothing had to change.
     #[prost(message, repeated, tag = "3")]
     pub events: ::prost::alloc::vec::Vec<super::super::control::log::v1::Event>,
-    /// True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
-    /// if the history no longer reaches back to the original request.
+    /// True if an earlier request had the same `command_id`. The server then returns the result of that earlier request.
+    /// `events` is empty if the events of that request are no longer retained.
     #[prost(bool, tag = "4")]
     pub repeated: bool,
     /// A human-readable sentence for each event.
@@ -83,7 +83,7 @@ pub struct AccessPolicySpec {
     >,
     #[prost(message, optional, tag = "8")]
     pub redaction: ::core::option::Option<Redaction>,
-    /// Resource attributes that Takt enforces on spans sent under this policy.
+    /// Resource attributes that incoming spans must have when the sender uses this access policy.
     #[prost(message, repeated, tag = "9")]
     pub stamps: ::prost::alloc::vec::Vec<Stamp>,
 }
@@ -102,13 +102,14 @@ pub struct Realm {
     #[prost(string, repeated, tag = "3")]
     pub deny: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Controls how a trace is returned when it contains spans that the caller may not see.
+/// Controls how a trace is returned when it contains spans that the caller is not allowed to see.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Redaction {
     /// How much to hide when a trace contains restricted spans.
     #[prost(enumeration = "RedactionMode", tag = "1")]
     pub mode: i32,
-    /// Attributes that stay visible on restricted spans, such as resource.service.name.
+    /// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
+    /// resource.service.name.
     #[prost(string, repeated, tag = "2")]
     pub reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -245,7 +246,8 @@ pub struct Token {
     /// Reason for the revocation.
     #[prost(string, tag = "9")]
     pub revoke_reason: ::prost::alloc::string::String,
-    /// Start of the last day on which use of the token was recorded, in Unix nanoseconds.
+    /// The last day on which the token was used, as recorded by Takt. The value is the start of that day, in
+    /// Unix nanoseconds.
     #[prost(fixed64, optional, tag = "10")]
     pub last_used_at: ::core::option::Option<u64>,
     /// Version of the resource. Pass it as `if_match` to detect concurrent changes.
@@ -273,8 +275,8 @@ pub struct CreateTokenResponse {
     pub outcome: ::core::option::Option<Outcome>,
     #[prost(message, optional, tag = "2")]
     pub token: ::core::option::Option<Token>,
-    /// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
-    /// same `command_id` if the token is older than ten minutes, revoked or already used.
+    /// The token's secret. Store it safely, because it is not shown again. Empty on a dry run. A retry with the same
+    /// `command_id` also returns no secret if the token is older than ten minutes, revoked or already used.
     #[prost(string, tag = "3")]
     pub secret: ::prost::alloc::string::String,
 }
@@ -392,7 +394,7 @@ pub struct ClaimMapping {
     /// Name of a claim that is a string or a list of strings. Use dots for nested claims.
     #[prost(string, tag = "1")]
     pub claim: ::prost::alloc::string::String,
-    /// A regular expression that the whole value must match.
+    /// A regular expression that must match the whole value of the claim.
     #[prost(string, tag = "2")]
     pub pattern: ::prost::alloc::string::String,
     /// Access policy to grant. If empty, the first capture group of the pattern is the policy name.
@@ -1373,8 +1375,9 @@ pub mod token_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-        /// minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
+        /// Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+        /// `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+        /// the previous one.
         pub async fn create_token(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateTokenRequest>,
@@ -1514,8 +1517,9 @@ pub mod token_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with TokenServiceServer.
     #[async_trait]
     pub trait TokenService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-        /// minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
+        /// Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+        /// `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+        /// the previous one.
         async fn create_token(
             &self,
             request: tonic::Request<super::CreateTokenRequest>,
@@ -2590,7 +2594,8 @@ pub struct WantedPolicy {
     #[prost(message, optional, tag = "2")]
     pub spec: ::core::option::Option<super::super::control::log::v1::PolicySpec>,
 }
-/// The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
+/// The changes made by replacing a policy set. Empty if nothing changed, or if the request is a retry with the same
+/// `command_id`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PolicyDifference {
     /// Policies that were added.
@@ -2704,7 +2709,8 @@ pub struct ListPoliciesRequest {
     /// Return only policies with this owner.
     #[prost(string, tag = "5")]
     pub owner: ::prost::alloc::string::String,
-    /// If true, return only shadow policies. If false, return only other policies.
+    /// If true, return only shadow policies, which count what they would keep or drop but do not affect traces. If false,
+    /// return only the other policies.
     #[prost(bool, optional, tag = "6")]
     pub shadow: ::core::option::Option<bool>,
     /// Return only policies with all of these labels.
@@ -2836,7 +2842,7 @@ pub struct PolicyTypeField {
     /// Allowed values, if the field is an enum.
     #[prost(message, repeated, tag = "6")]
     pub values: ::prost::alloc::vec::Vec<PolicyTypeValue>,
-    /// Nested fields, if the field is a message. Empty for nested rules.
+    /// Nested fields, if the field is a message. Empty if the field contains other policy rules.
     #[prost(message, repeated, tag = "7")]
     pub fields: ::prost::alloc::vec::Vec<PolicyTypeField>,
 }
@@ -2862,7 +2868,8 @@ pub struct Recommendation {
     /// Policies that applying the recommendation adds.
     #[prost(message, repeated, tag = "3")]
     pub policies: ::prost::alloc::vec::Vec<super::super::control::log::v1::PolicySpec>,
-    /// Totals for the traces that would have been kept if the recommended policies had been in effect too.
+    /// Estimated result of the recommendation: totals for the traces that the current policies and the recommended
+    /// policies together would keep.
     #[prost(message, optional, tag = "4")]
     pub forecast: ::core::option::Option<TraceCounts>,
     /// True if recommendations of this kind were dismissed.
@@ -2901,11 +2908,12 @@ pub struct ListRecommendationsResponse {
     /// Recommendations, most important first.
     #[prost(message, repeated, tag = "1")]
     pub recommendations: ::prost::alloc::vec::Vec<Recommendation>,
-    /// All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
-    /// the day.
+    /// Totals for all traces of the last day, both kept and dropped. If there are many traces, Takt reads only some time
+    /// intervals of the day and estimates all counts from those intervals.
     #[prost(message, optional, tag = "2")]
     pub seen: ::core::option::Option<TraceCounts>,
-    /// The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
+    /// Totals for the traces in `seen` that the current policies would keep. This is a simulation, which does not use what
+    /// the running policies have learned about normal traffic.
     #[prost(message, optional, tag = "3")]
     pub kept: ::core::option::Option<TraceCounts>,
 }
@@ -3019,11 +3027,9 @@ pub mod policy_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages sampling policies, which decide which of a tenant's traces are kept.
-    ///
-    /// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-    /// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-    /// policy keeps are dropped.
+    /// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+    /// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+    /// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
     #[derive(Debug, Clone)]
     pub struct PolicyServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3339,8 +3345,8 @@ pub mod policy_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-        /// like a query.
+        /// Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+        /// reads those traces in the same way as a query does.
         pub async fn list_recommendations(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRecommendationsRequest>,
@@ -3394,7 +3400,7 @@ pub mod policy_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Hides this recommendation and future ones of the same kind. You can still apply them.
+        /// Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation.
         pub async fn dismiss_recommendation(
             &mut self,
             request: impl tonic::IntoRequest<super::DismissRecommendationRequest>,
@@ -3517,8 +3523,8 @@ pub mod policy_service_server {
             tonic::Response<super::ListPolicyTypesResponse>,
             tonic::Status,
         >;
-        /// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-        /// like a query.
+        /// Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+        /// reads those traces in the same way as a query does.
         async fn list_recommendations(
             &self,
             request: tonic::Request<super::ListRecommendationsRequest>,
@@ -3534,7 +3540,7 @@ pub mod policy_service_server {
             tonic::Response<super::ApplyRecommendationResponse>,
             tonic::Status,
         >;
-        /// Hides this recommendation and future ones of the same kind. You can still apply them.
+        /// Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation.
         async fn dismiss_recommendation(
             &self,
             request: tonic::Request<super::DismissRecommendationRequest>,
@@ -3543,11 +3549,9 @@ pub mod policy_service_server {
             tonic::Status,
         >;
     }
-    /// Manages sampling policies, which decide which of a tenant's traces are kept.
-    ///
-    /// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-    /// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-    /// policy keeps are dropped.
+    /// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+    /// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+    /// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
     #[derive(Debug)]
     pub struct PolicyServiceServer<T> {
         inner: Arc<T>,
@@ -4322,7 +4326,7 @@ pub struct Need {
     /// The affected resource. If it has no name, several resources of that kind are affected.
     #[prost(message, optional, tag = "1")]
     pub subject: ::core::option::Option<Subject>,
-    /// True if the problem is critical: something is broken or being lost until it is fixed.
+    /// True if the problem is critical: something does not work, or data is being lost, until you fix the problem.
     #[prost(bool, tag = "2")]
     pub grave: bool,
     /// Human-readable summary, such as `Node takt-3 is lost`.
@@ -4663,7 +4667,7 @@ pub struct Segment {
     /// Registration time, in Unix nanoseconds.
     #[prost(fixed64, tag = "4")]
     pub registered_at: u64,
-    /// Whether the segment is live or retired.
+    /// Whether the segment is live (in use) or retired (waiting to be deleted).
     #[prost(enumeration = "SegmentState", tag = "5")]
     pub state: i32,
     /// Reason for the retirement, if the segment is retired.
@@ -4698,7 +4702,7 @@ pub struct ListSegmentsRequest {
     /// Return only segments that cover this partition.
     #[prost(uint32, optional, tag = "7")]
     pub partition: ::core::option::Option<u32>,
-    /// Return only segments with decisions by the policy with this ID.
+    /// Return only segments that contain decisions made by the sampling policy with this ID.
     #[prost(uint32, optional, tag = "8")]
     pub policy: ::core::option::Option<u32>,
 }
@@ -4741,14 +4745,14 @@ pub struct RetireSegmentResponse {
     #[prost(message, optional, tag = "2")]
     pub segment: ::core::option::Option<Segment>,
 }
-/// Whether a segment is live or retired.
+/// Whether a segment is live (in use) or retired (waiting to be deleted).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum SegmentState {
     Unspecified = 0,
     /// The segment is in use.
     Live = 1,
-    /// The segment is no longer used, and its object is waiting to be deleted.
+    /// The segment is no longer used and is waiting to be deleted from the object store.
     Retired = 2,
 }
 impl SegmentState {
@@ -4784,10 +4788,9 @@ pub mod decision_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages segments of sampling decisions that external programs have registered.
-    ///
-    /// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
-    /// --brief`.
+    /// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
+    /// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+    /// `takt sampling explain --brief`.
     #[derive(Debug, Clone)]
     pub struct DecisionServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4868,7 +4871,7 @@ pub mod decision_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Lists a tenant's decision segments.
+        /// Lists a tenant's decision segments, which are stored files of sampling decisions.
         pub async fn list_segments(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSegmentsRequest>,
@@ -4920,8 +4923,8 @@ pub mod decision_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.DecisionService", "GetSegment"));
             self.inner.unary(req, path, codec).await
         }
-        /// Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
-        /// `change.if_match` is the version of the segment.
+        /// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
+        /// decisions in it are lost. `change.if_match` is the version of the segment.
         pub async fn retire_segment(
             &mut self,
             request: impl tonic::IntoRequest<super::RetireSegmentRequest>,
@@ -4963,7 +4966,7 @@ pub mod decision_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DecisionServiceServer.
     #[async_trait]
     pub trait DecisionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Lists a tenant's decision segments.
+        /// Lists a tenant's decision segments, which are stored files of sampling decisions.
         async fn list_segments(
             &self,
             request: tonic::Request<super::ListSegmentsRequest>,
@@ -4979,8 +4982,8 @@ pub mod decision_service_server {
             tonic::Response<super::GetSegmentResponse>,
             tonic::Status,
         >;
-        /// Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
-        /// `change.if_match` is the version of the segment.
+        /// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
+        /// decisions in it are lost. `change.if_match` is the version of the segment.
         async fn retire_segment(
             &self,
             request: tonic::Request<super::RetireSegmentRequest>,
@@ -4989,10 +4992,9 @@ pub mod decision_service_server {
             tonic::Status,
         >;
     }
-    /// Manages segments of sampling decisions that external programs have registered.
-    ///
-    /// Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
-    /// --brief`.
+    /// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
+    /// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+    /// `takt sampling explain --brief`.
     #[derive(Debug)]
     pub struct DecisionServiceServer<T> {
         inner: Arc<T>,
@@ -5275,7 +5277,8 @@ pub struct Job {
     /// Number of attempts so far.
     #[prost(uint32, tag = "9")]
     pub attempts: u32,
-    /// Maximum number of attempts before the job is poisoned.
+    /// Maximum number of attempts. If all attempts fail, the job is marked as poisoned and is no longer retried
+    /// automatically.
     #[prost(uint32, tag = "10")]
     pub max_attempts: u32,
     /// Creation time, in Unix nanoseconds.
@@ -5290,10 +5293,11 @@ pub struct Job {
     /// Worker that is running the job.
     #[prost(string, tag = "14")]
     pub worker: ::prost::alloc::string::String,
-    /// Fencing token of the lease. Reports from a worker with an older token are rejected.
+    /// Fencing token: a number that increases each time the job is assigned to a worker. Takt rejects reports with an
+    /// older number, so a previous worker cannot change the job.
     #[prost(uint64, tag = "15")]
     pub fence: u64,
-    /// Time at which the lease expires, in Unix nanoseconds.
+    /// Time at which the worker's lease (its exclusive right to run the job) expires, in Unix nanoseconds.
     #[prost(fixed64, tag = "16")]
     pub expires_at: u64,
     /// Number of completed units of work, out of `total`.
@@ -5389,10 +5393,10 @@ pub struct Backlog {
     /// Number of queued or running compaction jobs.
     #[prost(uint64, tag = "2")]
     pub jobs: u64,
-    /// Number of blocks in these jobs.
+    /// Number of blocks in the queued or running compaction jobs.
     #[prost(uint64, tag = "3")]
     pub blocks: u64,
-    /// Size of these blocks in the object store, in bytes.
+    /// Size in the object store of the blocks in the backlog, in bytes.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
     /// Longest waiting time in the backlog, in hours.
@@ -5437,7 +5441,8 @@ pub struct RedactTracesRequest {
     /// With `query`, the end of the time range that traces must overlap, in Unix nanoseconds.
     #[prost(fixed64, tag = "7")]
     pub end: u64,
-    /// Redact only this cell's data. Required if the tenant also has spans in other cells.
+    /// Remove traces only from the local cell (this Takt deployment). Required if the tenant also has spans in other
+    /// cells; you must redact those separately.
     #[prost(bool, tag = "8")]
     pub here_only: bool,
 }
@@ -5488,7 +5493,7 @@ pub enum JobState {
     Leased = 2,
     /// Completed successfully.
     Done = 3,
-    /// No longer retried because it failed; an operator needs to investigate.
+    /// The job failed and is no longer retried automatically; an operator needs to investigate.
     Poisoned = 4,
     /// Cancelled before it completed.
     Cancelled = 5,
@@ -5532,10 +5537,9 @@ pub mod job_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages background jobs such as compaction, retention and redaction.
-    ///
-    /// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-    /// after a delay. A job that uses up its attempts is poisoned.
+    /// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+    /// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+    /// failed and is no longer retried automatically.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5739,7 +5743,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.JobService", "RedactTraces"));
             self.inner.unary(req, path, codec).await
         }
-        /// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
+        /// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+        /// that worker.
         pub async fn cancel_job(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelJobRequest>,
@@ -5764,7 +5769,7 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.JobService", "CancelJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
+        /// Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt.
         pub async fn retry_job(
             &mut self,
             request: impl tonic::IntoRequest<super::RetryJobRequest>,
@@ -5842,7 +5847,8 @@ pub mod job_service_server {
             tonic::Response<super::RedactTracesResponse>,
             tonic::Status,
         >;
-        /// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
+        /// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+        /// that worker.
         async fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
@@ -5850,7 +5856,7 @@ pub mod job_service_server {
             tonic::Response<super::CancelJobResponse>,
             tonic::Status,
         >;
-        /// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
+        /// Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt.
         async fn retry_job(
             &self,
             request: tonic::Request<super::RetryJobRequest>,
@@ -5859,10 +5865,9 @@ pub mod job_service_server {
             tonic::Status,
         >;
     }
-    /// Manages background jobs such as compaction, retention and redaction.
-    ///
-    /// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-    /// after a delay. A job that uses up its attempts is poisoned.
+    /// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+    /// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+    /// failed and is no longer retried automatically.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -6335,13 +6340,14 @@ pub struct Usage {
     /// True if the period is closed. Usage that is reported later counts towards the next period.
     #[prost(bool, tag = "2")]
     pub closed: bool,
-    /// Quantity used, by dimension.
+    /// Quantity used of each usage dimension, such as `received_bytes`.
     #[prost(btree_map = "string, uint64", tag = "3")]
     pub quantities: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
+    /// The usage, split by the labels in `cost_attribution.dimensions`, if the tenant has that setting. For each usage
+    /// dimension, such as `received_bytes`, the parts add up to the value in `quantities`.
     #[prost(message, repeated, tag = "4")]
     pub parts: ::prost::alloc::vec::Vec<UsagePart>,
 }
@@ -6473,7 +6479,8 @@ pub struct Invoice {
     /// Status of the invoice.
     #[prost(enumeration = "super::super::control::log::v1::InvoiceStanding", tag = "8")]
     pub standing: i32,
-    /// Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
+    /// Invoice number. All tenants share one sequence of numbers, which has no gaps. 0 for a draft, including a voided
+    /// draft.
     #[prost(uint64, tag = "9")]
     pub number: u64,
     /// Time at which the invoice was drafted, in Unix nanoseconds. 0 if it has not been drafted.
@@ -6498,7 +6505,7 @@ pub struct InvoiceLine {
     /// The kind of line.
     #[prost(enumeration = "InvoiceLineKind", tag = "1")]
     pub kind: i32,
-    /// The SKU, or the id of the credit or commitment.
+    /// Name of the billed product (SKU), or the ID of the credit or commitment.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// Usage dimension. Only usage lines have `dimension`, `tier`, `quantity`, `unit` and `unit_price`.
@@ -6510,7 +6517,7 @@ pub struct InvoiceLine {
     /// Quantity used in this tier.
     #[prost(uint64, tag = "5")]
     pub quantity: u64,
-    /// Quantity that the unit price applies to.
+    /// Number of usage units, such as bytes, that `unit_price` pays for.
     #[prost(uint64, tag = "6")]
     pub unit: u64,
     /// Price per unit, in micro-units.
@@ -6519,11 +6526,11 @@ pub struct InvoiceLine {
     /// Amount of the line, in micro-units. Deductions from credits and commitments reduce the total.
     #[prost(int64, tag = "8")]
     pub amount: i64,
-    /// Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
-    /// months whose usage is no longer retained.
+    /// The line, split by cost attribution labels, if the tenant uses such labels. The amounts of the parts add up to the
+    /// amount of the line. Omitted in lists of invoices, and for months whose usage is no longer retained.
     #[prost(message, repeated, tag = "9")]
     pub parts: ::prost::alloc::vec::Vec<InvoicePart>,
-    /// First day of the price, such as `2026-11-15`, if it took effect during the month.
+    /// Day on which this line's price took effect, such as `2026-11-15`. Set only if the price changed during the month.
     #[prost(string, tag = "10")]
     pub from: ::prost::alloc::string::String,
     /// On tax lines, the tax rate in parts per million.
@@ -6590,11 +6597,11 @@ pub struct GetUsageResponse {
     /// Usage per period, earliest first.
     #[prost(message, repeated, tag = "1")]
     pub usage: ::prost::alloc::vec::Vec<Usage>,
-    /// The current month's usage compared with the `budget.*` overrides.
+    /// The tenant's monthly budgets (set with the `budget.*` overrides), each with the usage of the current month.
     #[prost(message, repeated, tag = "2")]
     pub budgets: ::prost::alloc::vec::Vec<Budget>,
 }
-/// A monthly budget and the usage against it.
+/// A monthly budget and how much of it the tenant has used.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
     /// Unit of the budget: `received_bytes`, or a currency code for an amount in micro-units.
@@ -6676,10 +6683,10 @@ pub struct CorrectEntryRequest {
     pub change: ::core::option::Option<Change>,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
-    /// Number of the posting to reverse.
+    /// Number of the ledger entry (posting) to reverse.
     #[prost(uint64, tag = "3")]
     pub number: u64,
-    /// Lines of the replacement entry. If empty, the posting is only reversed.
+    /// Lines of the replacement entry. If empty, Takt reverses the original entry and posts no replacement.
     #[prost(message, repeated, tag = "4")]
     pub lines: ::prost::alloc::vec::Vec<super::super::control::log::v1::EntryLine>,
     /// Explanation of the correction.
@@ -6700,7 +6707,9 @@ pub struct RetireUsageSourceRequest {
     /// Name of the usage source to retire.
     #[prost(string, tag = "2")]
     pub source: ::prost::alloc::string::String,
-    /// Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
+    /// Highest epoch that the source has used. An epoch is a counter in each usage report, not a time: it increases when
+    /// the source restarts its numbering of reports. Takt rejects new reports from the source with this epoch or a lower
+    /// one.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
 }
@@ -6790,7 +6799,7 @@ pub struct SetTermsResponse {
     pub outcome: ::core::option::Option<Outcome>,
     #[prost(message, optional, tag = "2")]
     pub account: ::core::option::Option<Account>,
-    /// Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
+    /// Past months, such as `2026-11`, that have no invoice yet and that Takt will invoice because of this change.
     #[prost(string, repeated, tag = "3")]
     pub to_bill: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -6971,8 +6980,8 @@ pub struct PreviewInvoiceRequest {
     /// Empty: the rate card in the tenant's terms. Otherwise, the name of another rate card to preview with.
     #[prost(string, tag = "3")]
     pub card: ::prost::alloc::string::String,
-    /// Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
-    /// start of the month apply.
+    /// Example quantities to use in the preview instead of the actual usage. Each key is a usage dimension, such as
+    /// `kept_bytes`. The preview uses the prices in effect at the start of the month.
     #[prost(btree_map = "string, uint64", tag = "4")]
     pub usage: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -7289,8 +7298,9 @@ pub mod ledger_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.LedgerService", "GetUsage"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-        /// postings are in the history.
+        /// Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+        /// changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+        /// history.
         pub async fn list_postings(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPostingsRequest>,
@@ -7392,7 +7402,8 @@ pub mod ledger_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.LedgerService", "CorrectEntry"));
             self.inner.unary(req, path, codec).await
         }
-        /// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
+        /// Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+        /// progress, and rejects further reports from the source with the given `epoch` or a lower one.
         pub async fn retire_usage_source(
             &mut self,
             request: impl tonic::IntoRequest<super::RetireUsageSourceRequest>,
@@ -7458,8 +7469,9 @@ pub mod ledger_service_server {
             tonic::Response<super::GetUsageResponse>,
             tonic::Status,
         >;
-        /// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-        /// postings are in the history.
+        /// Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+        /// changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+        /// history.
         async fn list_postings(
             &self,
             request: tonic::Request<super::ListPostingsRequest>,
@@ -7491,7 +7503,8 @@ pub mod ledger_service_server {
             tonic::Response<super::CorrectEntryResponse>,
             tonic::Status,
         >;
-        /// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
+        /// Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+        /// progress, and rejects further reports from the source with the given `epoch` or a lower one.
         async fn retire_usage_source(
             &self,
             request: tonic::Request<super::RetireUsageSourceRequest>,
@@ -8127,10 +8140,9 @@ pub mod billing_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.BillingService", "GetRateCard"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets a rate card's prices from a month or a future day, and creates the card if needed.
-        ///
-        /// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-        /// `PERIOD_BILLED` if an affected invoice is final.
+        /// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+        /// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+        /// Fails with `PERIOD_BILLED` if an affected invoice is final.
         pub async fn update_rate_card(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateRateCardRequest>,
@@ -8184,10 +8196,9 @@ pub mod billing_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Replaces a tenant's billing terms from a given period on.
-        ///
-        /// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-        /// final.
+        /// Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+        /// months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+        /// is final.
         pub async fn set_terms(
             &mut self,
             request: impl tonic::IntoRequest<super::SetTermsRequest>,
@@ -8287,8 +8298,8 @@ pub mod billing_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.BillingService", "VoidCredit"));
             self.inner.unary(req, path, codec).await
         }
-        /// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-        /// down.
+        /// Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+        /// are then deducted from that amount.
         pub async fn create_commitment(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateCommitmentRequest>,
@@ -8419,8 +8430,8 @@ pub mod billing_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.BillingService", "GetInvoice"));
             self.inner.unary(req, path, codec).await
         }
-        /// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-        /// preview with a different card.
+        /// Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+        /// cards, you can also preview the invoice with a different rate card.
         pub async fn preview_invoice(
             &mut self,
             request: impl tonic::IntoRequest<super::PreviewInvoiceRequest>,
@@ -8607,10 +8618,9 @@ pub mod billing_service_server {
             tonic::Response<super::GetRateCardResponse>,
             tonic::Status,
         >;
-        /// Sets a rate card's prices from a month or a future day, and creates the card if needed.
-        ///
-        /// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-        /// `PERIOD_BILLED` if an affected invoice is final.
+        /// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+        /// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+        /// Fails with `PERIOD_BILLED` if an affected invoice is final.
         async fn update_rate_card(
             &self,
             request: tonic::Request<super::UpdateRateCardRequest>,
@@ -8626,10 +8636,9 @@ pub mod billing_service_server {
             tonic::Response<super::DeleteRateCardResponse>,
             tonic::Status,
         >;
-        /// Replaces a tenant's billing terms from a given period on.
-        ///
-        /// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-        /// final.
+        /// Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+        /// months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+        /// is final.
         async fn set_terms(
             &self,
             request: tonic::Request<super::SetTermsRequest>,
@@ -8661,8 +8670,8 @@ pub mod billing_service_server {
             tonic::Response<super::VoidCreditResponse>,
             tonic::Status,
         >;
-        /// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-        /// down.
+        /// Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+        /// are then deducted from that amount.
         async fn create_commitment(
             &self,
             request: tonic::Request<super::CreateCommitmentRequest>,
@@ -8702,8 +8711,8 @@ pub mod billing_service_server {
             tonic::Response<super::GetInvoiceResponse>,
             tonic::Status,
         >;
-        /// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-        /// preview with a different card.
+        /// Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+        /// cards, you can also preview the invoice with a different rate card.
         async fn preview_invoice(
             &self,
             request: tonic::Request<super::PreviewInvoiceRequest>,
@@ -9849,19 +9858,19 @@ pub struct GetLicenceStatusResponse {
     /// Features that any licence in effect grants.
     #[prost(string, repeated, tag = "3")]
     pub features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
+    /// For each limit, the sum of the values in all licences in effect. A limit that is not listed does not apply.
     #[prost(btree_map = "string, uint64", tag = "4")]
     pub limits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// End of support, in Unix nanoseconds. 0 if there is none.
+    /// Time at which support ends, in Unix nanoseconds. 0 if the licences state no such time.
     #[prost(fixed64, tag = "5")]
     pub support_until: u64,
     #[prost(message, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<LicenceWarning>,
-    /// Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
-    /// known to have passed.
+    /// Time that Takt uses to check licences, in Unix nanoseconds. This is normally the current time. If the clock was set
+    /// back, it is the latest time that Takt has recorded.
     #[prost(fixed64, tag = "7")]
     pub now: u64,
 }
@@ -9885,9 +9894,10 @@ pub enum LicenceState {
     Unlicensed = 1,
     /// A valid licence is installed.
     Valid = 2,
-    /// The installed licence with the best status expires within 30 days.
+    /// A licence is valid but expires within 30 days, and no other installed licence has a better status.
     Expiring = 3,
-    /// The installed licence with the best status has expired and is in its grace period. Everything still works.
+    /// No installed licence is valid, but at least one expired licence is still in its grace period. Everything still
+    /// works.
     Grace = 4,
     /// All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
     Degraded = 5,
@@ -9931,9 +9941,8 @@ pub mod licence_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages licences.
-    ///
-    /// Licences are signed, verified offline and combined. They never block ingestion or queries.
+    /// Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+    /// A licence problem never blocks ingestion or queries.
     #[derive(Debug, Clone)]
     pub struct LicenceServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -10090,7 +10099,7 @@ pub mod licence_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.LicenceService", "AddLicence"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes a licence and the entitlements that no other licence grants.
+        /// Removes a licence. You lose its features and limits, except those that another licence also grants.
         pub async fn remove_licence(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveLicenceRequest>,
@@ -10211,7 +10220,7 @@ pub mod licence_service_server {
             tonic::Response<super::AddLicenceResponse>,
             tonic::Status,
         >;
-        /// Removes a licence and the entitlements that no other licence grants.
+        /// Removes a licence. You lose its features and limits, except those that another licence also grants.
         async fn remove_licence(
             &self,
             request: tonic::Request<super::RemoveLicenceRequest>,
@@ -10236,9 +10245,8 @@ pub mod licence_service_server {
             tonic::Status,
         >;
     }
-    /// Manages licences.
-    ///
-    /// Licences are signed, verified offline and combined. They never block ingestion or queries.
+    /// Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+    /// A licence problem never blocks ingestion or queries.
     #[derive(Debug)]
     pub struct LicenceServiceServer<T> {
         inner: Arc<T>,
@@ -10633,7 +10641,8 @@ pub struct Node {
     /// Name of the node.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// Number that identifies the current run of the node. It tells apart restarts under the same name.
+    /// Number that identifies the current run of the node's process. The number changes when the node restarts, although
+    /// the name stays the same.
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
     /// Current state of the node.
@@ -10648,7 +10657,8 @@ pub struct Node {
     /// Version of the node's binary.
     #[prost(string, tag = "6")]
     pub build: ::prost::alloc::string::String,
-    /// Highest feature level (set of control log events) that the node supports.
+    /// Highest feature level that the node supports. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
     /// Address at which other nodes reach this node.
@@ -10673,10 +10683,12 @@ pub struct Lease {
     /// Node that owns the lease.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
-    /// Incarnation of the owning node: the number that identifies its current run.
+    /// Number that identifies the process run (incarnation) of the node that owns the lease. The number changes when that
+    /// node restarts.
     #[prost(uint64, tag = "3")]
     pub incarnation: u64,
-    /// The fencing token.
+    /// Fencing token: a number that increases each time the lease gets a new owner. Takt uses it to reject writes from a
+    /// previous owner.
     #[prost(uint64, tag = "4")]
     pub fence: u64,
     /// Time at which the lease was granted, in Unix nanoseconds.
@@ -10793,7 +10805,7 @@ pub enum NodeState {
     Joined = 1,
     /// The node is active but gets no new work.
     Draining = 2,
-    /// The node left deliberately.
+    /// The node left the cluster in an orderly way, for example during a shutdown.
     Left = 3,
     /// The node stopped sending heartbeats.
     Lost = 4,
@@ -10835,9 +10847,8 @@ pub mod node_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages the nodes (Takt processes) of the installation.
-    ///
-    /// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+    /// Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+    /// control plane.
     #[derive(Debug, Clone)]
     pub struct NodeServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -10943,7 +10954,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.NodeService", "GetNode"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists all known nodes, including lost ones.
+        /// Lists all known nodes, including lost nodes, which have stopped sending heartbeats.
         pub async fn list_nodes(
             &mut self,
             request: impl tonic::IntoRequest<super::ListNodesRequest>,
@@ -11088,7 +11099,7 @@ pub mod node_service_server {
             &self,
             request: tonic::Request<super::GetNodeRequest>,
         ) -> std::result::Result<tonic::Response<super::GetNodeResponse>, tonic::Status>;
-        /// Lists all known nodes, including lost ones.
+        /// Lists all known nodes, including lost nodes, which have stopped sending heartbeats.
         async fn list_nodes(
             &self,
             request: tonic::Request<super::ListNodesRequest>,
@@ -11129,9 +11140,8 @@ pub mod node_service_server {
             tonic::Status,
         >;
     }
-    /// Manages the nodes (Takt processes) of the installation.
-    ///
-    /// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+    /// Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+    /// control plane.
     #[derive(Debug)]
     pub struct NodeServiceServer<T> {
         inner: Arc<T>,
@@ -11555,13 +11565,15 @@ pub struct RingSpec {
     /// 1.
     #[prost(uint32, tag = "3")]
     pub min_owners: u32,
-    /// How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
+    /// Time to wait before a partition accepts writes, counted from when it has `min_owners` owners. Defaults to 10
+    /// seconds.
     #[prost(uint64, optional, tag = "4")]
     pub min_wait_milliseconds: ::core::option::Option<u64>,
     /// How long a partition stays readable after it stops accepting writes. Defaults to one hour.
     #[prost(uint64, optional, tag = "5")]
     pub lookback_milliseconds: ::core::option::Option<u64>,
-    /// How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
+    /// How long to wait for an unreachable node to return before its partitions are assigned to other nodes. Defaults to
+    /// two minutes.
     #[prost(uint64, optional, tag = "6")]
     pub reassign_after_milliseconds: ::core::option::Option<u64>,
 }
@@ -11585,7 +11597,7 @@ pub struct Partition {
     /// Assignments, sorted by zone.
     #[prost(message, repeated, tag = "6")]
     pub seats: ::prost::alloc::vec::Vec<PartitionSeat>,
-    /// True if the partition is flushed, so that removing it loses no data.
+    /// True if all data of the partition is in the object store, so that removing the partition loses no data.
     #[prost(bool, tag = "7")]
     pub flushed: bool,
     /// Version of the resource. Pass it as `if_match` to detect concurrent changes.
@@ -11604,7 +11616,8 @@ pub struct PartitionSeat {
     /// Node that becomes the owner as soon as it is ready.
     #[prost(message, optional, tag = "3")]
     pub heir: ::core::option::Option<PartitionHolder>,
-    /// Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
+    /// Time at which the owner reported that all data of the partition is in the object store, in Unix nanoseconds. 0 if
+    /// the owner has not reported this yet.
     #[prost(fixed64, tag = "4")]
     pub flushed_at: u64,
 }
@@ -11614,7 +11627,8 @@ pub struct PartitionHolder {
     /// Name of the node.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// The fencing token.
+    /// Fencing token: a number that increases each time the partition gets a new owner. Takt uses it to reject a previous
+    /// owner.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Time of the assignment, in Unix nanoseconds.
@@ -11761,7 +11775,7 @@ pub struct RemovePartitionRequest {
     pub ring: i32,
     #[prost(uint32, tag = "3")]
     pub partition: u32,
-    /// Remove the partition even if data that is not yet in the object store is lost.
+    /// Remove the partition even if some of its data is not yet in the object store. That data is lost.
     #[prost(bool, tag = "4")]
     pub abandon: bool,
 }
@@ -11848,7 +11862,7 @@ pub struct CancelHandoverResponse {
 pub struct PreviewPlanRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewPlanResponse {
-    /// Steps in execution order. Their results may lead to further steps.
+    /// Planned steps, in execution order. After these steps complete, the control plane may plan more steps.
     #[prost(message, repeated, tag = "1")]
     pub steps: ::prost::alloc::vec::Vec<PlannedStep>,
     /// Revision that the plan is based on.
@@ -11871,7 +11885,8 @@ pub struct GetTenantShardRequest {
     pub ring: i32,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
-    /// Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
+    /// Number of partitions that receive the tenant's spans (the tenant's shard); 0 means all partitions. See the limit
+    /// `ingestion.tenant_shard_size`.
     #[prost(uint32, tag = "3")]
     pub size: u32,
     /// Also include partitions that may have received the tenant's spans since this time, in Unix nanoseconds. 0 returns
@@ -11890,9 +11905,9 @@ pub struct GetTenantShardResponse {
 #[repr(i32)]
 pub enum RingPurpose {
     Unspecified = 0,
-    /// Ingestion: ingesters, or live stores if the journal is Kafka.
+    /// The ring for ingestion. Its partitions belong to ingesters, or to live stores if the journal is in Kafka.
     Ingest = 1,
-    /// Block builders, if the journal is Kafka.
+    /// The ring for block builders. It is used only if the journal is in Kafka.
     Build = 2,
     /// Metrics generators.
     Generate = 3,
@@ -11972,11 +11987,10 @@ pub mod ring_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages journal partitions and their owners.
-    ///
-    /// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-    /// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-    /// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+    /// Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+    /// ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+    /// serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+    /// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
     /// intervention.
     #[derive(Debug, Clone)]
     pub struct RingServiceClient<T> {
@@ -12262,7 +12276,8 @@ pub mod ring_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
+        /// Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+        /// all its data is in the object store and queries no longer read it.
         pub async fn remove_partition(
             &mut self,
             request: impl tonic::IntoRequest<super::RemovePartitionRequest>,
@@ -12287,7 +12302,8 @@ pub mod ring_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.RingService", "RemovePartition"));
             self.inner.unary(req, path, codec).await
         }
-        /// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
+        /// Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+        /// is gone.
         pub async fn assign_partition(
             &mut self,
             request: impl tonic::IntoRequest<super::AssignPartitionRequest>,
@@ -12312,7 +12328,8 @@ pub mod ring_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.RingService", "AssignPartition"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes a partition's assignment in a zone whose owner is gone.
+        /// Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+        /// is gone.
         pub async fn unassign_partition(
             &mut self,
             request: impl tonic::IntoRequest<super::UnassignPartitionRequest>,
@@ -12339,8 +12356,8 @@ pub mod ring_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-        /// ready.
+        /// Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+        /// handover completes when the new node is ready.
         pub async fn hand_over_partition(
             &mut self,
             request: impl tonic::IntoRequest<super::HandOverPartitionRequest>,
@@ -12518,7 +12535,8 @@ pub mod ring_service_server {
             tonic::Response<super::DeactivatePartitionResponse>,
             tonic::Status,
         >;
-        /// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
+        /// Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+        /// all its data is in the object store and queries no longer read it.
         async fn remove_partition(
             &self,
             request: tonic::Request<super::RemovePartitionRequest>,
@@ -12526,7 +12544,8 @@ pub mod ring_service_server {
             tonic::Response<super::RemovePartitionResponse>,
             tonic::Status,
         >;
-        /// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
+        /// Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+        /// is gone.
         async fn assign_partition(
             &self,
             request: tonic::Request<super::AssignPartitionRequest>,
@@ -12534,7 +12553,8 @@ pub mod ring_service_server {
             tonic::Response<super::AssignPartitionResponse>,
             tonic::Status,
         >;
-        /// Removes a partition's assignment in a zone whose owner is gone.
+        /// Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+        /// is gone.
         async fn unassign_partition(
             &self,
             request: tonic::Request<super::UnassignPartitionRequest>,
@@ -12542,8 +12562,8 @@ pub mod ring_service_server {
             tonic::Response<super::UnassignPartitionResponse>,
             tonic::Status,
         >;
-        /// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-        /// ready.
+        /// Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+        /// handover completes when the new node is ready.
         async fn hand_over_partition(
             &self,
             request: tonic::Request<super::HandOverPartitionRequest>,
@@ -12576,11 +12596,10 @@ pub mod ring_service_server {
             tonic::Status,
         >;
     }
-    /// Manages journal partitions and their owners.
-    ///
-    /// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-    /// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-    /// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+    /// Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+    /// ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+    /// serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+    /// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
     /// intervention.
     #[derive(Debug)]
     pub struct RingServiceServer<T> {
@@ -13406,7 +13425,7 @@ pub struct Tenant {
     /// Format of the tenant's new blocks.
     #[prost(enumeration = "BlockFormat", tag = "8")]
     pub block_format: i32,
-    /// Cell of the installation that serves the tenant. If empty, any cell can serve it.
+    /// Cell (a separate Takt or Tempo deployment) that serves the tenant. If empty, any cell can serve the tenant.
     #[prost(string, tag = "9")]
     pub cell: ::prost::alloc::string::String,
     /// Progress of the tenant's deletion.
@@ -13425,7 +13444,8 @@ pub struct Purge {
     /// Size of the blocks deleted so far, in bytes.
     #[prost(uint64, tag = "3")]
     pub bytes_purged: u64,
-    /// The most recent error. Empty if there was none or the purge has recovered.
+    /// The most recent error while deleting the tenant's data. Empty if there was no error, or if the deletion has
+    /// continued successfully since then.
     #[prost(string, tag = "4")]
     pub last_failure: ::prost::alloc::string::String,
 }
@@ -13490,7 +13510,7 @@ pub struct ListTenantsRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Return only tenants in this cell.
+    /// Return only tenants that are assigned to this cell (a separate Takt or Tempo deployment).
     #[prost(string, tag = "6")]
     pub cell: ::prost::alloc::string::String,
     /// Return only tenants whose ID or display name contains this text, ignoring case.
@@ -13534,8 +13554,8 @@ pub struct UpdateTenantRequest {
     pub block_format: i32,
     #[prost(string, optional, tag = "7")]
     pub cell: ::core::option::Option<::prost::alloc::string::String>,
-    /// Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
-    /// reason.
+    /// Suspend (true) or resume (false) the tenant in the same update. If the tenant is already suspended, the recorded
+    /// reason for the suspension stays unchanged.
     #[prost(bool, optional, tag = "8")]
     pub suspended: ::core::option::Option<bool>,
 }
@@ -13983,7 +14003,8 @@ pub mod tenant_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.TenantService", "DeleteTenant"));
             self.inner.unary(req, path, codec).await
         }
-        /// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
+        /// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+        /// and the tenant is active even if it was suspended before.
         pub async fn undelete_tenant(
             &mut self,
             request: impl tonic::IntoRequest<super::UndeleteTenantRequest>,
@@ -14082,7 +14103,8 @@ pub mod tenant_service_server {
             tonic::Response<super::DeleteTenantResponse>,
             tonic::Status,
         >;
-        /// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
+        /// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+        /// and the tenant is active even if it was suspended before.
         async fn undelete_tenant(
             &self,
             request: tonic::Request<super::UndeleteTenantRequest>,
@@ -14633,15 +14655,16 @@ pub struct Founding {
     /// Time at which the cluster was created, in Unix nanoseconds.
     #[prost(fixed64, tag = "2")]
     pub founded_at: u64,
-    /// Feature level that all nodes of the cluster support.
+    /// Feature level that all nodes of the cluster support. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "3")]
     pub level: u32,
     /// Revision at which the cluster was created.
     #[prost(uint64, tag = "4")]
     pub version: u64,
 }
-/// The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
-/// wins.
+/// The values set in one layer of overrides. If several layers of a tenant set the same field, Takt uses the value from
+/// the layer whose name is last in alphabetical order.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OverridesLayer {
     /// Values by field name, such as `ingestion.rate_limit_bytes`.
@@ -14656,7 +14679,8 @@ pub struct OverridesLayer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchRequest {
-    /// Revision that the client already has. With 0, the stream starts with the full current state.
+    /// Send only changes after this revision, which is the last one that the client has received. With 0, the stream
+    /// starts with the full current state.
     #[prost(uint64, tag = "1")]
     pub after_revision: u64,
     /// Return only resources of these kinds.
@@ -14672,10 +14696,12 @@ pub struct WatchRequest {
     #[prost(bool, tag = "5")]
     pub from_now: bool,
 }
-/// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+/// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+/// than that, the connection or the server has a problem.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
-    /// Revision that the client has after applying this message or, if `more` is set, after applying the last part.
+    /// Revision that the client has reached after it applies this message. If `more` is true, the update consists of
+    /// several messages, and the client reaches this revision only after the last message.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Time of the latest change, in Unix nanoseconds.
@@ -14699,13 +14725,14 @@ pub struct ResourceChange {
     /// Current state of the resource. Absent if it was deleted.
     #[prost(message, optional, tag = "2")]
     pub row: ::core::option::Option<Row>,
-    /// If true, the client must discard all resources of this kind and tenant. The current ones follow.
+    /// If true, the client must discard its copies of all resources of this kind and tenant. The server then sends the
+    /// current resources again.
     #[prost(bool, tag = "3")]
     pub all: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHistoryRequest {
-    /// Return only changes to this resource. This is fast regardless of the log's length.
+    /// Return only changes to this resource. This filter is fast even if the control log is long.
     #[prost(message, optional, tag = "1")]
     pub subject: ::core::option::Option<Subject>,
     /// Return only changes to these resource kinds. Cannot be combined with `subject`.
@@ -14720,8 +14747,8 @@ pub struct ListHistoryRequest {
     /// The `next_page_token` from the previous page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
-    /// Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
-    /// change.
+    /// Wait until the node has reached this revision. To make sure that the result includes a change that you just made,
+    /// pass the revision from the response to that change.
     #[prost(uint64, tag = "6")]
     pub min_revision: u64,
     /// Return only changes up to this revision. 0 means no limit.
@@ -14730,10 +14757,10 @@ pub struct ListHistoryRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHistoryResponse {
-    /// Changes, newest first. A short or empty page is not necessarily the last.
+    /// Changes, newest first. More pages can follow even if this page is short or empty, so check `next_page_token`.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<AuditEntry>,
-    /// Token for the next page. Empty on the last page; older changes are not retained.
+    /// Token for the next page. Empty on the last page, which ends with the oldest change that is still retained.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
 }
@@ -14854,10 +14881,9 @@ pub mod resource_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Streams the resources that changed after a revision, then all further changes.
-        ///
-        /// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-        /// this call.
+        /// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+        /// current state. If a resource changes several times before a slow client reads the update, the client may receive
+        /// only the latest state. Any node can serve this call.
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
@@ -14928,10 +14954,9 @@ pub mod resource_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the resources that changed after a revision, then all further changes.
-        ///
-        /// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-        /// this call.
+        /// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+        /// current state. If a resource changes several times before a slow client reads the update, the client may receive
+        /// only the latest state. Any node can serve this call.
         async fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
@@ -15162,8 +15187,8 @@ pub struct ListEntriesRequest {
     /// The `next_page_token` from the previous page.
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
-    /// Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
-    /// too.
+    /// Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
+    /// address, as in token:ci@10.0.0.1.
     #[prost(string, tag = "3")]
     pub actor: ::prost::alloc::string::String,
     /// Return only changes at or after this time, in Unix nanoseconds.
@@ -15186,10 +15211,11 @@ pub struct ListEntriesResponse {
     /// Token for the next page. Empty when all entries have been scanned.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Entries before this revision are no longer retained.
+    /// Revision (position in the control log) at which the audit log starts. Older entries are no longer retained.
     #[prost(uint64, tag = "3")]
     pub kept_after: u64,
-    /// Before this revision, only changes by users and billing events are retained; reports from nodes are not.
+    /// Revision (position in the control log) from which the audit log is complete. For earlier revisions, it retains
+    /// changes by users and billing events, but not reports from nodes.
     #[prost(uint64, tag = "4")]
     pub all_kept_after: u64,
 }
@@ -15631,7 +15657,8 @@ pub struct Cluster {
     /// Node ID of the leader. Absent while there is no leader.
     #[prost(uint64, optional, tag = "4")]
     pub leader: ::core::option::Option<u64>,
-    /// Feature level of the cluster. Events above this level are not written, because a voter might not support them.
+    /// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
+    /// that need a higher level, because some voters might not support them.
     #[prost(uint32, tag = "5")]
     pub level: u32,
     /// Members, sorted by node ID.
@@ -15652,10 +15679,11 @@ pub struct ClusterMember {
     /// True if the member responded. Only then are `level`, `revision` and `applied` set.
     #[prost(bool, tag = "4")]
     pub answers: bool,
-    /// Highest feature level that the member supports.
+    /// Highest feature level that the member supports. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "5")]
     pub level: u32,
-    /// Number of events that the member has applied.
+    /// Number of control log events that the member has applied to its state.
     #[prost(uint64, tag = "6")]
     pub revision: u64,
     /// Index of the last Raft log entry that the member has applied.
@@ -15903,8 +15931,9 @@ pub mod cluster_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-        /// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
+        /// Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+        /// it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+        /// removed or lost its disk.
         pub async fn add_member(
             &mut self,
             request: impl tonic::IntoRequest<super::AddMemberRequest>,
@@ -15929,7 +15958,8 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.ClusterService", "AddMember"));
             self.inner.unary(req, path, codec).await
         }
-        /// Promotes a learner to a voter, after waiting briefly for it to catch up.
+        /// Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+        /// the leader.
         pub async fn promote_member(
             &mut self,
             request: impl tonic::IntoRequest<super::PromoteMemberRequest>,
@@ -16040,8 +16070,9 @@ pub mod cluster_service_server {
             tonic::Response<super::BootstrapClusterResponse>,
             tonic::Status,
         >;
-        /// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-        /// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
+        /// Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+        /// it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+        /// removed or lost its disk.
         async fn add_member(
             &self,
             request: tonic::Request<super::AddMemberRequest>,
@@ -16049,7 +16080,8 @@ pub mod cluster_service_server {
             tonic::Response<super::AddMemberResponse>,
             tonic::Status,
         >;
-        /// Promotes a learner to a voter, after waiting briefly for it to catch up.
+        /// Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+        /// the leader.
         async fn promote_member(
             &self,
             request: tonic::Request<super::PromoteMemberRequest>,
@@ -16497,16 +16529,18 @@ pub struct Cost {
     /// Size of the acknowledged spans, in bytes.
     #[prost(uint64, tag = "2")]
     pub received_bytes: u64,
-    /// ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
+    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+    /// no amounts.
     #[prost(string, tag = "3")]
     pub currency: ::prost::alloc::string::String,
     /// Invoice total, including credits and tax.
     #[prost(int64, tag = "4")]
     pub total: i64,
-    /// Cost of usage, including any top-up to the minimum fee, before credits and tax.
+    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
     #[prost(int64, tag = "5")]
     pub usage: i64,
-    /// Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
+    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+    /// Any cost that these parts do not cover is not attributed to a label.
     #[prost(message, repeated, tag = "6")]
     pub parts: ::prost::alloc::vec::Vec<CostPart>,
     /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
@@ -16853,7 +16887,8 @@ pub struct ShowLogResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AtRequest {
-    /// Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
+    /// Revision (position in the control log) to read. One change can span several revisions. If this revision is in the
+    /// middle of a change, the server returns the state before that change.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Return only resources of these kinds.
@@ -16868,10 +16903,11 @@ pub struct AtRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AtResponse {
-    /// Revision that was read: the end of the last change at or before the requested revision.
+    /// Revision that the server actually read. It is lower than the requested revision if that revision is in the middle
+    /// of a change.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
-    /// Time of that revision, in Unix nanoseconds.
+    /// Time of the revision that was read, in Unix nanoseconds.
     #[prost(fixed64, tag = "2")]
     pub decided_at: u64,
     #[prost(message, repeated, tag = "3")]
@@ -17499,7 +17535,8 @@ pub struct Operation {
     /// End time, in Unix nanoseconds. 0 if the operation is still running or the time is not recorded.
     #[prost(fixed64, tag = "6")]
     pub ended_at: u64,
-    /// Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
+    /// Amount of work completed so far. For a tenant deletion, this is a number of blocks. For a job, the worker that runs
+    /// the job chooses the unit.
     #[prost(uint64, tag = "7")]
     pub done: u64,
     /// Total units of work. 0 if unknown.
@@ -18120,10 +18157,10 @@ pub struct Scope {
 pub mod scope {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Scope {
-        /// Select the overrides set for this tenant.
+        /// Select the overrides that an operator set for this tenant.
         #[prost(string, tag = "1")]
         Tenant(::prost::alloc::string::String),
-        /// Select the defaults that every tenant inherits. Must be true if set.
+        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
         #[prost(bool, tag = "2")]
         Defaults(bool),
         /// Select the overrides that this tenant set for itself.
@@ -18201,11 +18238,11 @@ pub struct GetOverridesRequest {
 pub struct GetOverridesResponse {
     #[prost(message, optional, tag = "1")]
     pub overrides: ::core::option::Option<Overrides>,
-    /// Effective value of every field that has one, and the layer that it comes from.
+    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
     #[prost(message, repeated, tag = "2")]
     pub effective: ::prost::alloc::vec::Vec<Override>,
-    /// Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
-    /// the reason.
+    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+    /// value. The map gives the reason for each field.
     #[prost(btree_map = "string, string", tag = "3")]
     pub ignored: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -18235,7 +18272,7 @@ pub struct ChangeOverridesRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Fields to clear, so that they inherit their value again.
+    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
     #[prost(string, repeated, tag = "4")]
     pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -18292,7 +18329,7 @@ pub enum OverrideSource {
     BuiltIn = 1,
     /// The defaults for all tenants.
     Defaults = 2,
-    /// The overrides set for the tenant.
+    /// The overrides that an operator set for the tenant.
     Tenant = 3,
     /// The overrides that the tenant set for itself.
     UserConfigurable = 4,
@@ -18334,10 +18371,9 @@ pub mod overrides_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages per-tenant limits and settings (overrides).
-    ///
-    /// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-    /// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+    /// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+    /// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+    /// all tenants, and Takt's startup configuration.
     #[derive(Debug, Clone)]
     pub struct OverridesServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -18418,7 +18454,8 @@ pub mod overrides_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns one layer of overrides and the effective values.
+        /// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+        /// for all tenants.
         pub async fn get_overrides(
             &mut self,
             request: impl tonic::IntoRequest<super::GetOverridesRequest>,
@@ -18574,7 +18611,8 @@ pub mod overrides_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with OverridesServiceServer.
     #[async_trait]
     pub trait OverridesService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns one layer of overrides and the effective values.
+        /// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+        /// for all tenants.
         async fn get_overrides(
             &self,
             request: tonic::Request<super::GetOverridesRequest>,
@@ -18615,10 +18653,9 @@ pub mod overrides_service_server {
             tonic::Status,
         >;
     }
-    /// Manages per-tenant limits and settings (overrides).
-    ///
-    /// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-    /// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+    /// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+    /// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+    /// all tenants, and Takt's startup configuration.
     #[derive(Debug)]
     pub struct OverridesServiceServer<T> {
         inner: Arc<T>,
@@ -19500,7 +19537,7 @@ pub struct GetStatusResponse {
     /// ID of the node that served the request.
     #[prost(uint64, tag = "1")]
     pub node: u64,
-    /// Number of events that this node has applied.
+    /// Number of control log events that this node has applied to its state.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// Current Raft term. It increases with every election.
@@ -19517,10 +19554,11 @@ pub struct GetStatusResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchStatusRequest {}
-/// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+/// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+/// than that, the connection or the server has a problem.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchStatusResponse {
-    /// Number of events that this node has applied.
+    /// Number of control log events that this node has applied to its state.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Kinds of resources that changed since the previous message.

@@ -243,6 +243,13 @@ impl Monitor {
             }
             (local.location, local.owner) = (blocks.name, owner);
         }
+        let is_of_cluster = |it: &Heartbeat| it.running && it.layout.is_some();
+        if verdict.is_none()
+            && self.is_alone()
+            && self.heartbeat.as_ref().is_some_and(is_of_cluster)
+        {
+            return Ok(Verdict::LeftCluster);
+        }
         match verdict.or_else(|| self.rival()) {
             Some(verdict) => Ok(verdict),
             None => self.compare_with_backup().await,

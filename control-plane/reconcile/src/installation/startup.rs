@@ -115,12 +115,17 @@ impl Installation {
         if first.running && Safeguard::RestoreOnlyIfStopped.is_enabled() {
             tracing::warn!(owner = first.holder, wait = ?self.silence(), "this process has no control log, and the store has a backup of one; it is restored unless the store's owner is still running");
             let deadline = Instant::now() + self.silence();
-            while Instant::now() < deadline {
+            let mut latest = first.clone();
+            // An owner that is being replaced may write further heartbeats before it stops.
+            while latest.running && Instant::now() < deadline {
                 sleep(self.settings.period / 10).await;
-                let now = self.heartbeat_to_restore().await;
-                if now.is_none_or(|now| now.beat != first.beat) {
+                let Some(now) = self.heartbeat_to_restore().await else {
                     return Ok(());
-                }
+                };
+                latest = now;
+            }
+            if latest.running && latest.beat != first.beat {
+                return Ok(());
             }
         }
         let blocks = &self.settings.blocks;

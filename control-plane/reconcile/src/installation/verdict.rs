@@ -30,6 +30,8 @@ pub(super) enum Verdict {
     Moved,
     /// The store is an older copy of the one that the process used before.
     RolledBack,
+    /// This single process was a cluster that did not stop cleanly, so the cluster's journals may still hold spans.
+    LeftCluster,
     Damaged {
         why: String,
     },
@@ -86,7 +88,9 @@ impl Installation {
         };
         match verdict {
             Verdict::Owner => AccessLevel::Owner,
-            Verdict::Moved | Verdict::RolledBack => AccessLevel::WrongStore(why()),
+            Verdict::Moved | Verdict::RolledBack | Verdict::LeftCluster => {
+                AccessLevel::WrongStore(why())
+            }
             _ if !Safeguard::Ownership.is_enabled() => AccessLevel::Owner,
             _ => AccessLevel::AppendOnly(why()),
         }
@@ -108,7 +112,9 @@ impl Installation {
             Verdict::Foreign { owner } => (
                 "The store belongs to another installation",
                 format!(
-                    "`{store}` belongs to installation {owner}. {PAUSED} Give this process its own bucket or prefix, or set `storage.read_only`. To make it the owner, {TAKE_OVER}."
+                    "`{store}` belongs to installation {owner}. {PAUSED} Give this process its own bucket or prefix, or set `storage.read_only`. \
+                     If it replaces the owner, stop both, move `control.dir` away and start again to restore the owner's settings. \
+                     To make it the owner with its own settings, {TAKE_OVER}."
                 ),
             ),
             Verdict::InUse { holder } => (
@@ -135,6 +141,13 @@ impl Installation {
                 "The store is an older copy of the one that this process used before",
                 format!(
                     "`{store}` lacks what was written after the copy was made. {HELD} Use the current store, or copy it again while Takt is stopped. To accept the loss, {TAKE_OVER}."
+                ),
+            ),
+            Verdict::LeftCluster => (
+                "The store was last used by a cluster that did not stop cleanly",
+                format!(
+                    "`cluster.enabled` is now off, and the cluster's journals may hold spans that are not in blocks yet. {HELD} \
+                     Start once more with `cluster.enabled: true`, and stop with SIGTERM. To give up those spans, {TAKE_OVER}."
                 ),
             ),
             Verdict::Damaged { why } => (

@@ -1,6 +1,7 @@
 //! Jobs that are planned one by one: by people who take traces out, and by nodes that found something to be due.
 
 use takt_domain::jobs::{Command, Draft, Event, JobId, Payload};
+use takt_kit::{Code, Reject};
 use takt_log::stored_field;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_wire::takt::admin::v1 as admin;
@@ -19,6 +20,10 @@ const URGENT: u8 = 9;
 
 pub(crate) fn methods(methods: &mut Methods) {
     methods.on(|call, request: admin::RedactTracesRequest| async move {
+        if call.shared.is_read_only {
+            let message = "this process cannot redact traces, because `storage.read_only` is set; send the request to the store's owner";
+            return Err(Reject::new(Code::Conflict, "STORE_READ_ONLY", message).status());
+        }
         if !request.query.is_empty() {
             let query = (call.shared.queries)(&request.query);
             query.map_err(|error| invalid("QUERY_INVALID", error))?;

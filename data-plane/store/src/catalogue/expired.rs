@@ -60,8 +60,11 @@ impl Catalogue {
             .filter(is_whole)
             .map(|it| Meta::clone(it))
             .collect();
+        // Before the commit: afterwards retention may expire the block again, and the marker would be its only metadata.
         for meta in &adds {
             self.store.copy_meta(meta, COMPACTED, META).await?;
+            let marker = self.store.path(tenant, meta.block, COMPACTED);
+            self.store.delete(&marker).await?;
         }
         let expired: BTreeSet<BlockId> = metas.iter().map(|meta| meta.block).collect();
         let precondition = Precondition {
@@ -78,10 +81,8 @@ impl Catalogue {
         };
         self.make(tenant, change, precondition).await?;
         for meta in &adds {
-            for marker in [COMPACTED, NO_COMPACT] {
-                let path = self.store.path(tenant, meta.block, marker);
-                self.store.delete(&path).await?;
-            }
+            let flag = self.store.path(tenant, meta.block, NO_COMPACT);
+            self.store.delete(&flag).await?;
         }
         self.store.tell_tempo(&[], &hidden).await?;
         // Tempo's list of blocks is written with the index.

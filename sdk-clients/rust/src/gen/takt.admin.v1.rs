@@ -2,10 +2,10 @@
 /// Options shared by all requests that change something.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Change {
-    /// Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-    /// changes, the server returns the original events and the current state of the resource. Reusing the ID for a
-    /// different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-    /// so a retry counts as a new request.
+    /// Idempotency key that makes retries safe: a UUID, preferably random. If you repeat a request with the same ID, the
+    /// server does not apply it again, but returns the original events and the current state of the resource. The server
+    /// remembers the IDs of the last 65,536 changes. Reusing the ID for a different request, or as a different caller,
+    /// fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID, so a retry counts as a new request.
     #[prost(string, tag = "1")]
     pub command_id: ::prost::alloc::string::String,
     /// Validate the request and return the events that it would write, without writing anything.
@@ -28,8 +28,8 @@ pub struct Outcome {
     /// Events that the change produced. Empty if nothing had to change.
     #[prost(message, repeated, tag = "3")]
     pub events: ::prost::alloc::vec::Vec<super::super::control::log::v1::Event>,
-    /// True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
-    /// if the history no longer reaches back to the original request.
+    /// True if an earlier request had the same `command_id`. The server then returns the result of that earlier request.
+    /// `events` is empty if the events of that request are no longer retained.
     #[prost(bool, tag = "4")]
     pub repeated: bool,
     /// A human-readable sentence for each event.
@@ -83,7 +83,7 @@ pub struct AccessPolicySpec {
     >,
     #[prost(message, optional, tag = "8")]
     pub redaction: ::core::option::Option<Redaction>,
-    /// Resource attributes that Takt enforces on spans sent under this policy.
+    /// Resource attributes that incoming spans must have when the sender uses this access policy.
     #[prost(message, repeated, tag = "9")]
     pub stamps: ::prost::alloc::vec::Vec<Stamp>,
 }
@@ -102,13 +102,14 @@ pub struct Realm {
     #[prost(string, repeated, tag = "3")]
     pub deny: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Controls how a trace is returned when it contains spans that the caller may not see.
+/// Controls how a trace is returned when it contains spans that the caller is not allowed to see.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Redaction {
     /// How much to hide when a trace contains restricted spans.
     #[prost(enumeration = "RedactionMode", tag = "1")]
     pub mode: i32,
-    /// Attributes that stay visible on restricted spans, such as resource.service.name.
+    /// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
+    /// resource.service.name.
     #[prost(string, repeated, tag = "2")]
     pub reveal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -245,7 +246,8 @@ pub struct Token {
     /// Reason for the revocation.
     #[prost(string, tag = "9")]
     pub revoke_reason: ::prost::alloc::string::String,
-    /// Start of the last day on which use of the token was recorded, in Unix nanoseconds.
+    /// The last day on which the token was used, as recorded by Takt. The value is the start of that day, in
+    /// Unix nanoseconds.
     #[prost(fixed64, optional, tag = "10")]
     pub last_used_at: ::core::option::Option<u64>,
     /// Version of the resource. Pass it as `if_match` to detect concurrent changes.
@@ -274,8 +276,8 @@ pub struct CreateTokenResponse {
     pub outcome: ::core::option::Option<Outcome>,
     #[prost(message, optional, tag = "2")]
     pub token: ::core::option::Option<Token>,
-    /// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
-    /// same `command_id` if the token is older than ten minutes, revoked or already used.
+    /// The token's secret. Store it safely, because it is not shown again. Empty on a dry run. A retry with the same
+    /// `command_id` also returns no secret if the token is older than ten minutes, revoked or already used.
     #[prost(string, tag = "3")]
     pub secret: ::prost::alloc::string::String,
 }
@@ -393,7 +395,7 @@ pub struct ClaimMapping {
     /// Name of a claim that is a string or a list of strings. Use dots for nested claims.
     #[prost(string, tag = "1")]
     pub claim: ::prost::alloc::string::String,
-    /// A regular expression that the whole value must match.
+    /// A regular expression that must match the whole value of the claim.
     #[prost(string, tag = "2")]
     pub pattern: ::prost::alloc::string::String,
     /// Access policy to grant. If empty, the first capture group of the pattern is the policy name.
@@ -585,7 +587,8 @@ pub struct WantedPolicy {
     #[prost(message, optional, tag = "2")]
     pub spec: ::core::option::Option<super::super::control::log::v1::PolicySpec>,
 }
-/// The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
+/// The changes made by replacing a policy set. Empty if nothing changed, or if the request is a retry with the same
+/// `command_id`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PolicyDifference {
     /// Policies that were added.
@@ -699,7 +702,8 @@ pub struct ListPoliciesRequest {
     /// Return only policies with this owner.
     #[prost(string, tag = "5")]
     pub owner: ::prost::alloc::string::String,
-    /// If true, return only shadow policies. If false, return only other policies.
+    /// If true, return only shadow policies, which count what they would keep or drop but do not affect traces. If false,
+    /// return only the other policies.
     #[prost(bool, optional, tag = "6")]
     pub shadow: ::core::option::Option<bool>,
     /// Return only policies with all of these labels.
@@ -831,7 +835,7 @@ pub struct PolicyTypeField {
     /// Allowed values, if the field is an enum.
     #[prost(message, repeated, tag = "6")]
     pub values: ::prost::alloc::vec::Vec<PolicyTypeValue>,
-    /// Nested fields, if the field is a message. Empty for nested rules.
+    /// Nested fields, if the field is a message. Empty if the field contains other policy rules.
     #[prost(message, repeated, tag = "7")]
     pub fields: ::prost::alloc::vec::Vec<PolicyTypeField>,
 }
@@ -857,7 +861,8 @@ pub struct Recommendation {
     /// Policies that applying the recommendation adds.
     #[prost(message, repeated, tag = "3")]
     pub policies: ::prost::alloc::vec::Vec<super::super::control::log::v1::PolicySpec>,
-    /// Totals for the traces that would have been kept if the recommended policies had been in effect too.
+    /// Estimated result of the recommendation: totals for the traces that the current policies and the recommended
+    /// policies together would keep.
     #[prost(message, optional, tag = "4")]
     pub forecast: ::core::option::Option<TraceCounts>,
     /// True if recommendations of this kind were dismissed.
@@ -896,11 +901,12 @@ pub struct ListRecommendationsResponse {
     /// Recommendations, most important first.
     #[prost(message, repeated, tag = "1")]
     pub recommendations: ::prost::alloc::vec::Vec<Recommendation>,
-    /// All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
-    /// the day.
+    /// Totals for all traces of the last day, both kept and dropped. If there are many traces, Takt reads only some time
+    /// intervals of the day and estimates all counts from those intervals.
     #[prost(message, optional, tag = "2")]
     pub seen: ::core::option::Option<TraceCounts>,
-    /// The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
+    /// Totals for the traces in `seen` that the current policies would keep. This is a simulation, which does not use what
+    /// the running policies have learned about normal traffic.
     #[prost(message, optional, tag = "3")]
     pub kept: ::core::option::Option<TraceCounts>,
 }
@@ -1113,7 +1119,7 @@ pub struct Need {
     /// The affected resource. If it has no name, several resources of that kind are affected.
     #[prost(message, optional, tag = "1")]
     pub subject: ::core::option::Option<Subject>,
-    /// True if the problem is critical: something is broken or being lost until it is fixed.
+    /// True if the problem is critical: something does not work, or data is being lost, until you fix the problem.
     #[prost(bool, tag = "2")]
     pub grave: bool,
     /// Human-readable summary, such as `Node takt-3 is lost`.
@@ -1148,7 +1154,7 @@ pub struct Segment {
     /// Registration time, in Unix nanoseconds.
     #[prost(fixed64, tag = "4")]
     pub registered_at: u64,
-    /// Whether the segment is live or retired.
+    /// Whether the segment is live (in use) or retired (waiting to be deleted).
     #[prost(enumeration = "SegmentState", tag = "5")]
     pub state: i32,
     /// Reason for the retirement, if the segment is retired.
@@ -1183,7 +1189,7 @@ pub struct ListSegmentsRequest {
     /// Return only segments that cover this partition.
     #[prost(uint32, optional, tag = "7")]
     pub partition: ::core::option::Option<u32>,
-    /// Return only segments with decisions by the policy with this ID.
+    /// Return only segments that contain decisions made by the sampling policy with this ID.
     #[prost(uint32, optional, tag = "8")]
     pub policy: ::core::option::Option<u32>,
 }
@@ -1226,14 +1232,14 @@ pub struct RetireSegmentResponse {
     #[prost(message, optional, tag = "2")]
     pub segment: ::core::option::Option<Segment>,
 }
-/// Whether a segment is live or retired.
+/// Whether a segment is live (in use) or retired (waiting to be deleted).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum SegmentState {
     Unspecified = 0,
     /// The segment is in use.
     Live = 1,
-    /// The segment is no longer used, and its object is waiting to be deleted.
+    /// The segment is no longer used and is waiting to be deleted from the object store.
     Retired = 2,
 }
 impl SegmentState {
@@ -1288,7 +1294,8 @@ pub struct Job {
     /// Number of attempts so far.
     #[prost(uint32, tag = "9")]
     pub attempts: u32,
-    /// Maximum number of attempts before the job is poisoned.
+    /// Maximum number of attempts. If all attempts fail, the job is marked as poisoned and is no longer retried
+    /// automatically.
     #[prost(uint32, tag = "10")]
     pub max_attempts: u32,
     /// Creation time, in Unix nanoseconds.
@@ -1303,10 +1310,11 @@ pub struct Job {
     /// Worker that is running the job.
     #[prost(string, tag = "14")]
     pub worker: ::prost::alloc::string::String,
-    /// Fencing token of the lease. Reports from a worker with an older token are rejected.
+    /// Fencing token: a number that increases each time the job is assigned to a worker. Takt rejects reports with an
+    /// older number, so a previous worker cannot change the job.
     #[prost(uint64, tag = "15")]
     pub fence: u64,
-    /// Time at which the lease expires, in Unix nanoseconds.
+    /// Time at which the worker's lease (its exclusive right to run the job) expires, in Unix nanoseconds.
     #[prost(fixed64, tag = "16")]
     pub expires_at: u64,
     /// Number of completed units of work, out of `total`.
@@ -1402,10 +1410,10 @@ pub struct Backlog {
     /// Number of queued or running compaction jobs.
     #[prost(uint64, tag = "2")]
     pub jobs: u64,
-    /// Number of blocks in these jobs.
+    /// Number of blocks in the queued or running compaction jobs.
     #[prost(uint64, tag = "3")]
     pub blocks: u64,
-    /// Size of these blocks in the object store, in bytes.
+    /// Size in the object store of the blocks in the backlog, in bytes.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
     /// Longest waiting time in the backlog, in hours.
@@ -1450,7 +1458,8 @@ pub struct RedactTracesRequest {
     /// With `query`, the end of the time range that traces must overlap, in Unix nanoseconds.
     #[prost(fixed64, tag = "7")]
     pub end: u64,
-    /// Redact only this cell's data. Required if the tenant also has spans in other cells.
+    /// Remove traces only from the local cell (this Takt deployment). Required if the tenant also has spans in other
+    /// cells; you must redact those separately.
     #[prost(bool, tag = "8")]
     pub here_only: bool,
 }
@@ -1501,7 +1510,7 @@ pub enum JobState {
     Leased = 2,
     /// Completed successfully.
     Done = 3,
-    /// No longer retried because it failed; an operator needs to investigate.
+    /// The job failed and is no longer retried automatically; an operator needs to investigate.
     Poisoned = 4,
     /// Cancelled before it completed.
     Cancelled = 5,
@@ -1577,13 +1586,14 @@ pub struct Usage {
     /// True if the period is closed. Usage that is reported later counts towards the next period.
     #[prost(bool, tag = "2")]
     pub closed: bool,
-    /// Quantity used, by dimension.
+    /// Quantity used of each usage dimension, such as `received_bytes`.
     #[prost(btree_map = "string, uint64", tag = "3")]
     pub quantities: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
+    /// The usage, split by the labels in `cost_attribution.dimensions`, if the tenant has that setting. For each usage
+    /// dimension, such as `received_bytes`, the parts add up to the value in `quantities`.
     #[prost(message, repeated, tag = "4")]
     pub parts: ::prost::alloc::vec::Vec<UsagePart>,
 }
@@ -1715,7 +1725,8 @@ pub struct Invoice {
     /// Status of the invoice.
     #[prost(enumeration = "super::super::control::log::v1::InvoiceStanding", tag = "8")]
     pub standing: i32,
-    /// Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
+    /// Invoice number. All tenants share one sequence of numbers, which has no gaps. 0 for a draft, including a voided
+    /// draft.
     #[prost(uint64, tag = "9")]
     pub number: u64,
     /// Time at which the invoice was drafted, in Unix nanoseconds. 0 if it has not been drafted.
@@ -1740,7 +1751,7 @@ pub struct InvoiceLine {
     /// The kind of line.
     #[prost(enumeration = "InvoiceLineKind", tag = "1")]
     pub kind: i32,
-    /// The SKU, or the id of the credit or commitment.
+    /// Name of the billed product (SKU), or the ID of the credit or commitment.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// Usage dimension. Only usage lines have `dimension`, `tier`, `quantity`, `unit` and `unit_price`.
@@ -1752,7 +1763,7 @@ pub struct InvoiceLine {
     /// Quantity used in this tier.
     #[prost(uint64, tag = "5")]
     pub quantity: u64,
-    /// Quantity that the unit price applies to.
+    /// Number of usage units, such as bytes, that `unit_price` pays for.
     #[prost(uint64, tag = "6")]
     pub unit: u64,
     /// Price per unit, in micro-units.
@@ -1761,11 +1772,11 @@ pub struct InvoiceLine {
     /// Amount of the line, in micro-units. Deductions from credits and commitments reduce the total.
     #[prost(int64, tag = "8")]
     pub amount: i64,
-    /// Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
-    /// months whose usage is no longer retained.
+    /// The line, split by cost attribution labels, if the tenant uses such labels. The amounts of the parts add up to the
+    /// amount of the line. Omitted in lists of invoices, and for months whose usage is no longer retained.
     #[prost(message, repeated, tag = "9")]
     pub parts: ::prost::alloc::vec::Vec<InvoicePart>,
-    /// First day of the price, such as `2026-11-15`, if it took effect during the month.
+    /// Day on which this line's price took effect, such as `2026-11-15`. Set only if the price changed during the month.
     #[prost(string, tag = "10")]
     pub from: ::prost::alloc::string::String,
     /// On tax lines, the tax rate in parts per million.
@@ -1832,11 +1843,11 @@ pub struct GetUsageResponse {
     /// Usage per period, earliest first.
     #[prost(message, repeated, tag = "1")]
     pub usage: ::prost::alloc::vec::Vec<Usage>,
-    /// The current month's usage compared with the `budget.*` overrides.
+    /// The tenant's monthly budgets (set with the `budget.*` overrides), each with the usage of the current month.
     #[prost(message, repeated, tag = "2")]
     pub budgets: ::prost::alloc::vec::Vec<Budget>,
 }
-/// A monthly budget and the usage against it.
+/// A monthly budget and how much of it the tenant has used.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
     /// Unit of the budget: `received_bytes`, or a currency code for an amount in micro-units.
@@ -1918,10 +1929,10 @@ pub struct CorrectEntryRequest {
     pub change: ::core::option::Option<Change>,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
-    /// Number of the posting to reverse.
+    /// Number of the ledger entry (posting) to reverse.
     #[prost(uint64, tag = "3")]
     pub number: u64,
-    /// Lines of the replacement entry. If empty, the posting is only reversed.
+    /// Lines of the replacement entry. If empty, Takt reverses the original entry and posts no replacement.
     #[prost(message, repeated, tag = "4")]
     pub lines: ::prost::alloc::vec::Vec<super::super::control::log::v1::EntryLine>,
     /// Explanation of the correction.
@@ -1942,7 +1953,9 @@ pub struct RetireUsageSourceRequest {
     /// Name of the usage source to retire.
     #[prost(string, tag = "2")]
     pub source: ::prost::alloc::string::String,
-    /// Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
+    /// Highest epoch that the source has used. An epoch is a counter in each usage report, not a time: it increases when
+    /// the source restarts its numbering of reports. Takt rejects new reports from the source with this epoch or a lower
+    /// one.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
 }
@@ -2032,7 +2045,7 @@ pub struct SetTermsResponse {
     pub outcome: ::core::option::Option<Outcome>,
     #[prost(message, optional, tag = "2")]
     pub account: ::core::option::Option<Account>,
-    /// Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
+    /// Past months, such as `2026-11`, that have no invoice yet and that Takt will invoice because of this change.
     #[prost(string, repeated, tag = "3")]
     pub to_bill: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -2213,8 +2226,8 @@ pub struct PreviewInvoiceRequest {
     /// Empty: the rate card in the tenant's terms. Otherwise, the name of another rate card to preview with.
     #[prost(string, tag = "3")]
     pub card: ::prost::alloc::string::String,
-    /// Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
-    /// start of the month apply.
+    /// Example quantities to use in the preview instead of the actual usage. Each key is a usage dimension, such as
+    /// `kept_bytes`. The preview uses the prices in effect at the start of the month.
     #[prost(btree_map = "string, uint64", tag = "4")]
     pub usage: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -2475,19 +2488,19 @@ pub struct GetLicenceStatusResponse {
     /// Features that any licence in effect grants.
     #[prost(string, repeated, tag = "3")]
     pub features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
+    /// For each limit, the sum of the values in all licences in effect. A limit that is not listed does not apply.
     #[prost(btree_map = "string, uint64", tag = "4")]
     pub limits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// End of support, in Unix nanoseconds. 0 if there is none.
+    /// Time at which support ends, in Unix nanoseconds. 0 if the licences state no such time.
     #[prost(fixed64, tag = "5")]
     pub support_until: u64,
     #[prost(message, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<LicenceWarning>,
-    /// Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
-    /// known to have passed.
+    /// Time that Takt uses to check licences, in Unix nanoseconds. This is normally the current time. If the clock was set
+    /// back, it is the latest time that Takt has recorded.
     #[prost(fixed64, tag = "7")]
     pub now: u64,
 }
@@ -2511,9 +2524,10 @@ pub enum LicenceState {
     Unlicensed = 1,
     /// A valid licence is installed.
     Valid = 2,
-    /// The installed licence with the best status expires within 30 days.
+    /// A licence is valid but expires within 30 days, and no other installed licence has a better status.
     Expiring = 3,
-    /// The installed licence with the best status has expired and is in its grace period. Everything still works.
+    /// No installed licence is valid, but at least one expired licence is still in its grace period. Everything still
+    /// works.
     Grace = 4,
     /// All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
     Degraded = 5,
@@ -2552,7 +2566,8 @@ pub struct Node {
     /// Name of the node.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// Number that identifies the current run of the node. It tells apart restarts under the same name.
+    /// Number that identifies the current run of the node's process. The number changes when the node restarts, although
+    /// the name stays the same.
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
     /// Current state of the node.
@@ -2567,7 +2582,8 @@ pub struct Node {
     /// Version of the node's binary.
     #[prost(string, tag = "6")]
     pub build: ::prost::alloc::string::String,
-    /// Highest feature level (set of control log events) that the node supports.
+    /// Highest feature level that the node supports. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
     /// Address at which other nodes reach this node.
@@ -2592,10 +2608,12 @@ pub struct Lease {
     /// Node that owns the lease.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
-    /// Incarnation of the owning node: the number that identifies its current run.
+    /// Number that identifies the process run (incarnation) of the node that owns the lease. The number changes when that
+    /// node restarts.
     #[prost(uint64, tag = "3")]
     pub incarnation: u64,
-    /// The fencing token.
+    /// Fencing token: a number that increases each time the lease gets a new owner. Takt uses it to reject writes from a
+    /// previous owner.
     #[prost(uint64, tag = "4")]
     pub fence: u64,
     /// Time at which the lease was granted, in Unix nanoseconds.
@@ -2712,7 +2730,7 @@ pub enum NodeState {
     Joined = 1,
     /// The node is active but gets no new work.
     Draining = 2,
-    /// The node left deliberately.
+    /// The node left the cluster in an orderly way, for example during a shutdown.
     Left = 3,
     /// The node stopped sending heartbeats.
     Lost = 4,
@@ -2780,13 +2798,15 @@ pub struct RingSpec {
     /// 1.
     #[prost(uint32, tag = "3")]
     pub min_owners: u32,
-    /// How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
+    /// Time to wait before a partition accepts writes, counted from when it has `min_owners` owners. Defaults to 10
+    /// seconds.
     #[prost(uint64, optional, tag = "4")]
     pub min_wait_milliseconds: ::core::option::Option<u64>,
     /// How long a partition stays readable after it stops accepting writes. Defaults to one hour.
     #[prost(uint64, optional, tag = "5")]
     pub lookback_milliseconds: ::core::option::Option<u64>,
-    /// How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
+    /// How long to wait for an unreachable node to return before its partitions are assigned to other nodes. Defaults to
+    /// two minutes.
     #[prost(uint64, optional, tag = "6")]
     pub reassign_after_milliseconds: ::core::option::Option<u64>,
 }
@@ -2810,7 +2830,7 @@ pub struct Partition {
     /// Assignments, sorted by zone.
     #[prost(message, repeated, tag = "6")]
     pub seats: ::prost::alloc::vec::Vec<PartitionSeat>,
-    /// True if the partition is flushed, so that removing it loses no data.
+    /// True if all data of the partition is in the object store, so that removing the partition loses no data.
     #[prost(bool, tag = "7")]
     pub flushed: bool,
     /// Version of the resource. Pass it as `if_match` to detect concurrent changes.
@@ -2829,7 +2849,8 @@ pub struct PartitionSeat {
     /// Node that becomes the owner as soon as it is ready.
     #[prost(message, optional, tag = "3")]
     pub heir: ::core::option::Option<PartitionHolder>,
-    /// Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
+    /// Time at which the owner reported that all data of the partition is in the object store, in Unix nanoseconds. 0 if
+    /// the owner has not reported this yet.
     #[prost(fixed64, tag = "4")]
     pub flushed_at: u64,
 }
@@ -2839,7 +2860,8 @@ pub struct PartitionHolder {
     /// Name of the node.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// The fencing token.
+    /// Fencing token: a number that increases each time the partition gets a new owner. Takt uses it to reject a previous
+    /// owner.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Time of the assignment, in Unix nanoseconds.
@@ -2986,7 +3008,7 @@ pub struct RemovePartitionRequest {
     pub ring: i32,
     #[prost(uint32, tag = "3")]
     pub partition: u32,
-    /// Remove the partition even if data that is not yet in the object store is lost.
+    /// Remove the partition even if some of its data is not yet in the object store. That data is lost.
     #[prost(bool, tag = "4")]
     pub abandon: bool,
 }
@@ -3073,7 +3095,7 @@ pub struct CancelHandoverResponse {
 pub struct PreviewPlanRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewPlanResponse {
-    /// Steps in execution order. Their results may lead to further steps.
+    /// Planned steps, in execution order. After these steps complete, the control plane may plan more steps.
     #[prost(message, repeated, tag = "1")]
     pub steps: ::prost::alloc::vec::Vec<PlannedStep>,
     /// Revision that the plan is based on.
@@ -3096,7 +3118,8 @@ pub struct GetTenantShardRequest {
     pub ring: i32,
     #[prost(string, tag = "2")]
     pub tenant: ::prost::alloc::string::String,
-    /// Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
+    /// Number of partitions that receive the tenant's spans (the tenant's shard); 0 means all partitions. See the limit
+    /// `ingestion.tenant_shard_size`.
     #[prost(uint32, tag = "3")]
     pub size: u32,
     /// Also include partitions that may have received the tenant's spans since this time, in Unix nanoseconds. 0 returns
@@ -3115,9 +3138,9 @@ pub struct GetTenantShardResponse {
 #[repr(i32)]
 pub enum RingPurpose {
     Unspecified = 0,
-    /// Ingestion: ingesters, or live stores if the journal is Kafka.
+    /// The ring for ingestion. Its partitions belong to ingesters, or to live stores if the journal is in Kafka.
     Ingest = 1,
-    /// Block builders, if the journal is Kafka.
+    /// The ring for block builders. It is used only if the journal is in Kafka.
     Build = 2,
     /// Metrics generators.
     Generate = 3,
@@ -3215,7 +3238,7 @@ pub struct Tenant {
     /// Format of the tenant's new blocks.
     #[prost(enumeration = "BlockFormat", tag = "8")]
     pub block_format: i32,
-    /// Cell of the installation that serves the tenant. If empty, any cell can serve it.
+    /// Cell (a separate Takt or Tempo deployment) that serves the tenant. If empty, any cell can serve the tenant.
     #[prost(string, tag = "9")]
     pub cell: ::prost::alloc::string::String,
     /// Progress of the tenant's deletion.
@@ -3234,7 +3257,8 @@ pub struct Purge {
     /// Size of the blocks deleted so far, in bytes.
     #[prost(uint64, tag = "3")]
     pub bytes_purged: u64,
-    /// The most recent error. Empty if there was none or the purge has recovered.
+    /// The most recent error while deleting the tenant's data. Empty if there was no error, or if the deletion has
+    /// continued successfully since then.
     #[prost(string, tag = "4")]
     pub last_failure: ::prost::alloc::string::String,
 }
@@ -3299,7 +3323,7 @@ pub struct ListTenantsRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Return only tenants in this cell.
+    /// Return only tenants that are assigned to this cell (a separate Takt or Tempo deployment).
     #[prost(string, tag = "6")]
     pub cell: ::prost::alloc::string::String,
     /// Return only tenants whose ID or display name contains this text, ignoring case.
@@ -3343,8 +3367,8 @@ pub struct UpdateTenantRequest {
     pub block_format: i32,
     #[prost(string, optional, tag = "7")]
     pub cell: ::core::option::Option<::prost::alloc::string::String>,
-    /// Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
-    /// reason.
+    /// Suspend (true) or resume (false) the tenant in the same update. If the tenant is already suspended, the recorded
+    /// reason for the suspension stays unchanged.
     #[prost(bool, optional, tag = "8")]
     pub suspended: ::core::option::Option<bool>,
 }
@@ -3585,15 +3609,16 @@ pub struct Founding {
     /// Time at which the cluster was created, in Unix nanoseconds.
     #[prost(fixed64, tag = "2")]
     pub founded_at: u64,
-    /// Feature level that all nodes of the cluster support.
+    /// Feature level that all nodes of the cluster support. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "3")]
     pub level: u32,
     /// Revision at which the cluster was created.
     #[prost(uint64, tag = "4")]
     pub version: u64,
 }
-/// The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
-/// wins.
+/// The values set in one layer of overrides. If several layers of a tenant set the same field, Takt uses the value from
+/// the layer whose name is last in alphabetical order.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OverridesLayer {
     /// Values by field name, such as `ingestion.rate_limit_bytes`.
@@ -3608,7 +3633,8 @@ pub struct OverridesLayer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchRequest {
-    /// Revision that the client already has. With 0, the stream starts with the full current state.
+    /// Send only changes after this revision, which is the last one that the client has received. With 0, the stream
+    /// starts with the full current state.
     #[prost(uint64, tag = "1")]
     pub after_revision: u64,
     /// Return only resources of these kinds.
@@ -3624,10 +3650,12 @@ pub struct WatchRequest {
     #[prost(bool, tag = "5")]
     pub from_now: bool,
 }
-/// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+/// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+/// than that, the connection or the server has a problem.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
-    /// Revision that the client has after applying this message or, if `more` is set, after applying the last part.
+    /// Revision that the client has reached after it applies this message. If `more` is true, the update consists of
+    /// several messages, and the client reaches this revision only after the last message.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Time of the latest change, in Unix nanoseconds.
@@ -3651,13 +3679,14 @@ pub struct ResourceChange {
     /// Current state of the resource. Absent if it was deleted.
     #[prost(message, optional, tag = "2")]
     pub row: ::core::option::Option<Row>,
-    /// If true, the client must discard all resources of this kind and tenant. The current ones follow.
+    /// If true, the client must discard its copies of all resources of this kind and tenant. The server then sends the
+    /// current resources again.
     #[prost(bool, tag = "3")]
     pub all: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHistoryRequest {
-    /// Return only changes to this resource. This is fast regardless of the log's length.
+    /// Return only changes to this resource. This filter is fast even if the control log is long.
     #[prost(message, optional, tag = "1")]
     pub subject: ::core::option::Option<Subject>,
     /// Return only changes to these resource kinds. Cannot be combined with `subject`.
@@ -3672,8 +3701,8 @@ pub struct ListHistoryRequest {
     /// The `next_page_token` from the previous page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
-    /// Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
-    /// change.
+    /// Wait until the node has reached this revision. To make sure that the result includes a change that you just made,
+    /// pass the revision from the response to that change.
     #[prost(uint64, tag = "6")]
     pub min_revision: u64,
     /// Return only changes up to this revision. 0 means no limit.
@@ -3682,10 +3711,10 @@ pub struct ListHistoryRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHistoryResponse {
-    /// Changes, newest first. A short or empty page is not necessarily the last.
+    /// Changes, newest first. More pages can follow even if this page is short or empty, so check `next_page_token`.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<AuditEntry>,
-    /// Token for the next page. Empty on the last page; older changes are not retained.
+    /// Token for the next page. Empty on the last page, which ends with the oldest change that is still retained.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
 }
@@ -3723,8 +3752,8 @@ pub struct ListEntriesRequest {
     /// The `next_page_token` from the previous page.
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
-    /// Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
-    /// too.
+    /// Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
+    /// address, as in token:ci@10.0.0.1.
     #[prost(string, tag = "3")]
     pub actor: ::prost::alloc::string::String,
     /// Return only changes at or after this time, in Unix nanoseconds.
@@ -3747,10 +3776,11 @@ pub struct ListEntriesResponse {
     /// Token for the next page. Empty when all entries have been scanned.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Entries before this revision are no longer retained.
+    /// Revision (position in the control log) at which the audit log starts. Older entries are no longer retained.
     #[prost(uint64, tag = "3")]
     pub kept_after: u64,
-    /// Before this revision, only changes by users and billing events are retained; reports from nodes are not.
+    /// Revision (position in the control log) from which the audit log is complete. For earlier revisions, it retains
+    /// changes by users and billing events, but not reports from nodes.
     #[prost(uint64, tag = "4")]
     pub all_kept_after: u64,
 }
@@ -3809,7 +3839,8 @@ pub struct Cluster {
     /// Node ID of the leader. Absent while there is no leader.
     #[prost(uint64, optional, tag = "4")]
     pub leader: ::core::option::Option<u64>,
-    /// Feature level of the cluster. Events above this level are not written, because a voter might not support them.
+    /// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
+    /// that need a higher level, because some voters might not support them.
     #[prost(uint32, tag = "5")]
     pub level: u32,
     /// Members, sorted by node ID.
@@ -3830,10 +3861,11 @@ pub struct ClusterMember {
     /// True if the member responded. Only then are `level`, `revision` and `applied` set.
     #[prost(bool, tag = "4")]
     pub answers: bool,
-    /// Highest feature level that the member supports.
+    /// Highest feature level that the member supports. A feature level is a version number for the event types in the
+    /// control log.
     #[prost(uint32, tag = "5")]
     pub level: u32,
-    /// Number of events that the member has applied.
+    /// Number of control log events that the member has applied to its state.
     #[prost(uint64, tag = "6")]
     pub revision: u64,
     /// Index of the last Raft log entry that the member has applied.
@@ -3966,16 +3998,18 @@ pub struct Cost {
     /// Size of the acknowledged spans, in bytes.
     #[prost(uint64, tag = "2")]
     pub received_bytes: u64,
-    /// ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
+    /// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+    /// no amounts.
     #[prost(string, tag = "3")]
     pub currency: ::prost::alloc::string::String,
     /// Invoice total, including credits and tax.
     #[prost(int64, tag = "4")]
     pub total: i64,
-    /// Cost of usage, including any top-up to the minimum fee, before credits and tax.
+    /// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
     #[prost(int64, tag = "5")]
     pub usage: i64,
-    /// Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
+    /// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+    /// Any cost that these parts do not cover is not attributed to a label.
     #[prost(message, repeated, tag = "6")]
     pub parts: ::prost::alloc::vec::Vec<CostPart>,
     /// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
@@ -4019,7 +4053,8 @@ pub struct ShowLogResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AtRequest {
-    /// Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
+    /// Revision (position in the control log) to read. One change can span several revisions. If this revision is in the
+    /// middle of a change, the server returns the state before that change.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Return only resources of these kinds.
@@ -4034,10 +4069,11 @@ pub struct AtRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AtResponse {
-    /// Revision that was read: the end of the last change at or before the requested revision.
+    /// Revision that the server actually read. It is lower than the requested revision if that revision is in the middle
+    /// of a change.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
-    /// Time of that revision, in Unix nanoseconds.
+    /// Time of the revision that was read, in Unix nanoseconds.
     #[prost(fixed64, tag = "2")]
     pub decided_at: u64,
     #[prost(message, repeated, tag = "3")]
@@ -4110,7 +4146,8 @@ pub struct Operation {
     /// End time, in Unix nanoseconds. 0 if the operation is still running or the time is not recorded.
     #[prost(fixed64, tag = "6")]
     pub ended_at: u64,
-    /// Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
+    /// Amount of work completed so far. For a tenant deletion, this is a number of blocks. For a job, the worker that runs
+    /// the job chooses the unit.
     #[prost(uint64, tag = "7")]
     pub done: u64,
     /// Total units of work. 0 if unknown.
@@ -4257,10 +4294,10 @@ pub struct Scope {
 pub mod scope {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Scope {
-        /// Select the overrides set for this tenant.
+        /// Select the overrides that an operator set for this tenant.
         #[prost(string, tag = "1")]
         Tenant(::prost::alloc::string::String),
-        /// Select the defaults that every tenant inherits. Must be true if set.
+        /// Set to true to select the defaults that every tenant inherits. False is not allowed.
         #[prost(bool, tag = "2")]
         Defaults(bool),
         /// Select the overrides that this tenant set for itself.
@@ -4338,11 +4375,11 @@ pub struct GetOverridesRequest {
 pub struct GetOverridesResponse {
     #[prost(message, optional, tag = "1")]
     pub overrides: ::core::option::Option<Overrides>,
-    /// Effective value of every field that has one, and the layer that it comes from.
+    /// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
     #[prost(message, repeated, tag = "2")]
     pub effective: ::prost::alloc::vec::Vec<Override>,
-    /// Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
-    /// the reason.
+    /// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+    /// value. The map gives the reason for each field.
     #[prost(btree_map = "string, string", tag = "3")]
     pub ignored: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -4372,7 +4409,7 @@ pub struct ChangeOverridesRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Fields to clear, so that they inherit their value again.
+    /// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
     #[prost(string, repeated, tag = "4")]
     pub clear: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -4429,7 +4466,7 @@ pub enum OverrideSource {
     BuiltIn = 1,
     /// The defaults for all tenants.
     Defaults = 2,
-    /// The overrides set for the tenant.
+    /// The overrides that an operator set for the tenant.
     Tenant = 3,
     /// The overrides that the tenant set for itself.
     UserConfigurable = 4,
@@ -4541,7 +4578,7 @@ pub struct GetStatusResponse {
     /// ID of the node that served the request.
     #[prost(uint64, tag = "1")]
     pub node: u64,
-    /// Number of events that this node has applied.
+    /// Number of control log events that this node has applied to its state.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// Current Raft term. It increases with every election.
@@ -4558,10 +4595,11 @@ pub struct GetStatusResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchStatusRequest {}
-/// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+/// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+/// than that, the connection or the server has a problem.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchStatusResponse {
-    /// Number of events that this node has applied.
+    /// Number of control log events that this node has applied to its state.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// Kinds of resources that changed since the previous message.

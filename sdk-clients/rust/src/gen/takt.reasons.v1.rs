@@ -342,6 +342,7 @@ pub enum Reason {
     VersionMismatch = 331,
     WatchAmbiguous = 332,
     ZoneInvalid = 333,
+    StoreReadOnly = 336,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -686,6 +687,7 @@ impl Reason {
             Self::VersionMismatch => "REASON_VERSION_MISMATCH",
             Self::WatchAmbiguous => "REASON_WATCH_AMBIGUOUS",
             Self::ZoneInvalid => "REASON_ZONE_INVALID",
+            Self::StoreReadOnly => "REASON_STORE_READ_ONLY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1033,6 +1035,7 @@ impl Reason {
             "REASON_VERSION_MISMATCH" => Some(Self::VersionMismatch),
             "REASON_WATCH_AMBIGUOUS" => Some(Self::WatchAmbiguous),
             "REASON_ZONE_INVALID" => Some(Self::ZoneInvalid),
+            "REASON_STORE_READ_ONLY" => Some(Self::StoreReadOnly),
             _ => None,
         }
     }

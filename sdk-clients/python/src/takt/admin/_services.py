@@ -57,8 +57,9 @@ class AccessPolicyService:
 class TokenService:
     def __init__(self, caller: Caller) -> None:
         self.create_token = Unary(caller, "/takt.admin.v1.TokenService/CreateToken", takt.admin.v1.access_pb2.CreateTokenRequest, takt.admin.v1.access_pb2.CreateTokenResponse)
-        """Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-        minutes and the token has not been used, the server returns a new secret and invalidates the previous one."""
+        """Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+        `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+        the previous one."""
         self.get_token = Unary(caller, "/takt.admin.v1.TokenService/GetToken", takt.admin.v1.access_pb2.GetTokenRequest, takt.admin.v1.access_pb2.GetTokenResponse)
         """Returns a token by name, without its secret."""
         self.list_tokens = Paged(caller, "/takt.admin.v1.TokenService/ListTokens", takt.admin.v1.access_pb2.ListTokensRequest, takt.admin.v1.access_pb2.ListTokensResponse, takt.admin.v1.access_pb2.Token)
@@ -106,10 +107,12 @@ class ClusterService:
         """Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
         already belongs to a cluster."""
         self.add_member = Unary(caller, "/takt.admin.v1.ClusterService/AddMember", takt.admin.v1.cluster_pb2.AddMemberRequest, takt.admin.v1.cluster_pb2.AddMemberResponse)
-        """Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-        `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk."""
+        """Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+        it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+        removed or lost its disk."""
         self.promote_member = Unary(caller, "/takt.admin.v1.ClusterService/PromoteMember", takt.admin.v1.cluster_pb2.PromoteMemberRequest, takt.admin.v1.cluster_pb2.PromoteMemberResponse)
-        """Promotes a learner to a voter, after waiting briefly for it to catch up."""
+        """Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+        the leader."""
         self.remove_member = Unary(caller, "/takt.admin.v1.ClusterService/RemoveMember", takt.admin.v1.cluster_pb2.RemoveMemberRequest, takt.admin.v1.cluster_pb2.RemoveMemberResponse)
         """Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically."""
         self.transfer_leader = Unary(caller, "/takt.admin.v1.ClusterService/TransferLeader", takt.admin.v1.cluster_pb2.TransferLeaderRequest, takt.admin.v1.cluster_pb2.TransferLeaderResponse)
@@ -125,12 +128,12 @@ class CostService:
 class DecisionService:
     def __init__(self, caller: Caller) -> None:
         self.list_segments = Paged(caller, "/takt.admin.v1.DecisionService/ListSegments", takt.admin.v1.decisions_pb2.ListSegmentsRequest, takt.admin.v1.decisions_pb2.ListSegmentsResponse, takt.admin.v1.decisions_pb2.Segment)
-        """Lists a tenant's decision segments."""
+        """Lists a tenant's decision segments, which are stored files of sampling decisions."""
         self.get_segment = Unary(caller, "/takt.admin.v1.DecisionService/GetSegment", takt.admin.v1.decisions_pb2.GetSegmentRequest, takt.admin.v1.decisions_pb2.GetSegmentResponse)
         """Returns one decision segment."""
         self.retire_segment = Unary(caller, "/takt.admin.v1.DecisionService/RetireSegment", takt.admin.v1.decisions_pb2.RetireSegmentRequest, takt.admin.v1.decisions_pb2.RetireSegmentResponse)
-        """Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
-        `change.if_match` is the version of the segment."""
+        """Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
+        decisions in it are lost. `change.if_match` is the version of the segment."""
 
 
 class JobService:
@@ -147,9 +150,10 @@ class JobService:
         """Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
         number of traces."""
         self.cancel_job = Unary(caller, "/takt.admin.v1.JobService/CancelJob", takt.admin.v1.jobs_pb2.CancelJobRequest, takt.admin.v1.jobs_pb2.CancelJobResponse)
-        """Cancels an unfinished job. If a worker is running it, the worker's next report is rejected."""
+        """Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+        that worker."""
         self.retry_job = Unary(caller, "/takt.admin.v1.JobService/RetryJob", takt.admin.v1.jobs_pb2.RetryJobRequest, takt.admin.v1.jobs_pb2.RetryJobResponse)
-        """Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt."""
+        """Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt."""
 
 
 class LedgerService:
@@ -161,8 +165,9 @@ class LedgerService:
         self.get_usage = Unary(caller, "/takt.admin.v1.LedgerService/GetUsage", takt.admin.v1.ledger_pb2.GetUsageRequest, takt.admin.v1.ledger_pb2.GetUsageResponse)
         """Returns a tenant's usage by period and dimension."""
         self.list_postings = Paged(caller, "/takt.admin.v1.LedgerService/ListPostings", takt.admin.v1.ledger_pb2.ListPostingsRequest, takt.admin.v1.ledger_pb2.ListPostingsResponse, takt.control.log.v1.ledger_pb2.Posting)
-        """Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-        postings are in the history."""
+        """Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+        changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+        history."""
         self.close_period = Unary(caller, "/takt.admin.v1.LedgerService/ClosePeriod", takt.admin.v1.ledger_pb2.ClosePeriodRequest, takt.admin.v1.ledger_pb2.ClosePeriodResponse)
         """Closes a period that has ended. Usage that is reported later counts towards the next period."""
         self.post_adjustment = Unary(caller, "/takt.admin.v1.LedgerService/PostAdjustment", takt.admin.v1.ledger_pb2.PostAdjustmentRequest, takt.admin.v1.ledger_pb2.PostAdjustmentResponse)
@@ -170,7 +175,8 @@ class LedgerService:
         self.correct_entry = Unary(caller, "/takt.admin.v1.LedgerService/CorrectEntry", takt.admin.v1.ledger_pb2.CorrectEntryRequest, takt.admin.v1.ledger_pb2.CorrectEntryResponse)
         """Reverses a manual ledger entry and optionally posts a replacement."""
         self.retire_usage_source = Unary(caller, "/takt.admin.v1.LedgerService/RetireUsageSource", takt.admin.v1.ledger_pb2.RetireUsageSourceRequest, takt.admin.v1.ledger_pb2.RetireUsageSourceResponse)
-        """Retires a usage source. Takt discards its state and rejects its reports for past epochs."""
+        """Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+        progress, and rejects further reports from the source with the given `epoch` or a lower one."""
 
 
 class BillingService:
@@ -180,17 +186,15 @@ class BillingService:
         self.get_rate_card = Unary(caller, "/takt.admin.v1.BillingService/GetRateCard", takt.admin.v1.ledger_pb2.GetRateCardRequest, takt.admin.v1.ledger_pb2.GetRateCardResponse)
         """Returns one rate card."""
         self.update_rate_card = Unary(caller, "/takt.admin.v1.BillingService/UpdateRateCard", takt.admin.v1.ledger_pb2.UpdateRateCardRequest, takt.admin.v1.ledger_pb2.UpdateRateCardResponse)
-        """Sets a rate card's prices from a month or a future day, and creates the card if needed.
-
-        The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-        `PERIOD_BILLED` if an affected invoice is final."""
+        """Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+        from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+        Fails with `PERIOD_BILLED` if an affected invoice is final."""
         self.delete_rate_card = Unary(caller, "/takt.admin.v1.BillingService/DeleteRateCard", takt.admin.v1.ledger_pb2.DeleteRateCardRequest, takt.admin.v1.ledger_pb2.DeleteRateCardResponse)
         """Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it."""
         self.set_terms = Unary(caller, "/takt.admin.v1.BillingService/SetTerms", takt.admin.v1.ledger_pb2.SetTermsRequest, takt.admin.v1.ledger_pb2.SetTermsResponse)
-        """Replaces a tenant's billing terms from a given period on.
-
-        Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-        final."""
+        """Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+        months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+        is final."""
         self.grant_credit = Unary(caller, "/takt.admin.v1.BillingService/GrantCredit", takt.admin.v1.ledger_pb2.GrantCreditRequest, takt.admin.v1.ledger_pb2.GrantCreditResponse)
         """Grants a tenant a credit, which is deducted from its usage charges."""
         self.list_credits = Paged(caller, "/takt.admin.v1.BillingService/ListCredits", takt.admin.v1.ledger_pb2.ListCreditsRequest, takt.admin.v1.ledger_pb2.ListCreditsResponse, takt.admin.v1.ledger_pb2.Credit)
@@ -198,8 +202,8 @@ class BillingService:
         self.void_credit = Unary(caller, "/takt.admin.v1.BillingService/VoidCredit", takt.admin.v1.ledger_pb2.VoidCreditRequest, takt.admin.v1.ledger_pb2.VoidCreditResponse)
         """Voids the remaining amount of a credit."""
         self.create_commitment = Unary(caller, "/takt.admin.v1.BillingService/CreateCommitment", takt.admin.v1.ledger_pb2.CreateCommitmentRequest, takt.admin.v1.ledger_pb2.CreateCommitmentResponse)
-        """Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-        down."""
+        """Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+        are then deducted from that amount."""
         self.void_commitment = Unary(caller, "/takt.admin.v1.BillingService/VoidCommitment", takt.admin.v1.ledger_pb2.VoidCommitmentRequest, takt.admin.v1.ledger_pb2.VoidCommitmentResponse)
         """Voids a commitment that no final invoice has billed yet."""
         self.list_commitments = Paged(caller, "/takt.admin.v1.BillingService/ListCommitments", takt.admin.v1.ledger_pb2.ListCommitmentsRequest, takt.admin.v1.ledger_pb2.ListCommitmentsResponse, takt.admin.v1.ledger_pb2.Commitment)
@@ -209,8 +213,8 @@ class BillingService:
         self.get_invoice = Unary(caller, "/takt.admin.v1.BillingService/GetInvoice", takt.admin.v1.ledger_pb2.GetInvoiceRequest, takt.admin.v1.ledger_pb2.GetInvoiceResponse)
         """Returns one invoice with its lines."""
         self.preview_invoice = Unary(caller, "/takt.admin.v1.BillingService/PreviewInvoice", takt.admin.v1.ledger_pb2.PreviewInvoiceRequest, takt.admin.v1.ledger_pb2.PreviewInvoiceResponse)
-        """Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-        preview with a different card."""
+        """Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+        cards, you can also preview the invoice with a different rate card."""
         self.draft_invoice = Unary(caller, "/takt.admin.v1.BillingService/DraftInvoice", takt.admin.v1.ledger_pb2.DraftInvoiceRequest, takt.admin.v1.ledger_pb2.DraftInvoiceResponse)
         """Drafts the invoice for a closed period, replacing any existing draft."""
         self.finalise_invoice = Unary(caller, "/takt.admin.v1.BillingService/FinaliseInvoice", takt.admin.v1.ledger_pb2.FinaliseInvoiceRequest, takt.admin.v1.ledger_pb2.FinaliseInvoiceResponse)
@@ -233,7 +237,7 @@ class LicenceService:
         """Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
         signing keys."""
         self.remove_licence = Unary(caller, "/takt.admin.v1.LicenceService/RemoveLicence", takt.admin.v1.licences_pb2.RemoveLicenceRequest, takt.admin.v1.licences_pb2.RemoveLicenceResponse)
-        """Removes a licence and the entitlements that no other licence grants."""
+        """Removes a licence. You lose its features and limits, except those that another licence also grants."""
         self.add_revocations = Unary(caller, "/takt.admin.v1.LicenceService/AddRevocations", takt.admin.v1.licences_pb2.AddRevocationsRequest, takt.admin.v1.licences_pb2.AddRevocationsResponse)
         """Installs a signed list of revoked licences and keys."""
         self.get_licence_status = Unary(caller, "/takt.admin.v1.LicenceService/GetLicenceStatus", takt.admin.v1.licences_pb2.GetLicenceStatusRequest, takt.admin.v1.licences_pb2.GetLicenceStatusResponse)
@@ -258,7 +262,7 @@ class NodeService:
         self.get_node = Unary(caller, "/takt.admin.v1.NodeService/GetNode", takt.admin.v1.nodes_pb2.GetNodeRequest, takt.admin.v1.nodes_pb2.GetNodeResponse)
         """Returns one node."""
         self.list_nodes = Paged(caller, "/takt.admin.v1.NodeService/ListNodes", takt.admin.v1.nodes_pb2.ListNodesRequest, takt.admin.v1.nodes_pb2.ListNodesResponse, takt.admin.v1.nodes_pb2.Node)
-        """Lists all known nodes, including lost ones."""
+        """Lists all known nodes, including lost nodes, which have stopped sending heartbeats."""
         self.drain_node = Unary(caller, "/takt.admin.v1.NodeService/DrainNode", takt.admin.v1.nodes_pb2.DrainNodeRequest, takt.admin.v1.nodes_pb2.DrainNodeResponse)
         """Drains a node: it hands over its work and gets no new work, even after a restart."""
         self.resume_node = Unary(caller, "/takt.admin.v1.NodeService/ResumeNode", takt.admin.v1.nodes_pb2.ResumeNodeRequest, takt.admin.v1.nodes_pb2.ResumeNodeResponse)
@@ -282,7 +286,8 @@ class OperationService:
 class OverridesService:
     def __init__(self, caller: Caller) -> None:
         self.get_overrides = Unary(caller, "/takt.admin.v1.OverridesService/GetOverrides", takt.admin.v1.overrides_pb2.GetOverridesRequest, takt.admin.v1.overrides_pb2.GetOverridesResponse)
-        """Returns one layer of overrides and the effective values."""
+        """Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+        for all tenants."""
         self.list_override_fields = Unary(caller, "/takt.admin.v1.OverridesService/ListOverrideFields", takt.admin.v1.overrides_pb2.ListOverrideFieldsRequest, takt.admin.v1.overrides_pb2.ListOverrideFieldsResponse)
         """Lists the fields that can be overridden."""
         self.change_overrides = Unary(caller, "/takt.admin.v1.OverridesService/ChangeOverrides", takt.admin.v1.overrides_pb2.ChangeOverridesRequest, takt.admin.v1.overrides_pb2.ChangeOverridesResponse)
@@ -320,21 +325,20 @@ class PolicyService:
         self.list_policy_types = Unary(caller, "/takt.admin.v1.PolicyService/ListPolicyTypes", takt.admin.v1.policies_pb2.ListPolicyTypesRequest, takt.admin.v1.policies_pb2.ListPolicyTypesResponse)
         """Lists the policy types and describes their fields."""
         self.list_recommendations = Unary(caller, "/takt.admin.v1.PolicyService/ListRecommendations", takt.admin.v1.policies_pb2.ListRecommendationsRequest, takt.admin.v1.policies_pb2.ListRecommendationsResponse)
-        """Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-        like a query."""
+        """Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+        reads those traces in the same way as a query does."""
         self.apply_recommendation = Unary(caller, "/takt.admin.v1.PolicyService/ApplyRecommendation", takt.admin.v1.policies_pb2.ApplyRecommendationRequest, takt.admin.v1.policies_pb2.ApplyRecommendationResponse)
         """Atomically adds the policies of a recommendation. `change.if_match` is the version of the set."""
         self.dismiss_recommendation = Unary(caller, "/takt.admin.v1.PolicyService/DismissRecommendation", takt.admin.v1.policies_pb2.DismissRecommendationRequest, takt.admin.v1.policies_pb2.DismissRecommendationResponse)
-        """Hides this recommendation and future ones of the same kind. You can still apply them."""
+        """Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation."""
 
 
 class ResourceService:
     def __init__(self, caller: Caller) -> None:
         self.watch = Stream(caller, "/takt.admin.v1.ResourceService/Watch", takt.admin.v1.resources_pb2.WatchRequest, takt.admin.v1.resources_pb2.WatchResponse)
-        """Streams the resources that changed after a revision, then all further changes.
-
-        Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-        this call."""
+        """Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+        current state. If a resource changes several times before a slow client reads the update, the client may receive
+        only the latest state. Any node can serve this call."""
         self.list_history = Paged(caller, "/takt.admin.v1.ResourceService/ListHistory", takt.admin.v1.resources_pb2.ListHistoryRequest, takt.admin.v1.resources_pb2.ListHistoryResponse, takt.admin.v1.resources_pb2.AuditEntry)
         """Lists past changes with their actor and time, newest first. Any node can serve this call."""
 
@@ -358,14 +362,17 @@ class RingService:
         self.deactivate_partition = Unary(caller, "/takt.admin.v1.RingService/DeactivatePartition", takt.admin.v1.ring_pb2.DeactivatePartitionRequest, takt.admin.v1.ring_pb2.DeactivatePartitionResponse)
         """Makes an active partition read-only. The last active partition cannot be deactivated."""
         self.remove_partition = Unary(caller, "/takt.admin.v1.RingService/RemovePartition", takt.admin.v1.ring_pb2.RemovePartitionRequest, takt.admin.v1.ring_pb2.RemovePartitionResponse)
-        """Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read."""
+        """Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+        all its data is in the object store and queries no longer read it."""
         self.assign_partition = Unary(caller, "/takt.admin.v1.RingService/AssignPartition", takt.admin.v1.ring_pb2.AssignPartitionRequest, takt.admin.v1.ring_pb2.AssignPartitionResponse)
-        """Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone."""
+        """Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+        is gone."""
         self.unassign_partition = Unary(caller, "/takt.admin.v1.RingService/UnassignPartition", takt.admin.v1.ring_pb2.UnassignPartitionRequest, takt.admin.v1.ring_pb2.UnassignPartitionResponse)
-        """Removes a partition's assignment in a zone whose owner is gone."""
+        """Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+        is gone."""
         self.hand_over_partition = Unary(caller, "/takt.admin.v1.RingService/HandOverPartition", takt.admin.v1.ring_pb2.HandOverPartitionRequest, takt.admin.v1.ring_pb2.HandOverPartitionResponse)
-        """Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-        ready."""
+        """Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+        handover completes when the new node is ready."""
         self.cancel_handover = Unary(caller, "/takt.admin.v1.RingService/CancelHandover", takt.admin.v1.ring_pb2.CancelHandoverRequest, takt.admin.v1.ring_pb2.CancelHandoverResponse)
         """Cancels a handover. The partition stays with its current owner."""
         self.preview_plan = Unary(caller, "/takt.admin.v1.RingService/PreviewPlan", takt.admin.v1.ring_pb2.PreviewPlanRequest, takt.admin.v1.ring_pb2.PreviewPlanResponse)
@@ -410,7 +417,8 @@ class TenantService:
         """Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
         cannot be reused."""
         self.undelete_tenant = Unary(caller, "/takt.admin.v1.TenantService/UndeleteTenant", takt.admin.v1.tenants_pb2.UndeleteTenantRequest, takt.admin.v1.tenants_pb2.UndeleteTenantResponse)
-        """Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored."""
+        """Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+        and the tenant is active even if it was suspended before."""
 
 
 class Services:
@@ -432,15 +440,13 @@ class Services:
         self.cost = CostService(caller)
         """Reports monthly costs per tenant."""
         self.decision = DecisionService(caller)
-        """Manages segments of sampling decisions that external programs have registered.
-
-        Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
-        --brief`."""
+        """Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
+        samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+        `takt sampling explain --brief`."""
         self.job = JobService(caller)
-        """Manages background jobs such as compaction, retention and redaction.
-
-        A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-        after a delay. A job that uses up its attempts is poisoned."""
+        """Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+        failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+        failed and is no longer retried automatically."""
         self.ledger = LedgerService(caller)
         """Reads usage and manages the double-entry ledger.
 
@@ -451,39 +457,33 @@ class Services:
 
         The API gives amounts in micro-units (millionths of the currency unit): 8900000 is 8.90."""
         self.licence = LicenceService(caller)
-        """Manages licences.
-
-        Licences are signed, verified offline and combined. They never block ingestion or queries."""
+        """Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+        A licence problem never blocks ingestion or queries."""
         self.log = LogService(caller)
         """Reads and backs up the control log, which records every control-plane change. Any node can serve these calls."""
         self.node = NodeService(caller)
-        """Manages the nodes (Takt processes) of the installation.
-
-        Nodes join automatically by sending heartbeats to the control-plane replica that they follow."""
+        """Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+        control plane."""
         self.operation = OperationService(caller)
         """Tracks long-running operations: tenant deletions, jobs and node drains.
 
         `DeleteTenant`, `CreateJobs` and `DrainNode` start an operation. To cancel one, call `UndeleteTenant`, `CancelJob` or
         `ResumeNode`."""
         self.overrides = OverridesService(caller)
-        """Manages per-tenant limits and settings (overrides).
-
-        There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-        overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration."""
+        """Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+        priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+        all tenants, and Takt's startup configuration."""
         self.policy = PolicyService(caller)
-        """Manages sampling policies, which decide which of a tenant's traces are kept.
-
-        A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-        If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-        policy keeps are dropped."""
+        """Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+        matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+        shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped."""
         self.resource = ResourceService(caller)
         """Watches control-plane resources of any kind and reads their change history."""
         self.ring = RingService(caller)
-        """Manages journal partitions and their owners.
-
-        There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-        reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-        plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+        """Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+        ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+        serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+        automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
         intervention."""
         self.session = SessionService(caller)
         """Signs users in and reports the caller's identity and permissions."""

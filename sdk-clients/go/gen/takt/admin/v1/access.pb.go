@@ -221,7 +221,7 @@ type AccessPolicySpec struct {
 	// Labels for organising and filtering. They do not affect permissions.
 	Labels    map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Redaction *Redaction        `protobuf:"bytes,8,opt,name=redaction,proto3" json:"redaction,omitempty"`
-	// Resource attributes that Takt enforces on spans sent under this policy.
+	// Resource attributes that incoming spans must have when the sender uses this access policy.
 	Stamps        []*Stamp `protobuf:"bytes,9,rep,name=stamps,proto3" json:"stamps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -386,12 +386,13 @@ func (x *Realm) GetDeny() []string {
 	return nil
 }
 
-// Controls how a trace is returned when it contains spans that the caller may not see.
+// Controls how a trace is returned when it contains spans that the caller is not allowed to see.
 type Redaction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How much to hide when a trace contains restricted spans.
 	Mode RedactionMode `protobuf:"varint,1,opt,name=mode,proto3,enum=takt.admin.v1.RedactionMode" json:"mode,omitempty"`
-	// Attributes that stay visible on restricted spans, such as resource.service.name.
+	// Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
+	// resource.service.name.
 	Reveal        []string `protobuf:"bytes,2,rep,name=reveal,proto3" json:"reveal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1184,7 +1185,8 @@ type Token struct {
 	RevokedAt *uint64 `protobuf:"fixed64,8,opt,name=revoked_at,json=revokedAt,proto3,oneof" json:"revoked_at,omitempty"`
 	// Reason for the revocation.
 	RevokeReason string `protobuf:"bytes,9,opt,name=revoke_reason,json=revokeReason,proto3" json:"revoke_reason,omitempty"`
-	// Start of the last day on which use of the token was recorded, in Unix nanoseconds.
+	// The last day on which the token was used, as recorded by Takt. The value is the start of that day, in
+	// Unix nanoseconds.
 	LastUsedAt *uint64 `protobuf:"fixed64,10,opt,name=last_used_at,json=lastUsedAt,proto3,oneof" json:"last_used_at,omitempty"`
 	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,11,opt,name=version,proto3" json:"version,omitempty"`
@@ -1381,8 +1383,8 @@ type CreateTokenResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Token   *Token                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
-	// same `command_id` if the token is older than ten minutes, revoked or already used.
+	// The token's secret. Store it safely, because it is not shown again. Empty on a dry run. A retry with the same
+	// `command_id` also returns no secret if the token is older than ten minutes, revoked or already used.
 	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2047,7 +2049,7 @@ type ClaimMapping struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a claim that is a string or a list of strings. Use dots for nested claims.
 	Claim string `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
-	// A regular expression that the whole value must match.
+	// A regular expression that must match the whole value of the claim.
 	Pattern string `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	// Access policy to grant. If empty, the first capture group of the pattern is the policy name.
 	Policy        string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`

@@ -340,8 +340,9 @@ const (
 //
 // Manages API tokens. Each token grants the permissions of one access policy.
 type TokenServiceClient interface {
-	// Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-	// minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
+	// Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+	// `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+	// the previous one.
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenResponse, error)
 	// Returns a token by name, without its secret.
 	GetToken(ctx context.Context, in *GetTokenRequest, opts ...grpc.CallOption) (*GetTokenResponse, error)
@@ -417,8 +418,9 @@ func (c *tokenServiceClient) DeleteToken(ctx context.Context, in *DeleteTokenReq
 //
 // Manages API tokens. Each token grants the permissions of one access policy.
 type TokenServiceServer interface {
-	// Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-	// minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
+	// Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+	// `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+	// the previous one.
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenResponse, error)
 	// Returns a token by name, without its secret.
 	GetToken(context.Context, *GetTokenRequest) (*GetTokenResponse, error)

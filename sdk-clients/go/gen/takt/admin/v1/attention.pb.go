@@ -116,7 +116,7 @@ type Need struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The affected resource. If it has no name, several resources of that kind are affected.
 	Subject *Subject `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
-	// True if the problem is critical: something is broken or being lost until it is fixed.
+	// True if the problem is critical: something does not work, or data is being lost, until you fix the problem.
 	Grave bool `protobuf:"varint,2,opt,name=grave,proto3" json:"grave,omitempty"`
 	// Human-readable summary, such as `Node takt-3 is lost`.
 	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`

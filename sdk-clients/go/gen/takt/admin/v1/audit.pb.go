@@ -28,8 +28,8 @@ type ListEntriesRequest struct {
 	PageSize uint32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
-	// too.
+	// Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
+	// address, as in token:ci@10.0.0.1.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	// Return only changes at or after this time, in Unix nanoseconds.
 	From *uint64 `protobuf:"fixed64,4,opt,name=from,proto3,oneof" json:"from,omitempty"`
@@ -127,9 +127,10 @@ type ListEntriesResponse struct {
 	Entries []*AuditEntry          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Token for the next page. Empty when all entries have been scanned.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Entries before this revision are no longer retained.
+	// Revision (position in the control log) at which the audit log starts. Older entries are no longer retained.
 	KeptAfter uint64 `protobuf:"varint,3,opt,name=kept_after,json=keptAfter,proto3" json:"kept_after,omitempty"`
-	// Before this revision, only changes by users and billing events are retained; reports from nodes are not.
+	// Revision (position in the control log) from which the audit log is complete. For earlier revisions, it retains
+	// changes by users and billing events, but not reports from nodes.
 	AllKeptAfter  uint64 `protobuf:"varint,4,opt,name=all_kept_after,json=allKeptAfter,proto3" json:"all_kept_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

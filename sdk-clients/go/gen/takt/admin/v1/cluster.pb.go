@@ -88,7 +88,8 @@ type Cluster struct {
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// Node ID of the leader. Absent while there is no leader.
 	Leader *uint64 `protobuf:"varint,4,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
-	// Feature level of the cluster. Events above this level are not written, because a voter might not support them.
+	// Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
+	// that need a higher level, because some voters might not support them.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// Members, sorted by node ID.
 	Members       []*ClusterMember `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
@@ -178,9 +179,10 @@ type ClusterMember struct {
 	Role    ClusterRole `protobuf:"varint,3,opt,name=role,proto3,enum=takt.admin.v1.ClusterRole" json:"role,omitempty"`
 	// True if the member responded. Only then are `level`, `revision` and `applied` set.
 	Answers bool `protobuf:"varint,4,opt,name=answers,proto3" json:"answers,omitempty"`
-	// Highest feature level that the member supports.
+	// Highest feature level that the member supports. A feature level is a version number for the event types in the
+	// control log.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
-	// Number of events that the member has applied.
+	// Number of control log events that the member has applied to its state.
 	Revision uint64 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Index of the last Raft log entry that the member has applied.
 	Applied       uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`

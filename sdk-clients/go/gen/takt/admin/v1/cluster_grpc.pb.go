@@ -40,10 +40,12 @@ type ClusterServiceClient interface {
 	// Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
 	// already belongs to a cluster.
 	BootstrapCluster(ctx context.Context, in *BootstrapClusterRequest, opts ...grpc.CallOption) (*BootstrapClusterResponse, error)
-	// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-	// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
+	// Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+	// it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+	// removed or lost its disk.
 	AddMember(ctx context.Context, in *AddMemberRequest, opts ...grpc.CallOption) (*AddMemberResponse, error)
-	// Promotes a learner to a voter, after waiting briefly for it to catch up.
+	// Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+	// the leader.
 	PromoteMember(ctx context.Context, in *PromoteMemberRequest, opts ...grpc.CallOption) (*PromoteMemberResponse, error)
 	// Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically.
 	RemoveMember(ctx context.Context, in *RemoveMemberRequest, opts ...grpc.CallOption) (*RemoveMemberResponse, error)
@@ -132,10 +134,12 @@ type ClusterServiceServer interface {
 	// Makes the node that you call the first voter of a new cluster, which other nodes can then join. Fails if the node
 	// already belongs to a cluster.
 	BootstrapCluster(context.Context, *BootstrapClusterRequest) (*BootstrapClusterResponse, error)
-	// Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-	// `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
+	// Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+	// it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+	// removed or lost its disk.
 	AddMember(context.Context, *AddMemberRequest) (*AddMemberResponse, error)
-	// Promotes a learner to a voter, after waiting briefly for it to catch up.
+	// Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+	// the leader.
 	PromoteMember(context.Context, *PromoteMemberRequest) (*PromoteMemberResponse, error)
 	// Removes a member from the cluster. Stop its process afterwards; it does not rejoin automatically.
 	RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberResponse, error)

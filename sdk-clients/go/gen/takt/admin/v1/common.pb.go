@@ -25,10 +25,10 @@ const (
 // Options shared by all requests that change something.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-	// changes, the server returns the original events and the current state of the resource. Reusing the ID for a
-	// different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-	// so a retry counts as a new request.
+	// Idempotency key that makes retries safe: a UUID, preferably random. If you repeat a request with the same ID, the
+	// server does not apply it again, but returns the original events and the current state of the resource. The server
+	// remembers the IDs of the last 65,536 changes. Reusing the ID for a different request, or as a different caller,
+	// fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID, so a retry counts as a new request.
 	CommandId string `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// Validate the request and return the events that it would write, without writing anything.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -99,8 +99,8 @@ type Outcome struct {
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Events that the change produced. Empty if nothing had to change.
 	Events []*v1.Event `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
-	// True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
-	// if the history no longer reaches back to the original request.
+	// True if an earlier request had the same `command_id`. The server then returns the result of that earlier request.
+	// `events` is empty if the events of that request are no longer retained.
 	Repeated bool `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// A human-readable sentence for each event.
 	Sentences []string `protobuf:"bytes,5,rep,name=sentences,proto3" json:"sentences,omitempty"`

@@ -153,13 +153,15 @@ type Cost struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Size of the acknowledged spans, in bytes.
 	ReceivedBytes uint64 `protobuf:"varint,2,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
-	// ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
+	// ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+	// no amounts.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	// Invoice total, including credits and tax.
 	Total int64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
-	// Cost of usage, including any top-up to the minimum fee, before credits and tax.
+	// Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
 	Usage int64 `protobuf:"varint,5,opt,name=usage,proto3" json:"usage,omitempty"`
-	// Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
+	// The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+	// Any cost that these parts do not cover is not attributed to a label.
 	Parts []*CostPart `protobuf:"bytes,6,rep,name=parts,proto3" json:"parts,omitempty"`
 	// Projected value of `usage` at the end of the month. Set only for the current month, from its fourth day on.
 	Forecast      *int64 `protobuf:"varint,7,opt,name=forecast,proto3,oneof" json:"forecast,omitempty"`

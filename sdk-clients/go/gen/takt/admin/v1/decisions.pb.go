@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Whether a segment is live or retired.
+// Whether a segment is live (in use) or retired (waiting to be deleted).
 type SegmentState int32
 
 const (
 	SegmentState_SEGMENT_STATE_UNSPECIFIED SegmentState = 0
 	// The segment is in use.
 	SegmentState_SEGMENT_STATE_LIVE SegmentState = 1
-	// The segment is no longer used, and its object is waiting to be deleted.
+	// The segment is no longer used and is waiting to be deleted from the object store.
 	SegmentState_SEGMENT_STATE_RETIRED SegmentState = 2
 )
 
@@ -84,7 +84,7 @@ type Segment struct {
 	Spec *v1.SegmentSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Registration time, in Unix nanoseconds.
 	RegisteredAt uint64 `protobuf:"fixed64,4,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	// Whether the segment is live or retired.
+	// Whether the segment is live (in use) or retired (waiting to be deleted).
 	State SegmentState `protobuf:"varint,5,opt,name=state,proto3,enum=takt.admin.v1.SegmentState" json:"state,omitempty"`
 	// Reason for the retirement, if the segment is retired.
 	RetireReason v1.RetireReason `protobuf:"varint,6,opt,name=retire_reason,json=retireReason,proto3,enum=takt.control.log.v1.RetireReason" json:"retire_reason,omitempty"`
@@ -197,7 +197,7 @@ type ListSegmentsRequest struct {
 	TracesTo *uint64 `protobuf:"fixed64,6,opt,name=traces_to,json=tracesTo,proto3,oneof" json:"traces_to,omitempty"`
 	// Return only segments that cover this partition.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Return only segments with decisions by the policy with this ID.
+	// Return only segments that contain decisions made by the sampling policy with this ID.
 	Policy        *uint32 `protobuf:"varint,8,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

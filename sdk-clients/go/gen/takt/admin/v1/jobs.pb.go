@@ -33,7 +33,7 @@ const (
 	JobState_JOB_STATE_LEASED JobState = 2
 	// Completed successfully.
 	JobState_JOB_STATE_DONE JobState = 3
-	// No longer retried because it failed; an operator needs to investigate.
+	// The job failed and is no longer retried automatically; an operator needs to investigate.
 	JobState_JOB_STATE_POISONED JobState = 4
 	// Cancelled before it completed.
 	JobState_JOB_STATE_CANCELLED JobState = 5
@@ -107,7 +107,8 @@ type Job struct {
 	NotBefore uint64 `protobuf:"fixed64,8,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
 	// Number of attempts so far.
 	Attempts uint32 `protobuf:"varint,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// Maximum number of attempts before the job is poisoned.
+	// Maximum number of attempts. If all attempts fail, the job is marked as poisoned and is no longer retried
+	// automatically.
 	MaxAttempts uint32 `protobuf:"varint,10,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// Creation time, in Unix nanoseconds.
 	PlannedAt uint64 `protobuf:"fixed64,11,opt,name=planned_at,json=plannedAt,proto3" json:"planned_at,omitempty"`
@@ -117,9 +118,10 @@ type Job struct {
 	Error string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
 	// Worker that is running the job.
 	Worker string `protobuf:"bytes,14,opt,name=worker,proto3" json:"worker,omitempty"`
-	// Fencing token of the lease. Reports from a worker with an older token are rejected.
+	// Fencing token: a number that increases each time the job is assigned to a worker. Takt rejects reports with an
+	// older number, so a previous worker cannot change the job.
 	Fence uint64 `protobuf:"varint,15,opt,name=fence,proto3" json:"fence,omitempty"`
-	// Time at which the lease expires, in Unix nanoseconds.
+	// Time at which the worker's lease (its exclusive right to run the job) expires, in Unix nanoseconds.
 	ExpiresAt uint64 `protobuf:"fixed64,16,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Number of completed units of work, out of `total`.
 	Done uint64 `protobuf:"varint,17,opt,name=done,proto3" json:"done,omitempty"`
@@ -720,9 +722,9 @@ type Backlog struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Number of queued or running compaction jobs.
 	Jobs uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// Number of blocks in these jobs.
+	// Number of blocks in the queued or running compaction jobs.
 	Blocks uint64 `protobuf:"varint,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	// Size of these blocks in the object store, in bytes.
+	// Size in the object store of the blocks in the backlog, in bytes.
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Longest waiting time in the backlog, in hours.
 	Hours         uint64 `protobuf:"varint,5,opt,name=hours,proto3" json:"hours,omitempty"`
@@ -916,7 +918,8 @@ type RedactTracesRequest struct {
 	Start uint64 `protobuf:"fixed64,6,opt,name=start,proto3" json:"start,omitempty"`
 	// With `query`, the end of the time range that traces must overlap, in Unix nanoseconds.
 	End uint64 `protobuf:"fixed64,7,opt,name=end,proto3" json:"end,omitempty"`
-	// Redact only this cell's data. Required if the tenant also has spans in other cells.
+	// Remove traces only from the local cell (this Takt deployment). Required if the tenant also has spans in other
+	// cells; you must redact those separately.
 	HereOnly      bool `protobuf:"varint,8,opt,name=here_only,json=hereOnly,proto3" json:"here_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

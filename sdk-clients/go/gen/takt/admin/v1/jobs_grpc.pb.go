@@ -32,10 +32,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages background jobs such as compaction, retention and redaction.
-//
-// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-// after a delay. A job that uses up its attempts is poisoned.
+// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+// failed and is no longer retried automatically.
 type JobServiceClient interface {
 	// Returns one job.
 	GetJob(ctx context.Context, in *GetJobRequest, opts ...grpc.CallOption) (*GetJobResponse, error)
@@ -48,9 +47,10 @@ type JobServiceClient interface {
 	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
 	// number of traces.
 	RedactTraces(ctx context.Context, in *RedactTracesRequest, opts ...grpc.CallOption) (*RedactTracesResponse, error)
-	// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
+	// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+	// that worker.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
-	// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
+	// Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt.
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error)
 }
 
@@ -136,10 +136,9 @@ func (c *jobServiceClient) RetryJob(ctx context.Context, in *RetryJobRequest, op
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
 //
-// Manages background jobs such as compaction, retention and redaction.
-//
-// A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
-// after a delay. A job that uses up its attempts is poisoned.
+// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+// failed and is no longer retried automatically.
 type JobServiceServer interface {
 	// Returns one job.
 	GetJob(context.Context, *GetJobRequest) (*GetJobResponse, error)
@@ -152,9 +151,10 @@ type JobServiceServer interface {
 	// Removes traces from all of a tenant's data, including recent spans and the journal. The job's result reports the
 	// number of traces.
 	RedactTraces(context.Context, *RedactTracesRequest) (*RedactTracesResponse, error)
-	// Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
+	// Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+	// that worker.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
-	// Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
+	// Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt.
 	RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }

@@ -251,9 +251,10 @@ type Usage struct {
 	Period string `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
 	// True if the period is closed. Usage that is reported later counts towards the next period.
 	Closed bool `protobuf:"varint,2,opt,name=closed,proto3" json:"closed,omitempty"`
-	// Quantity used, by dimension.
+	// Quantity used of each usage dimension, such as `received_bytes`.
 	Quantities map[string]uint64 `protobuf:"bytes,3,rep,name=quantities,proto3" json:"quantities,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
+	// The usage, split by the labels in `cost_attribution.dimensions`, if the tenant has that setting. For each usage
+	// dimension, such as `received_bytes`, the parts add up to the value in `quantities`.
 	Parts         []*UsagePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -755,7 +756,8 @@ type Invoice struct {
 	Total int64 `protobuf:"varint,7,opt,name=total,proto3" json:"total,omitempty"`
 	// Status of the invoice.
 	Standing v1.InvoiceStanding `protobuf:"varint,8,opt,name=standing,proto3,enum=takt.control.log.v1.InvoiceStanding" json:"standing,omitempty"`
-	// Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
+	// Invoice number. All tenants share one sequence of numbers, which has no gaps. 0 for a draft, including a voided
+	// draft.
 	Number uint64 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`
 	// Time at which the invoice was drafted, in Unix nanoseconds. 0 if it has not been drafted.
 	DraftedAt uint64 `protobuf:"fixed64,10,opt,name=drafted_at,json=draftedAt,proto3" json:"drafted_at,omitempty"`
@@ -904,7 +906,7 @@ type InvoiceLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The kind of line.
 	Kind InvoiceLineKind `protobuf:"varint,1,opt,name=kind,proto3,enum=takt.admin.v1.InvoiceLineKind" json:"kind,omitempty"`
-	// The SKU, or the id of the credit or commitment.
+	// Name of the billed product (SKU), or the ID of the credit or commitment.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Usage dimension. Only usage lines have `dimension`, `tier`, `quantity`, `unit` and `unit_price`.
 	Dimension string `protobuf:"bytes,3,opt,name=dimension,proto3" json:"dimension,omitempty"`
@@ -912,16 +914,16 @@ type InvoiceLine struct {
 	Tier uint32 `protobuf:"varint,4,opt,name=tier,proto3" json:"tier,omitempty"`
 	// Quantity used in this tier.
 	Quantity uint64 `protobuf:"varint,5,opt,name=quantity,proto3" json:"quantity,omitempty"`
-	// Quantity that the unit price applies to.
+	// Number of usage units, such as bytes, that `unit_price` pays for.
 	Unit uint64 `protobuf:"varint,6,opt,name=unit,proto3" json:"unit,omitempty"`
 	// Price per unit, in micro-units.
 	UnitPrice int64 `protobuf:"varint,7,opt,name=unit_price,json=unitPrice,proto3" json:"unit_price,omitempty"`
 	// Amount of the line, in micro-units. Deductions from credits and commitments reduce the total.
 	Amount int64 `protobuf:"varint,8,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
-	// months whose usage is no longer retained.
+	// The line, split by cost attribution labels, if the tenant uses such labels. The amounts of the parts add up to the
+	// amount of the line. Omitted in lists of invoices, and for months whose usage is no longer retained.
 	Parts []*InvoicePart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
-	// First day of the price, such as `2026-11-15`, if it took effect during the month.
+	// Day on which this line's price took effect, such as `2026-11-15`. Set only if the price changed during the month.
 	From string `protobuf:"bytes,10,opt,name=from,proto3" json:"from,omitempty"`
 	// On tax lines, the tax rate in parts per million.
 	TaxPpm uint32 `protobuf:"varint,11,opt,name=tax_ppm,json=taxPpm,proto3" json:"tax_ppm,omitempty"`
@@ -1362,7 +1364,7 @@ type GetUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Usage per period, earliest first.
 	Usage []*Usage `protobuf:"bytes,1,rep,name=usage,proto3" json:"usage,omitempty"`
-	// The current month's usage compared with the `budget.*` overrides.
+	// The tenant's monthly budgets (set with the `budget.*` overrides), each with the usage of the current month.
 	Budgets       []*Budget `protobuf:"bytes,2,rep,name=budgets,proto3" json:"budgets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1412,7 +1414,7 @@ func (x *GetUsageResponse) GetBudgets() []*Budget {
 	return nil
 }
 
-// A monthly budget and the usage against it.
+// A monthly budget and how much of it the tenant has used.
 type Budget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unit of the budget: `received_bytes`, or a currency code for an amount in micro-units.
@@ -1849,9 +1851,9 @@ type CorrectEntryRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Number of the posting to reverse.
+	// Number of the ledger entry (posting) to reverse.
 	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	// Lines of the replacement entry. If empty, the posting is only reversed.
+	// Lines of the replacement entry. If empty, Takt reverses the original entry and posts no replacement.
 	Lines []*v1.EntryLine `protobuf:"bytes,4,rep,name=lines,proto3" json:"lines,omitempty"`
 	// Explanation of the correction.
 	Memo          string `protobuf:"bytes,5,opt,name=memo,proto3" json:"memo,omitempty"`
@@ -1981,7 +1983,9 @@ type RetireUsageSourceRequest struct {
 	Change *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	// Name of the usage source to retire.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
+	// Highest epoch that the source has used. An epoch is a counter in each usage report, not a time: it increases when
+	// the source restarts its numbering of reports. Takt rejects new reports from the source with this epoch or a lower
+	// one.
 	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2578,7 +2582,7 @@ type SetTermsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Account *Account               `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
+	// Past months, such as `2026-11`, that have no invoice yet and that Takt will invoice because of this change.
 	ToBill        []string `protobuf:"bytes,3,rep,name=to_bill,json=toBill,proto3" json:"to_bill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3615,8 +3619,8 @@ type PreviewInvoiceRequest struct {
 	Period string                 `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
 	// Empty: the rate card in the tenant's terms. Otherwise, the name of another rate card to preview with.
 	Card string `protobuf:"bytes,3,opt,name=card,proto3" json:"card,omitempty"`
-	// Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
-	// start of the month apply.
+	// Example quantities to use in the preview instead of the actual usage. Each key is a usage dimension, such as
+	// `kept_bytes`. The preview uses the prices in effect at the start of the month.
 	Usage         map[string]uint64 `protobuf:"bytes,4,rep,name=usage,proto3" json:"usage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -44,8 +44,9 @@ type LedgerServiceClient interface {
 	GetAccount(ctx context.Context, in *GetAccountRequest, opts ...grpc.CallOption) (*GetAccountResponse, error)
 	// Returns a tenant's usage by period and dimension.
 	GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error)
-	// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-	// postings are in the history.
+	// Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+	// changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+	// history.
 	ListPostings(ctx context.Context, in *ListPostingsRequest, opts ...grpc.CallOption) (*ListPostingsResponse, error)
 	// Closes a period that has ended. Usage that is reported later counts towards the next period.
 	ClosePeriod(ctx context.Context, in *ClosePeriodRequest, opts ...grpc.CallOption) (*ClosePeriodResponse, error)
@@ -53,7 +54,8 @@ type LedgerServiceClient interface {
 	PostAdjustment(ctx context.Context, in *PostAdjustmentRequest, opts ...grpc.CallOption) (*PostAdjustmentResponse, error)
 	// Reverses a manual ledger entry and optionally posts a replacement.
 	CorrectEntry(ctx context.Context, in *CorrectEntryRequest, opts ...grpc.CallOption) (*CorrectEntryResponse, error)
-	// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
+	// Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+	// progress, and rejects further reports from the source with the given `epoch` or a lower one.
 	RetireUsageSource(ctx context.Context, in *RetireUsageSourceRequest, opts ...grpc.CallOption) (*RetireUsageSourceResponse, error)
 }
 
@@ -160,8 +162,9 @@ type LedgerServiceServer interface {
 	GetAccount(context.Context, *GetAccountRequest) (*GetAccountResponse, error)
 	// Returns a tenant's usage by period and dimension.
 	GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error)
-	// Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-	// postings are in the history.
+	// Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+	// changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+	// history.
 	ListPostings(context.Context, *ListPostingsRequest) (*ListPostingsResponse, error)
 	// Closes a period that has ended. Usage that is reported later counts towards the next period.
 	ClosePeriod(context.Context, *ClosePeriodRequest) (*ClosePeriodResponse, error)
@@ -169,7 +172,8 @@ type LedgerServiceServer interface {
 	PostAdjustment(context.Context, *PostAdjustmentRequest) (*PostAdjustmentResponse, error)
 	// Reverses a manual ledger entry and optionally posts a replacement.
 	CorrectEntry(context.Context, *CorrectEntryRequest) (*CorrectEntryResponse, error)
-	// Retires a usage source. Takt discards its state and rejects its reports for past epochs.
+	// Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+	// progress, and rejects further reports from the source with the given `epoch` or a lower one.
 	RetireUsageSource(context.Context, *RetireUsageSourceRequest) (*RetireUsageSourceResponse, error)
 	mustEmbedUnimplementedLedgerServiceServer()
 }
@@ -448,17 +452,15 @@ type BillingServiceClient interface {
 	ListRateCards(ctx context.Context, in *ListRateCardsRequest, opts ...grpc.CallOption) (*ListRateCardsResponse, error)
 	// Returns one rate card.
 	GetRateCard(ctx context.Context, in *GetRateCardRequest, opts ...grpc.CallOption) (*GetRateCardResponse, error)
-	// Sets a rate card's prices from a month or a future day, and creates the card if needed.
-	//
-	// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-	// `PERIOD_BILLED` if an affected invoice is final.
+	// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+	// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+	// Fails with `PERIOD_BILLED` if an affected invoice is final.
 	UpdateRateCard(ctx context.Context, in *UpdateRateCardRequest, opts ...grpc.CallOption) (*UpdateRateCardResponse, error)
 	// Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it.
 	DeleteRateCard(ctx context.Context, in *DeleteRateCardRequest, opts ...grpc.CallOption) (*DeleteRateCardResponse, error)
-	// Replaces a tenant's billing terms from a given period on.
-	//
-	// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-	// final.
+	// Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+	// months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+	// is final.
 	SetTerms(ctx context.Context, in *SetTermsRequest, opts ...grpc.CallOption) (*SetTermsResponse, error)
 	// Grants a tenant a credit, which is deducted from its usage charges.
 	GrantCredit(ctx context.Context, in *GrantCreditRequest, opts ...grpc.CallOption) (*GrantCreditResponse, error)
@@ -466,8 +468,8 @@ type BillingServiceClient interface {
 	ListCredits(ctx context.Context, in *ListCreditsRequest, opts ...grpc.CallOption) (*ListCreditsResponse, error)
 	// Voids the remaining amount of a credit.
 	VoidCredit(ctx context.Context, in *VoidCreditRequest, opts ...grpc.CallOption) (*VoidCreditResponse, error)
-	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-	// down.
+	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+	// are then deducted from that amount.
 	CreateCommitment(ctx context.Context, in *CreateCommitmentRequest, opts ...grpc.CallOption) (*CreateCommitmentResponse, error)
 	// Voids a commitment that no final invoice has billed yet.
 	VoidCommitment(ctx context.Context, in *VoidCommitmentRequest, opts ...grpc.CallOption) (*VoidCommitmentResponse, error)
@@ -477,8 +479,8 @@ type BillingServiceClient interface {
 	ListInvoices(ctx context.Context, in *ListInvoicesRequest, opts ...grpc.CallOption) (*ListInvoicesResponse, error)
 	// Returns one invoice with its lines.
 	GetInvoice(ctx context.Context, in *GetInvoiceRequest, opts ...grpc.CallOption) (*GetInvoiceResponse, error)
-	// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-	// preview with a different card.
+	// Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+	// cards, you can also preview the invoice with a different rate card.
 	PreviewInvoice(ctx context.Context, in *PreviewInvoiceRequest, opts ...grpc.CallOption) (*PreviewInvoiceResponse, error)
 	// Drafts the invoice for a closed period, replacing any existing draft.
 	DraftInvoice(ctx context.Context, in *DraftInvoiceRequest, opts ...grpc.CallOption) (*DraftInvoiceResponse, error)
@@ -702,17 +704,15 @@ type BillingServiceServer interface {
 	ListRateCards(context.Context, *ListRateCardsRequest) (*ListRateCardsResponse, error)
 	// Returns one rate card.
 	GetRateCard(context.Context, *GetRateCardRequest) (*GetRateCardResponse, error)
-	// Sets a rate card's prices from a month or a future day, and creates the card if needed.
-	//
-	// The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-	// `PERIOD_BILLED` if an affected invoice is final.
+	// Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+	// from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+	// Fails with `PERIOD_BILLED` if an affected invoice is final.
 	UpdateRateCard(context.Context, *UpdateRateCardRequest) (*UpdateRateCardResponse, error)
 	// Deletes a rate card. Fails with `RATE_CARD_IN_USE` while a tenant's terms refer to it.
 	DeleteRateCard(context.Context, *DeleteRateCardRequest) (*DeleteRateCardResponse, error)
-	// Replaces a tenant's billing terms from a given period on.
-	//
-	// Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-	// final.
+	// Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+	// months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+	// is final.
 	SetTerms(context.Context, *SetTermsRequest) (*SetTermsResponse, error)
 	// Grants a tenant a credit, which is deducted from its usage charges.
 	GrantCredit(context.Context, *GrantCreditRequest) (*GrantCreditResponse, error)
@@ -720,8 +720,8 @@ type BillingServiceServer interface {
 	ListCredits(context.Context, *ListCreditsRequest) (*ListCreditsResponse, error)
 	// Voids the remaining amount of a credit.
 	VoidCredit(context.Context, *VoidCreditRequest) (*VoidCreditResponse, error)
-	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-	// down.
+	// Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+	// are then deducted from that amount.
 	CreateCommitment(context.Context, *CreateCommitmentRequest) (*CreateCommitmentResponse, error)
 	// Voids a commitment that no final invoice has billed yet.
 	VoidCommitment(context.Context, *VoidCommitmentRequest) (*VoidCommitmentResponse, error)
@@ -731,8 +731,8 @@ type BillingServiceServer interface {
 	ListInvoices(context.Context, *ListInvoicesRequest) (*ListInvoicesResponse, error)
 	// Returns one invoice with its lines.
 	GetInvoice(context.Context, *GetInvoiceRequest) (*GetInvoiceResponse, error)
-	// Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-	// preview with a different card.
+	// Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+	// cards, you can also preview the invoice with a different rate card.
 	PreviewInvoice(context.Context, *PreviewInvoiceRequest) (*PreviewInvoiceResponse, error)
 	// Drafts the invoice for a closed period, replacing any existing draft.
 	DraftInvoice(context.Context, *DraftInvoiceRequest) (*DraftInvoiceResponse, error)

@@ -31,9 +31,10 @@ const (
 	LicenceState_LICENCE_STATE_UNLICENSED LicenceState = 1
 	// A valid licence is installed.
 	LicenceState_LICENCE_STATE_VALID LicenceState = 2
-	// The installed licence with the best status expires within 30 days.
+	// A licence is valid but expires within 30 days, and no other installed licence has a better status.
 	LicenceState_LICENCE_STATE_EXPIRING LicenceState = 3
-	// The installed licence with the best status has expired and is in its grace period. Everything still works.
+	// No installed licence is valid, but at least one expired licence is still in its grace period. Everything still
+	// works.
 	LicenceState_LICENCE_STATE_GRACE LicenceState = 4
 	// All licences have expired. You cannot create tenants or policies; ingestion and queries continue.
 	LicenceState_LICENCE_STATE_DEGRADED LicenceState = 5
@@ -750,13 +751,13 @@ type GetLicenceStatusResponse struct {
 	Editions []string `protobuf:"bytes,2,rep,name=editions,proto3" json:"editions,omitempty"`
 	// Features that any licence in effect grants.
 	Features []string `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`
-	// Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
+	// For each limit, the sum of the values in all licences in effect. A limit that is not listed does not apply.
 	Limits map[string]uint64 `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// End of support, in Unix nanoseconds. 0 if there is none.
+	// Time at which support ends, in Unix nanoseconds. 0 if the licences state no such time.
 	SupportUntil uint64            `protobuf:"fixed64,5,opt,name=support_until,json=supportUntil,proto3" json:"support_until,omitempty"`
 	Warnings     []*LicenceWarning `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
-	// known to have passed.
+	// Time that Takt uses to check licences, in Unix nanoseconds. This is normally the current time. If the clock was set
+	// back, it is the latest time that Takt has recorded.
 	Now           uint64 `protobuf:"fixed64,7,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

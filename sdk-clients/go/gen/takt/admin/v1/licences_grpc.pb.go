@@ -31,9 +31,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages licences.
-//
-// Licences are signed, verified offline and combined. They never block ingestion or queries.
+// Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+// A licence problem never blocks ingestion or queries.
 type LicenceServiceClient interface {
 	// Lists all licences and their status.
 	ListLicences(ctx context.Context, in *ListLicencesRequest, opts ...grpc.CallOption) (*ListLicencesResponse, error)
@@ -42,7 +41,7 @@ type LicenceServiceClient interface {
 	// Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
 	// signing keys.
 	AddLicence(ctx context.Context, in *AddLicenceRequest, opts ...grpc.CallOption) (*AddLicenceResponse, error)
-	// Removes a licence and the entitlements that no other licence grants.
+	// Removes a licence. You lose its features and limits, except those that another licence also grants.
 	RemoveLicence(ctx context.Context, in *RemoveLicenceRequest, opts ...grpc.CallOption) (*RemoveLicenceResponse, error)
 	// Installs a signed list of revoked licences and keys.
 	AddRevocations(ctx context.Context, in *AddRevocationsRequest, opts ...grpc.CallOption) (*AddRevocationsResponse, error)
@@ -122,9 +121,8 @@ func (c *licenceServiceClient) GetLicenceStatus(ctx context.Context, in *GetLice
 // All implementations must embed UnimplementedLicenceServiceServer
 // for forward compatibility.
 //
-// Manages licences.
-//
-// Licences are signed, verified offline and combined. They never block ingestion or queries.
+// Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+// A licence problem never blocks ingestion or queries.
 type LicenceServiceServer interface {
 	// Lists all licences and their status.
 	ListLicences(context.Context, *ListLicencesRequest) (*ListLicencesResponse, error)
@@ -133,7 +131,7 @@ type LicenceServiceServer interface {
 	// Adds a licence, or renews the licence with the same ID. Takt checks its products, cluster, validity period and
 	// signing keys.
 	AddLicence(context.Context, *AddLicenceRequest) (*AddLicenceResponse, error)
-	// Removes a licence and the entitlements that no other licence grants.
+	// Removes a licence. You lose its features and limits, except those that another licence also grants.
 	RemoveLicence(context.Context, *RemoveLicenceRequest) (*RemoveLicenceResponse, error)
 	// Installs a signed list of revoked licences and keys.
 	AddRevocations(context.Context, *AddRevocationsRequest) (*AddRevocationsResponse, error)

@@ -139,7 +139,8 @@ func (x *ShowLogResponse) GetEntry() *AuditEntry {
 
 type AtRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
+	// Revision (position in the control log) to read. One change can span several revisions. If this revision is in the
+	// middle of a change, the server returns the state before that change.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Return only resources of these kinds.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
@@ -211,9 +212,10 @@ func (x *AtRequest) GetName() string {
 
 type AtResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Revision that was read: the end of the last change at or before the requested revision.
+	// Revision that the server actually read. It is lower than the requested revision if that revision is in the middle
+	// of a change.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Time of that revision, in Unix nanoseconds.
+	// Time of the revision that was read, in Unix nanoseconds.
 	DecidedAt     uint64   `protobuf:"fixed64,2,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
 	Things        []*Thing `protobuf:"bytes,3,rep,name=things,proto3" json:"things,omitempty"`
 	unknownFields protoimpl.UnknownFields

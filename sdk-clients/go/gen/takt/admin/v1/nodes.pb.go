@@ -30,7 +30,7 @@ const (
 	NodeState_NODE_STATE_JOINED NodeState = 1
 	// The node is active but gets no new work.
 	NodeState_NODE_STATE_DRAINING NodeState = 2
-	// The node left deliberately.
+	// The node left the cluster in an orderly way, for example during a shutdown.
 	NodeState_NODE_STATE_LEFT NodeState = 3
 	// The node stopped sending heartbeats.
 	NodeState_NODE_STATE_LOST NodeState = 4
@@ -86,7 +86,8 @@ type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Number that identifies the current run of the node. It tells apart restarts under the same name.
+	// Number that identifies the current run of the node's process. The number changes when the node restarts, although
+	// the name stays the same.
 	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Current state of the node.
 	State NodeState `protobuf:"varint,3,opt,name=state,proto3,enum=takt.admin.v1.NodeState" json:"state,omitempty"`
@@ -96,7 +97,8 @@ type Node struct {
 	Zone string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Version of the node's binary.
 	Build string `protobuf:"bytes,6,opt,name=build,proto3" json:"build,omitempty"`
-	// Highest feature level (set of control log events) that the node supports.
+	// Highest feature level that the node supports. A feature level is a version number for the event types in the
+	// control log.
 	FeatureLevel uint32 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// Address at which other nodes reach this node.
 	Address string `protobuf:"bytes,8,opt,name=address,proto3" json:"address,omitempty"`
@@ -224,9 +226,11 @@ type Lease struct {
 	Lease string `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	// Node that owns the lease.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Incarnation of the owning node: the number that identifies its current run.
+	// Number that identifies the process run (incarnation) of the node that owns the lease. The number changes when that
+	// node restarts.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The fencing token.
+	// Fencing token: a number that increases each time the lease gets a new owner. Takt uses it to reject writes from a
+	// previous owner.
 	Fence uint64 `protobuf:"varint,4,opt,name=fence,proto3" json:"fence,omitempty"`
 	// Time at which the lease was granted, in Unix nanoseconds.
 	GrantedAt uint64 `protobuf:"fixed64,5,opt,name=granted_at,json=grantedAt,proto3" json:"granted_at,omitempty"`

@@ -31,13 +31,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages the nodes (Takt processes) of the installation.
-//
-// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+// Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+// control plane.
 type NodeServiceClient interface {
 	// Returns one node.
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*GetNodeResponse, error)
-	// Lists all known nodes, including lost ones.
+	// Lists all known nodes, including lost nodes, which have stopped sending heartbeats.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
 	// Drains a node: it hands over its work and gets no new work, even after a restart.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
@@ -121,13 +120,12 @@ func (c *nodeServiceClient) ListLeases(ctx context.Context, in *ListLeasesReques
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// Manages the nodes (Takt processes) of the installation.
-//
-// Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+// Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+// control plane.
 type NodeServiceServer interface {
 	// Returns one node.
 	GetNode(context.Context, *GetNodeRequest) (*GetNodeResponse, error)
-	// Lists all known nodes, including lost ones.
+	// Lists all known nodes, including lost nodes, which have stopped sending heartbeats.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
 	// Drains a node: it hands over its work and gets no new work, even after a restart.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)

@@ -153,7 +153,8 @@ type Operation struct {
 	StartedAt uint64 `protobuf:"fixed64,5,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// End time, in Unix nanoseconds. 0 if the operation is still running or the time is not recorded.
 	EndedAt uint64 `protobuf:"fixed64,6,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
+	// Amount of work completed so far. For a tenant deletion, this is a number of blocks. For a job, the worker that runs
+	// the job chooses the unit.
 	Done uint64 `protobuf:"varint,7,opt,name=done,proto3" json:"done,omitempty"`
 	// Total units of work. 0 if unknown.
 	Total uint64 `protobuf:"varint,8,opt,name=total,proto3" json:"total,omitempty"`

@@ -30,7 +30,7 @@ const (
 	OverrideSource_OVERRIDE_SOURCE_BUILT_IN OverrideSource = 1
 	// The defaults for all tenants.
 	OverrideSource_OVERRIDE_SOURCE_DEFAULTS OverrideSource = 2
-	// The overrides set for the tenant.
+	// The overrides that an operator set for the tenant.
 	OverrideSource_OVERRIDE_SOURCE_TENANT OverrideSource = 3
 	// The overrides that the tenant set for itself.
 	OverrideSource_OVERRIDE_SOURCE_USER_CONFIGURABLE OverrideSource = 4
@@ -163,12 +163,12 @@ type isScope_Scope interface {
 }
 
 type Scope_Tenant struct {
-	// Select the overrides set for this tenant.
+	// Select the overrides that an operator set for this tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3,oneof"`
 }
 
 type Scope_Defaults struct {
-	// Select the defaults that every tenant inherits. Must be true if set.
+	// Set to true to select the defaults that every tenant inherits. False is not allowed.
 	Defaults bool `protobuf:"varint,2,opt,name=defaults,proto3,oneof"`
 }
 
@@ -483,10 +483,10 @@ func (x *GetOverridesRequest) GetScope() *Scope {
 type GetOverridesResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Overrides *Overrides             `protobuf:"bytes,1,opt,name=overrides,proto3" json:"overrides,omitempty"`
-	// Effective value of every field that has one, and the layer that it comes from.
+	// The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
 	Effective []*Override `protobuf:"bytes,2,rep,name=effective,proto3" json:"effective,omitempty"`
-	// Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
-	// the reason.
+	// Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+	// value. The map gives the reason for each field.
 	Ignored       map[string]string `protobuf:"bytes,3,rep,name=ignored,proto3" json:"ignored,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -638,7 +638,7 @@ type ChangeOverridesRequest struct {
 	Scope  *Scope                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
 	// Values to set, by field name, such as `ingestion.rate_limit_bytes=5MB`.
 	Set map[string]string `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Fields to clear, so that they inherit their value again.
+	// Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
 	Clear         []string `protobuf:"bytes,4,rep,name=clear,proto3" json:"clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

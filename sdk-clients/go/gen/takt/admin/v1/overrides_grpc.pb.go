@@ -30,12 +30,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages per-tenant limits and settings (overrides).
-//
-// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+// all tenants, and Takt's startup configuration.
 type OverridesServiceClient interface {
-	// Returns one layer of overrides and the effective values.
+	// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+	// for all tenants.
 	GetOverrides(ctx context.Context, in *GetOverridesRequest, opts ...grpc.CallOption) (*GetOverridesResponse, error)
 	// Lists the fields that can be overridden.
 	ListOverrideFields(ctx context.Context, in *ListOverrideFieldsRequest, opts ...grpc.CallOption) (*ListOverrideFieldsResponse, error)
@@ -109,12 +109,12 @@ func (c *overridesServiceClient) RollbackOverrides(ctx context.Context, in *Roll
 // All implementations must embed UnimplementedOverridesServiceServer
 // for forward compatibility.
 //
-// Manages per-tenant limits and settings (overrides).
-//
-// There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
-// overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+// Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+// priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+// all tenants, and Takt's startup configuration.
 type OverridesServiceServer interface {
-	// Returns one layer of overrides and the effective values.
+	// Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+	// for all tenants.
 	GetOverrides(context.Context, *GetOverridesRequest) (*GetOverridesResponse, error)
 	// Lists the fields that can be overridden.
 	ListOverrideFields(context.Context, *ListOverrideFieldsRequest) (*ListOverrideFieldsResponse, error)

@@ -315,7 +315,8 @@ func (x *WantedPolicy) GetSpec() *v1.PolicySpec {
 	return nil
 }
 
-// The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
+// The changes made by replacing a policy set. Empty if nothing changed, or if the request is a retry with the same
+// `command_id`.
 type PolicyDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policies that were added.
@@ -888,7 +889,8 @@ type ListPoliciesRequest struct {
 	Type string `protobuf:"bytes,4,opt,name=type,proto3" json:"type,omitempty"`
 	// Return only policies with this owner.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
-	// If true, return only shadow policies. If false, return only other policies.
+	// If true, return only shadow policies, which count what they would keep or drop but do not affect traces. If false,
+	// return only the other policies.
 	Shadow *bool `protobuf:"varint,6,opt,name=shadow,proto3,oneof" json:"shadow,omitempty"`
 	// Return only policies with all of these labels.
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1650,7 +1652,7 @@ type PolicyTypeField struct {
 	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
 	// Allowed values, if the field is an enum.
 	Values []*PolicyTypeValue `protobuf:"bytes,6,rep,name=values,proto3" json:"values,omitempty"`
-	// Nested fields, if the field is a message. Empty for nested rules.
+	// Nested fields, if the field is a message. Empty if the field contains other policy rules.
 	Fields        []*PolicyTypeField `protobuf:"bytes,7,rep,name=fields,proto3" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1799,7 +1801,8 @@ type Recommendation struct {
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// Policies that applying the recommendation adds.
 	Policies []*v1.PolicySpec `protobuf:"bytes,3,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Totals for the traces that would have been kept if the recommended policies had been in effect too.
+	// Estimated result of the recommendation: totals for the traces that the current policies and the recommended
+	// policies together would keep.
 	Forecast *TraceCounts `protobuf:"bytes,4,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	// True if recommendations of this kind were dismissed.
 	Dismissed     bool `protobuf:"varint,5,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
@@ -2011,10 +2014,11 @@ type ListRecommendationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Recommendations, most important first.
 	Recommendations []*Recommendation `protobuf:"bytes,1,rep,name=recommendations,proto3" json:"recommendations,omitempty"`
-	// All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
-	// the day.
+	// Totals for all traces of the last day, both kept and dropped. If there are many traces, Takt reads only some time
+	// intervals of the day and estimates all counts from those intervals.
 	Seen *TraceCounts `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
-	// The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
+	// Totals for the traces in `seen` that the current policies would keep. This is a simulation, which does not use what
+	// the running policies have learned about normal traffic.
 	Kept          *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -37,11 +37,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages sampling policies, which decide which of a tenant's traces are kept.
-//
-// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-// policy keeps are dropped.
+// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
 type PolicyServiceClient interface {
 	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(ctx context.Context, in *GetPolicySetRequest, opts ...grpc.CallOption) (*GetPolicySetResponse, error)
@@ -67,12 +65,12 @@ type PolicyServiceClient interface {
 	DeletePolicy(ctx context.Context, in *DeletePolicyRequest, opts ...grpc.CallOption) (*DeletePolicyResponse, error)
 	// Lists the policy types and describes their fields.
 	ListPolicyTypes(ctx context.Context, in *ListPolicyTypesRequest, opts ...grpc.CallOption) (*ListPolicyTypesResponse, error)
-	// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-	// like a query.
+	// Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+	// reads those traces in the same way as a query does.
 	ListRecommendations(ctx context.Context, in *ListRecommendationsRequest, opts ...grpc.CallOption) (*ListRecommendationsResponse, error)
 	// Atomically adds the policies of a recommendation. `change.if_match` is the version of the set.
 	ApplyRecommendation(ctx context.Context, in *ApplyRecommendationRequest, opts ...grpc.CallOption) (*ApplyRecommendationResponse, error)
-	// Hides this recommendation and future ones of the same kind. You can still apply them.
+	// Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation.
 	DismissRecommendation(ctx context.Context, in *DismissRecommendationRequest, opts ...grpc.CallOption) (*DismissRecommendationResponse, error)
 }
 
@@ -208,11 +206,9 @@ func (c *policyServiceClient) DismissRecommendation(ctx context.Context, in *Dis
 // All implementations must embed UnimplementedPolicyServiceServer
 // for forward compatibility.
 //
-// Manages sampling policies, which decide which of a tenant's traces are kept.
-//
-// A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
-// If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
-// policy keeps are dropped.
+// Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+// matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+// shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
 type PolicyServiceServer interface {
 	// Returns all sampling policies of a tenant as one set.
 	GetPolicySet(context.Context, *GetPolicySetRequest) (*GetPolicySetResponse, error)
@@ -238,12 +234,12 @@ type PolicyServiceServer interface {
 	DeletePolicy(context.Context, *DeletePolicyRequest) (*DeletePolicyResponse, error)
 	// Lists the policy types and describes their fields.
 	ListPolicyTypes(context.Context, *ListPolicyTypesRequest) (*ListPolicyTypesResponse, error)
-	// Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-	// like a query.
+	// Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+	// reads those traces in the same way as a query does.
 	ListRecommendations(context.Context, *ListRecommendationsRequest) (*ListRecommendationsResponse, error)
 	// Atomically adds the policies of a recommendation. `change.if_match` is the version of the set.
 	ApplyRecommendation(context.Context, *ApplyRecommendationRequest) (*ApplyRecommendationResponse, error)
-	// Hides this recommendation and future ones of the same kind. You can still apply them.
+	// Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation.
 	DismissRecommendation(context.Context, *DismissRecommendationRequest) (*DismissRecommendationResponse, error)
 	mustEmbedUnimplementedPolicyServiceServer()
 }

@@ -385,7 +385,8 @@ type Founding struct {
 	Cluster string `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Time at which the cluster was created, in Unix nanoseconds.
 	FoundedAt uint64 `protobuf:"fixed64,2,opt,name=founded_at,json=foundedAt,proto3" json:"founded_at,omitempty"`
-	// Feature level that all nodes of the cluster support.
+	// Feature level that all nodes of the cluster support. A feature level is a version number for the event types in the
+	// control log.
 	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	// Revision at which the cluster was created.
 	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
@@ -451,8 +452,8 @@ func (x *Founding) GetVersion() uint64 {
 	return 0
 }
 
-// The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
-// wins.
+// The values set in one layer of overrides. If several layers of a tenant set the same field, Takt uses the value from
+// the layer whose name is last in alphabetical order.
 type OverridesLayer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Values by field name, such as `ingestion.rate_limit_bytes`.
@@ -509,7 +510,8 @@ func (x *OverridesLayer) GetVersion() uint64 {
 
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Revision that the client already has. With 0, the stream starts with the full current state.
+	// Send only changes after this revision, which is the last one that the client has received. With 0, the stream
+	// starts with the full current state.
 	AfterRevision uint64 `protobuf:"varint,1,opt,name=after_revision,json=afterRevision,proto3" json:"after_revision,omitempty"`
 	// Return only resources of these kinds.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
@@ -588,10 +590,12 @@ func (x *WatchRequest) GetFromNow() bool {
 	return false
 }
 
-// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+// than that, the connection or the server has a problem.
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Revision that the client has after applying this message or, if `more` is set, after applying the last part.
+	// Revision that the client has reached after it applies this message. If `more` is true, the update consists of
+	// several messages, and the client reaches this revision only after the last message.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Time of the latest change, in Unix nanoseconds.
 	DecidedAt uint64 `protobuf:"fixed64,2,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
@@ -676,7 +680,8 @@ type ResourceChange struct {
 	Subject *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Current state of the resource. Absent if it was deleted.
 	Row *Row `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	// If true, the client must discard all resources of this kind and tenant. The current ones follow.
+	// If true, the client must discard its copies of all resources of this kind and tenant. The server then sends the
+	// current resources again.
 	All           bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -735,7 +740,7 @@ func (x *ResourceChange) GetAll() bool {
 
 type ListHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Return only changes to this resource. This is fast regardless of the log's length.
+	// Return only changes to this resource. This filter is fast even if the control log is long.
 	Subject *Subject `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Return only changes to these resource kinds. Cannot be combined with `subject`.
 	Resources []Resource `protobuf:"varint,2,rep,packed,name=resources,proto3,enum=takt.admin.v1.Resource" json:"resources,omitempty"`
@@ -745,8 +750,8 @@ type ListHistoryRequest struct {
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The `next_page_token` from the previous page.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
-	// change.
+	// Wait until the node has reached this revision. To make sure that the result includes a change that you just made,
+	// pass the revision from the response to that change.
 	MinRevision uint64 `protobuf:"varint,6,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
 	// Return only changes up to this revision. 0 means no limit.
 	MaxRevision   uint64 `protobuf:"varint,7,opt,name=max_revision,json=maxRevision,proto3" json:"max_revision,omitempty"`
@@ -835,9 +840,9 @@ func (x *ListHistoryRequest) GetMaxRevision() uint64 {
 
 type ListHistoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Changes, newest first. A short or empty page is not necessarily the last.
+	// Changes, newest first. More pages can follow even if this page is short or empty, so check `next_page_token`.
 	Entries []*AuditEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Token for the next page. Empty on the last page; older changes are not retained.
+	// Token for the next page. Empty on the last page, which ends with the oldest change that is still retained.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

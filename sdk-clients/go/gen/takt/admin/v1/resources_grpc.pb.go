@@ -29,10 +29,9 @@ const (
 //
 // Watches control-plane resources of any kind and reads their change history.
 type ResourceServiceClient interface {
-	// Streams the resources that changed after a revision, then all further changes.
-	//
-	// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-	// this call.
+	// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+	// current state. If a resource changes several times before a slow client reads the update, the client may receive
+	// only the latest state. Any node can serve this call.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(ctx context.Context, in *ListHistoryRequest, opts ...grpc.CallOption) (*ListHistoryResponse, error)
@@ -81,10 +80,9 @@ func (c *resourceServiceClient) ListHistory(ctx context.Context, in *ListHistory
 //
 // Watches control-plane resources of any kind and reads their change history.
 type ResourceServiceServer interface {
-	// Streams the resources that changed after a revision, then all further changes.
-	//
-	// Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-	// this call.
+	// Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+	// current state. If a resource changes several times before a slow client reads the update, the client may receive
+	// only the latest state. Any node can serve this call.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Lists past changes with their actor and time, newest first. Any node can serve this call.
 	ListHistory(context.Context, *ListHistoryRequest) (*ListHistoryResponse, error)

@@ -27,9 +27,9 @@ type RingPurpose int32
 
 const (
 	RingPurpose_RING_PURPOSE_UNSPECIFIED RingPurpose = 0
-	// Ingestion: ingesters, or live stores if the journal is Kafka.
+	// The ring for ingestion. Its partitions belong to ingesters, or to live stores if the journal is in Kafka.
 	RingPurpose_RING_PURPOSE_INGEST RingPurpose = 1
-	// Block builders, if the journal is Kafka.
+	// The ring for block builders. It is used only if the journal is in Kafka.
 	RingPurpose_RING_PURPOSE_BUILD RingPurpose = 2
 	// Metrics generators.
 	RingPurpose_RING_PURPOSE_GENERATE RingPurpose = 3
@@ -247,11 +247,13 @@ type RingSpec struct {
 	// Number of owners, each in a different zone, that a partition needs before it accepts writes. 0 means the default of
 	// 1.
 	MinOwners uint32 `protobuf:"varint,3,opt,name=min_owners,json=minOwners,proto3" json:"min_owners,omitempty"`
-	// How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
+	// Time to wait before a partition accepts writes, counted from when it has `min_owners` owners. Defaults to 10
+	// seconds.
 	MinWaitMilliseconds *uint64 `protobuf:"varint,4,opt,name=min_wait_milliseconds,json=minWaitMilliseconds,proto3,oneof" json:"min_wait_milliseconds,omitempty"`
 	// How long a partition stays readable after it stops accepting writes. Defaults to one hour.
 	LookbackMilliseconds *uint64 `protobuf:"varint,5,opt,name=lookback_milliseconds,json=lookbackMilliseconds,proto3,oneof" json:"lookback_milliseconds,omitempty"`
-	// How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
+	// How long to wait for an unreachable node to return before its partitions are assigned to other nodes. Defaults to
+	// two minutes.
 	ReassignAfterMilliseconds *uint64 `protobuf:"varint,6,opt,name=reassign_after_milliseconds,json=reassignAfterMilliseconds,proto3,oneof" json:"reassign_after_milliseconds,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
@@ -343,7 +345,7 @@ type Partition struct {
 	CreatedAt uint64 `protobuf:"fixed64,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Assignments, sorted by zone.
 	Seats []*PartitionSeat `protobuf:"bytes,6,rep,name=seats,proto3" json:"seats,omitempty"`
-	// True if the partition is flushed, so that removing it loses no data.
+	// True if all data of the partition is in the object store, so that removing the partition loses no data.
 	Flushed bool `protobuf:"varint,7,opt,name=flushed,proto3" json:"flushed,omitempty"`
 	// Version of the resource. Pass it as `if_match` to detect concurrent changes.
 	Version       uint64 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
@@ -446,7 +448,8 @@ type PartitionSeat struct {
 	Owner *PartitionHolder `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Node that becomes the owner as soon as it is ready.
 	Heir *PartitionHolder `protobuf:"bytes,3,opt,name=heir,proto3" json:"heir,omitempty"`
-	// Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
+	// Time at which the owner reported that all data of the partition is in the object store, in Unix nanoseconds. 0 if
+	// the owner has not reported this yet.
 	FlushedAt     uint64 `protobuf:"fixed64,4,opt,name=flushed_at,json=flushedAt,proto3" json:"flushed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -515,7 +518,8 @@ type PartitionHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// The fencing token.
+	// Fencing token: a number that increases each time the partition gets a new owner. Takt uses it to reject a previous
+	// owner.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Time of the assignment, in Unix nanoseconds.
 	Since         uint64 `protobuf:"fixed64,3,opt,name=since,proto3" json:"since,omitempty"`
@@ -1466,7 +1470,7 @@ type RemovePartitionRequest struct {
 	Change    *Change                `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	Ring      RingPurpose            `protobuf:"varint,2,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Remove the partition even if data that is not yet in the object store is lost.
+	// Remove the partition even if some of its data is not yet in the object store. That data is lost.
 	Abandon       bool `protobuf:"varint,4,opt,name=abandon,proto3" json:"abandon,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2094,7 +2098,7 @@ func (*PreviewPlanRequest) Descriptor() ([]byte, []int) {
 
 type PreviewPlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Steps in execution order. Their results may lead to further steps.
+	// Planned steps, in execution order. After these steps complete, the control plane may plan more steps.
 	Steps []*PlannedStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
 	// Revision that the plan is based on.
 	Revision      uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -2205,7 +2209,8 @@ type GetTenantShardRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Ring   RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.admin.v1.RingPurpose" json:"ring,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
+	// Number of partitions that receive the tenant's spans (the tenant's shard); 0 means all partitions. See the limit
+	// `ingestion.tenant_shard_size`.
 	Size uint32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
 	// Also include partitions that may have received the tenant's spans since this time, in Unix nanoseconds. 0 returns
 	// only the current ones.

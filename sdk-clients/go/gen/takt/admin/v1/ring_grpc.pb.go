@@ -40,11 +40,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages journal partitions and their owners.
-//
-// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+// Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+// ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+// serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 // intervention.
 type RingServiceClient interface {
 	// Returns a ring and its desired configuration.
@@ -63,14 +62,17 @@ type RingServiceClient interface {
 	ActivatePartition(ctx context.Context, in *ActivatePartitionRequest, opts ...grpc.CallOption) (*ActivatePartitionResponse, error)
 	// Makes an active partition read-only. The last active partition cannot be deactivated.
 	DeactivatePartition(ctx context.Context, in *DeactivatePartitionRequest, opts ...grpc.CallOption) (*DeactivatePartitionResponse, error)
-	// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
+	// Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+	// all its data is in the object store and queries no longer read it.
 	RemovePartition(ctx context.Context, in *RemovePartitionRequest, opts ...grpc.CallOption) (*RemovePartitionResponse, error)
-	// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
+	// Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+	// is gone.
 	AssignPartition(ctx context.Context, in *AssignPartitionRequest, opts ...grpc.CallOption) (*AssignPartitionResponse, error)
-	// Removes a partition's assignment in a zone whose owner is gone.
+	// Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+	// is gone.
 	UnassignPartition(ctx context.Context, in *UnassignPartitionRequest, opts ...grpc.CallOption) (*UnassignPartitionResponse, error)
-	// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-	// ready.
+	// Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+	// handover completes when the new node is ready.
 	HandOverPartition(ctx context.Context, in *HandOverPartitionRequest, opts ...grpc.CallOption) (*HandOverPartitionResponse, error)
 	// Cancels a handover. The partition stays with its current owner.
 	CancelHandover(ctx context.Context, in *CancelHandoverRequest, opts ...grpc.CallOption) (*CancelHandoverResponse, error)
@@ -242,11 +244,10 @@ func (c *ringServiceClient) GetTenantShard(ctx context.Context, in *GetTenantSha
 // All implementations must embed UnimplementedRingServiceServer
 // for forward compatibility.
 //
-// Manages journal partitions and their owners.
-//
-// There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
-// reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
-// plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+// Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+// ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+// serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+// automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
 // intervention.
 type RingServiceServer interface {
 	// Returns a ring and its desired configuration.
@@ -265,14 +266,17 @@ type RingServiceServer interface {
 	ActivatePartition(context.Context, *ActivatePartitionRequest) (*ActivatePartitionResponse, error)
 	// Makes an active partition read-only. The last active partition cannot be deactivated.
 	DeactivatePartition(context.Context, *DeactivatePartitionRequest) (*DeactivatePartitionResponse, error)
-	// Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
+	// Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+	// all its data is in the object store and queries no longer read it.
 	RemovePartition(context.Context, *RemovePartitionRequest) (*RemovePartitionResponse, error)
-	// Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
+	// Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+	// is gone.
 	AssignPartition(context.Context, *AssignPartitionRequest) (*AssignPartitionResponse, error)
-	// Removes a partition's assignment in a zone whose owner is gone.
+	// Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+	// is gone.
 	UnassignPartition(context.Context, *UnassignPartitionRequest) (*UnassignPartitionResponse, error)
-	// Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-	// ready.
+	// Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+	// handover completes when the new node is ready.
 	HandOverPartition(context.Context, *HandOverPartitionRequest) (*HandOverPartitionResponse, error)
 	// Cancels a handover. The partition stays with its current owner.
 	CancelHandover(context.Context, *CancelHandoverRequest) (*CancelHandoverResponse, error)

@@ -61,7 +61,7 @@ type GetStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ID of the node that served the request.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Number of events that this node has applied.
+	// Number of control log events that this node has applied to its state.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Current Raft term. It increases with every election.
 	Term   uint64  `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
@@ -182,10 +182,11 @@ func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
 	return file_takt_admin_v1_status_proto_rawDescGZIP(), []int{2}
 }
 
-// Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+// The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+// than that, the connection or the server has a problem.
 type WatchStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of events that this node has applied.
+	// Number of control log events that this node has applied to its state.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Kinds of resources that changed since the previous message.
 	Changed       []Resource `protobuf:"varint,2,rep,packed,name=changed,proto3,enum=takt.admin.v1.Resource" json:"changed,omitempty"`

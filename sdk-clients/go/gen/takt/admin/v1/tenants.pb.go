@@ -207,7 +207,7 @@ type Tenant struct {
 	Labels map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Format of the tenant's new blocks.
 	BlockFormat BlockFormat `protobuf:"varint,8,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
-	// Cell of the installation that serves the tenant. If empty, any cell can serve it.
+	// Cell (a separate Takt or Tempo deployment) that serves the tenant. If empty, any cell can serve the tenant.
 	Cell string `protobuf:"bytes,9,opt,name=cell,proto3" json:"cell,omitempty"`
 	// Progress of the tenant's deletion.
 	Purge         *Purge `protobuf:"bytes,10,opt,name=purge,proto3" json:"purge,omitempty"`
@@ -324,7 +324,8 @@ type Purge struct {
 	BlocksPurged uint64 `protobuf:"varint,2,opt,name=blocks_purged,json=blocksPurged,proto3" json:"blocks_purged,omitempty"`
 	// Size of the blocks deleted so far, in bytes.
 	BytesPurged uint64 `protobuf:"varint,3,opt,name=bytes_purged,json=bytesPurged,proto3" json:"bytes_purged,omitempty"`
-	// The most recent error. Empty if there was none or the purge has recovered.
+	// The most recent error while deleting the tenant's data. Empty if there was no error, or if the deletion has
+	// continued successfully since then.
 	LastFailure   string `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -636,7 +637,7 @@ type ListTenantsRequest struct {
 	State TenantState `protobuf:"varint,4,opt,name=state,proto3,enum=takt.admin.v1.TenantState" json:"state,omitempty"`
 	// Return only tenants with all of these labels.
 	Labels map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Return only tenants in this cell.
+	// Return only tenants that are assigned to this cell (a separate Takt or Tempo deployment).
 	Cell string `protobuf:"bytes,6,opt,name=cell,proto3" json:"cell,omitempty"`
 	// Return only tenants whose ID or display name contains this text, ignoring case.
 	Search string `protobuf:"bytes,7,opt,name=search,proto3" json:"search,omitempty"`
@@ -807,8 +808,8 @@ type UpdateTenantRequest struct {
 	// Format of the tenant's new blocks. If unspecified, the format stays unchanged.
 	BlockFormat BlockFormat `protobuf:"varint,6,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
 	Cell        *string     `protobuf:"bytes,7,opt,name=cell,proto3,oneof" json:"cell,omitempty"`
-	// Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
-	// reason.
+	// Suspend (true) or resume (false) the tenant in the same update. If the tenant is already suspended, the recorded
+	// reason for the suspension stays unchanged.
 	Suspended     *bool `protobuf:"varint,8,opt,name=suspended,proto3,oneof" json:"suspended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -52,7 +52,8 @@ type TenantServiceClient interface {
 	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
 	// cannot be reused.
 	DeleteTenant(ctx context.Context, in *DeleteTenantRequest, opts ...grpc.CallOption) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+	// and the tenant is active even if it was suspended before.
 	UndeleteTenant(ctx context.Context, in *UndeleteTenantRequest, opts ...grpc.CallOption) (*UndeleteTenantResponse, error)
 }
 
@@ -167,7 +168,8 @@ type TenantServiceServer interface {
 	// Deletes a tenant. It can no longer write or read, its overrides are cleared, and workers purge its blocks. Its ID
 	// cannot be reused.
 	DeleteTenant(context.Context, *DeleteTenantRequest) (*DeleteTenantResponse, error)
-	// Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
+	// Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+	// and the tenant is active even if it was suspended before.
 	UndeleteTenant(context.Context, *UndeleteTenantRequest) (*UndeleteTenantResponse, error)
 	mustEmbedUnimplementedTenantServiceServer()
 }

@@ -115,7 +115,7 @@ export type AccessPolicySpec = Message<"takt.admin.v1.AccessPolicySpec"> & {
   redaction?: Redaction | undefined;
 
   /**
-   * Resource attributes that Takt enforces on spans sent under this policy.
+   * Resource attributes that incoming spans must have when the sender uses this access policy.
    *
    * @generated from field: repeated takt.admin.v1.Stamp stamps = 9;
    */
@@ -167,7 +167,7 @@ export const RealmSchema: GenMessage<Realm> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_access, 2);
 
 /**
- * Controls how a trace is returned when it contains spans that the caller may not see.
+ * Controls how a trace is returned when it contains spans that the caller is not allowed to see.
  *
  * @generated from message takt.admin.v1.Redaction
  */
@@ -180,7 +180,8 @@ export type Redaction = Message<"takt.admin.v1.Redaction"> & {
   mode: RedactionMode;
 
   /**
-   * Attributes that stay visible on restricted spans, such as resource.service.name.
+   * Attributes that stay visible on spans that the caller is otherwise not allowed to see, such as
+   * resource.service.name.
    *
    * @generated from field: repeated string reveal = 2;
    */
@@ -583,7 +584,8 @@ export type Token = Message<"takt.admin.v1.Token"> & {
   revokeReason: string;
 
   /**
-   * Start of the last day on which use of the token was recorded, in Unix nanoseconds.
+   * The last day on which the token was used, as recorded by Takt. The value is the start of that day, in
+   * Unix nanoseconds.
    *
    * @generated from field: optional fixed64 last_used_at = 10;
    */
@@ -660,8 +662,8 @@ export type CreateTokenResponse = Message<"takt.admin.v1.CreateTokenResponse"> &
   token?: Token | undefined;
 
   /**
-   * The token's secret. Store it safely, because it is not shown again. Empty on a dry run, and on a retry with the
-   * same `command_id` if the token is older than ten minutes, revoked or already used.
+   * The token's secret. Store it safely, because it is not shown again. Empty on a dry run. A retry with the same
+   * `command_id` also returns no secret if the token is older than ten minutes, revoked or already used.
    *
    * @generated from field: string secret = 3;
    */
@@ -987,7 +989,7 @@ export type ClaimMapping = Message<"takt.admin.v1.ClaimMapping"> & {
   claim: string;
 
   /**
-   * A regular expression that the whole value must match.
+   * A regular expression that must match the whole value of the claim.
    *
    * @generated from field: string pattern = 2;
    */
@@ -1380,8 +1382,9 @@ export const AccessPolicyService: GenService<{
  */
 export const TokenService: GenService<{
   /**
-   * Creates a token. The secret appears only in this response. If you retry with the same `command_id` within ten
-   * minutes and the token has not been used, the server returns a new secret and invalidates the previous one.
+   * Creates a token. The secret appears only in this response. If the response is lost, retry with the same
+   * `command_id` within ten minutes. If the token is still unused, the server then returns a new secret and invalidates
+   * the previous one.
    *
    * @generated from rpc takt.admin.v1.TokenService.CreateToken
    */

@@ -21,10 +21,10 @@ export const file_takt_admin_v1_common: GenFile = /*@__PURE__*/
  */
 export type Change = Message<"takt.admin.v1.Change"> & {
   /**
-   * Idempotency key: a UUID, preferably random. If you repeat a request with the same ID within the last 65,536
-   * changes, the server returns the original events and the current state of the resource. Reusing the ID for a
-   * different request, or as a different caller, fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID,
-   * so a retry counts as a new request.
+   * Idempotency key that makes retries safe: a UUID, preferably random. If you repeat a request with the same ID, the
+   * server does not apply it again, but returns the original events and the current state of the resource. The server
+   * remembers the IDs of the last 65,536 changes. Reusing the ID for a different request, or as a different caller,
+   * fails with `COMMAND_ID_REUSED`. If empty, the server generates an ID, so a retry counts as a new request.
    *
    * @generated from field: string command_id = 1;
    */
@@ -81,8 +81,8 @@ export type Outcome = Message<"takt.admin.v1.Outcome"> & {
   events: Event[];
 
   /**
-   * True if the request is a retry of one with the same `command_id`, so this is the original result. `events` is empty
-   * if the history no longer reaches back to the original request.
+   * True if an earlier request had the same `command_id`. The server then returns the result of that earlier request.
+   * `events` is empty if the events of that request are no longer retained.
    *
    * @generated from field: bool repeated = 4;
    */

@@ -49,7 +49,7 @@ export type Segment = Message<"takt.admin.v1.Segment"> & {
   registeredAt: bigint;
 
   /**
-   * Whether the segment is live or retired.
+   * Whether the segment is live (in use) or retired (waiting to be deleted).
    *
    * @generated from field: takt.admin.v1.SegmentState state = 5;
    */
@@ -136,7 +136,7 @@ export type ListSegmentsRequest = Message<"takt.admin.v1.ListSegmentsRequest"> &
   partition?: number | undefined;
 
   /**
-   * Return only segments with decisions by the policy with this ID.
+   * Return only segments that contain decisions made by the sampling policy with this ID.
    *
    * @generated from field: optional uint32 policy = 8;
    */
@@ -269,7 +269,7 @@ export const RetireSegmentResponseSchema: GenMessage<RetireSegmentResponse> = /*
   messageDesc(file_takt_admin_v1_decisions, 6);
 
 /**
- * Whether a segment is live or retired.
+ * Whether a segment is live (in use) or retired (waiting to be deleted).
  *
  * @generated from enum takt.admin.v1.SegmentState
  */
@@ -287,7 +287,7 @@ export enum SegmentState {
   LIVE = 1,
 
   /**
-   * The segment is no longer used, and its object is waiting to be deleted.
+   * The segment is no longer used and is waiting to be deleted from the object store.
    *
    * @generated from enum value: SEGMENT_STATE_RETIRED = 2;
    */
@@ -301,16 +301,15 @@ export const SegmentStateSchema: GenEnum<SegmentState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_decisions, 0);
 
 /**
- * Manages segments of sampling decisions that external programs have registered.
- *
- * Takt's own samplers register none. They store their index in the blocks; query it with `takt sampling explain
- * --brief`.
+ * Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
+ * samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+ * `takt sampling explain --brief`.
  *
  * @generated from service takt.admin.v1.DecisionService
  */
 export const DecisionService: GenService<{
   /**
-   * Lists a tenant's decision segments.
+   * Lists a tenant's decision segments, which are stored files of sampling decisions.
    *
    * @generated from rpc takt.admin.v1.DecisionService.ListSegments
    */
@@ -330,8 +329,8 @@ export const DecisionService: GenService<{
     output: typeof GetSegmentResponseSchema;
   },
   /**
-   * Retires a segment before it expires. A worker then deletes its object, and the decisions in it are lost.
-   * `change.if_match` is the version of the segment.
+   * Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
+   * decisions in it are lost. `change.if_match` is the version of the segment.
    *
    * @generated from rpc takt.admin.v1.DecisionService.RetireSegment
    */

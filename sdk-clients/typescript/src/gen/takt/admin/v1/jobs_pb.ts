@@ -86,7 +86,8 @@ export type Job = Message<"takt.admin.v1.Job"> & {
   attempts: number;
 
   /**
-   * Maximum number of attempts before the job is poisoned.
+   * Maximum number of attempts. If all attempts fail, the job is marked as poisoned and is no longer retried
+   * automatically.
    *
    * @generated from field: uint32 max_attempts = 10;
    */
@@ -121,14 +122,15 @@ export type Job = Message<"takt.admin.v1.Job"> & {
   worker: string;
 
   /**
-   * Fencing token of the lease. Reports from a worker with an older token are rejected.
+   * Fencing token: a number that increases each time the job is assigned to a worker. Takt rejects reports with an
+   * older number, so a previous worker cannot change the job.
    *
    * @generated from field: uint64 fence = 15;
    */
   fence: bigint;
 
   /**
-   * Time at which the lease expires, in Unix nanoseconds.
+   * Time at which the worker's lease (its exclusive right to run the job) expires, in Unix nanoseconds.
    *
    * @generated from field: fixed64 expires_at = 16;
    */
@@ -393,14 +395,14 @@ export type Backlog = Message<"takt.admin.v1.Backlog"> & {
   jobs: bigint;
 
   /**
-   * Number of blocks in these jobs.
+   * Number of blocks in the queued or running compaction jobs.
    *
    * @generated from field: uint64 blocks = 3;
    */
   blocks: bigint;
 
   /**
-   * Size of these blocks in the object store, in bytes.
+   * Size in the object store of the blocks in the backlog, in bytes.
    *
    * @generated from field: uint64 bytes = 4;
    */
@@ -520,7 +522,8 @@ export type RedactTracesRequest = Message<"takt.admin.v1.RedactTracesRequest"> &
   end: bigint;
 
   /**
-   * Redact only this cell's data. Required if the tenant also has spans in other cells.
+   * Remove traces only from the local cell (this Takt deployment). Required if the tenant also has spans in other
+   * cells; you must redact those separately.
    *
    * @generated from field: bool here_only = 8;
    */
@@ -679,7 +682,7 @@ export enum JobState {
   DONE = 3,
 
   /**
-   * No longer retried because it failed; an operator needs to investigate.
+   * The job failed and is no longer retried automatically; an operator needs to investigate.
    *
    * @generated from enum value: JOB_STATE_POISONED = 4;
    */
@@ -700,10 +703,9 @@ export const JobStateSchema: GenEnum<JobState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_jobs, 0);
 
 /**
- * Manages background jobs such as compaction, retention and redaction.
- *
- * A job waits in a queue, is leased to a worker, and ends as done, cancelled or poisoned. A failed attempt is retried
- * after a delay. A job that uses up its attempts is poisoned.
+ * Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
+ * failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has
+ * failed and is no longer retried automatically.
  *
  * @generated from service takt.admin.v1.JobService
  */
@@ -760,7 +762,8 @@ export const JobService: GenService<{
     output: typeof RedactTracesResponseSchema;
   },
   /**
-   * Cancels an unfinished job. If a worker is running it, the worker's next report is rejected.
+   * Cancels an unfinished job. If a worker is running the job, Takt rejects the next progress report or result from
+   * that worker.
    *
    * @generated from rpc takt.admin.v1.JobService.CancelJob
    */
@@ -770,7 +773,7 @@ export const JobService: GenService<{
     output: typeof CancelJobResponseSchema;
   },
   /**
-   * Restarts a poisoned job, or immediately retries a job that is waiting for its next attempt.
+   * Restarts a poisoned (permanently failed) job, or immediately retries a job that is waiting for its next attempt.
    *
    * @generated from rpc takt.admin.v1.JobService.RetryJob
    */

@@ -349,14 +349,14 @@ export type GetLicenceStatusResponse = Message<"takt.admin.v1.GetLicenceStatusRe
   features: string[];
 
   /**
-   * Limits, summed over the licences in effect. Anything that no licence limits is unlimited.
+   * For each limit, the sum of the values in all licences in effect. A limit that is not listed does not apply.
    *
    * @generated from field: map<string, uint64> limits = 4;
    */
   limits: { [key: string]: bigint };
 
   /**
-   * End of support, in Unix nanoseconds. 0 if there is none.
+   * Time at which support ends, in Unix nanoseconds. 0 if the licences state no such time.
    *
    * @generated from field: fixed64 support_until = 5;
    */
@@ -368,8 +368,8 @@ export type GetLicenceStatusResponse = Message<"takt.admin.v1.GetLicenceStatusRe
   warnings: LicenceWarning[];
 
   /**
-   * Time used for licence checks, in Unix nanoseconds: the current time or, if the clock was set back, the latest time
-   * known to have passed.
+   * Time that Takt uses to check licences, in Unix nanoseconds. This is normally the current time. If the clock was set
+   * back, it is the latest time that Takt has recorded.
    *
    * @generated from field: fixed64 now = 7;
    */
@@ -440,14 +440,15 @@ export enum LicenceState {
   VALID = 2,
 
   /**
-   * The installed licence with the best status expires within 30 days.
+   * A licence is valid but expires within 30 days, and no other installed licence has a better status.
    *
    * @generated from enum value: LICENCE_STATE_EXPIRING = 3;
    */
   EXPIRING = 3,
 
   /**
-   * The installed licence with the best status has expired and is in its grace period. Everything still works.
+   * No installed licence is valid, but at least one expired licence is still in its grace period. Everything still
+   * works.
    *
    * @generated from enum value: LICENCE_STATE_GRACE = 4;
    */
@@ -468,9 +469,8 @@ export const LicenceStateSchema: GenEnum<LicenceState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_licences, 0);
 
 /**
- * Manages licences.
- *
- * Licences are signed, verified offline and combined. They never block ingestion or queries.
+ * Manages licences. Takt verifies the signature of each licence offline, and combines the entitlements of all licences.
+ * A licence problem never blocks ingestion or queries.
  *
  * @generated from service takt.admin.v1.LicenceService
  */
@@ -507,7 +507,7 @@ export const LicenceService: GenService<{
     output: typeof AddLicenceResponseSchema;
   },
   /**
-   * Removes a licence and the entitlements that no other licence grants.
+   * Removes a licence. You lose its features and limits, except those that another licence also grants.
    *
    * @generated from rpc takt.admin.v1.LicenceService.RemoveLicence
    */

@@ -28,7 +28,8 @@ export type Node = Message<"takt.admin.v1.Node"> & {
   node: string;
 
   /**
-   * Number that identifies the current run of the node. It tells apart restarts under the same name.
+   * Number that identifies the current run of the node's process. The number changes when the node restarts, although
+   * the name stays the same.
    *
    * @generated from field: uint64 incarnation = 2;
    */
@@ -63,7 +64,8 @@ export type Node = Message<"takt.admin.v1.Node"> & {
   build: string;
 
   /**
-   * Highest feature level (set of control log events) that the node supports.
+   * Highest feature level that the node supports. A feature level is a version number for the event types in the
+   * control log.
    *
    * @generated from field: uint32 feature_level = 7;
    */
@@ -126,14 +128,16 @@ export type Lease = Message<"takt.admin.v1.Lease"> & {
   node: string;
 
   /**
-   * Incarnation of the owning node: the number that identifies its current run.
+   * Number that identifies the process run (incarnation) of the node that owns the lease. The number changes when that
+   * node restarts.
    *
    * @generated from field: uint64 incarnation = 3;
    */
   incarnation: bigint;
 
   /**
-   * The fencing token.
+   * Fencing token: a number that increases each time the lease gets a new owner. Takt uses it to reject writes from a
+   * previous owner.
    *
    * @generated from field: uint64 fence = 4;
    */
@@ -480,7 +484,7 @@ export enum NodeState {
   DRAINING = 2,
 
   /**
-   * The node left deliberately.
+   * The node left the cluster in an orderly way, for example during a shutdown.
    *
    * @generated from enum value: NODE_STATE_LEFT = 3;
    */
@@ -501,9 +505,8 @@ export const NodeStateSchema: GenEnum<NodeState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_nodes, 0);
 
 /**
- * Manages the nodes (Takt processes) of the installation.
- *
- * Nodes join automatically by sending heartbeats to the control-plane replica that they follow.
+ * Manages the nodes (Takt processes) of the installation. A node joins automatically when it sends heartbeats to the
+ * control plane.
  *
  * @generated from service takt.admin.v1.NodeService
  */
@@ -519,7 +522,7 @@ export const NodeService: GenService<{
     output: typeof GetNodeResponseSchema;
   },
   /**
-   * Lists all known nodes, including lost ones.
+   * Lists all known nodes, including lost nodes, which have stopped sending heartbeats.
    *
    * @generated from rpc takt.admin.v1.NodeService.ListNodes
    */

@@ -190,7 +190,8 @@ export type Founding = Message<"takt.admin.v1.Founding"> & {
   foundedAt: bigint;
 
   /**
-   * Feature level that all nodes of the cluster support.
+   * Feature level that all nodes of the cluster support. A feature level is a version number for the event types in the
+   * control log.
    *
    * @generated from field: uint32 level = 3;
    */
@@ -212,8 +213,8 @@ export const FoundingSchema: GenMessage<Founding> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 1);
 
 /**
- * The values set in one layer of overrides. If several layers of a tenant set a field, the layer whose name sorts last
- * wins.
+ * The values set in one layer of overrides. If several layers of a tenant set the same field, Takt uses the value from
+ * the layer whose name is last in alphabetical order.
  *
  * @generated from message takt.admin.v1.OverridesLayer
  */
@@ -245,7 +246,8 @@ export const OverridesLayerSchema: GenMessage<OverridesLayer> = /*@__PURE__*/
  */
 export type WatchRequest = Message<"takt.admin.v1.WatchRequest"> & {
   /**
-   * Revision that the client already has. With 0, the stream starts with the full current state.
+   * Send only changes after this revision, which is the last one that the client has received. With 0, the stream
+   * starts with the full current state.
    *
    * @generated from field: uint64 after_revision = 1;
    */
@@ -288,13 +290,15 @@ export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_resources, 3);
 
 /**
- * Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+ * The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+ * than that, the connection or the server has a problem.
  *
  * @generated from message takt.admin.v1.WatchResponse
  */
 export type WatchResponse = Message<"takt.admin.v1.WatchResponse"> & {
   /**
-   * Revision that the client has after applying this message or, if `more` is set, after applying the last part.
+   * Revision that the client has reached after it applies this message. If `more` is true, the update consists of
+   * several messages, and the client reaches this revision only after the last message.
    *
    * @generated from field: uint64 revision = 1;
    */
@@ -355,7 +359,8 @@ export type ResourceChange = Message<"takt.admin.v1.ResourceChange"> & {
   row?: Row | undefined;
 
   /**
-   * If true, the client must discard all resources of this kind and tenant. The current ones follow.
+   * If true, the client must discard its copies of all resources of this kind and tenant. The server then sends the
+   * current resources again.
    *
    * @generated from field: bool all = 3;
    */
@@ -374,7 +379,7 @@ export const ResourceChangeSchema: GenMessage<ResourceChange> = /*@__PURE__*/
  */
 export type ListHistoryRequest = Message<"takt.admin.v1.ListHistoryRequest"> & {
   /**
-   * Return only changes to this resource. This is fast regardless of the log's length.
+   * Return only changes to this resource. This filter is fast even if the control log is long.
    *
    * @generated from field: takt.admin.v1.Subject subject = 1;
    */
@@ -409,8 +414,8 @@ export type ListHistoryRequest = Message<"takt.admin.v1.ListHistoryRequest"> & {
   pageToken: string;
 
   /**
-   * Wait until the node has reached this revision. Pass the revision that a change returned to be sure to see that
-   * change.
+   * Wait until the node has reached this revision. To make sure that the result includes a change that you just made,
+   * pass the revision from the response to that change.
    *
    * @generated from field: uint64 min_revision = 6;
    */
@@ -436,14 +441,14 @@ export const ListHistoryRequestSchema: GenMessage<ListHistoryRequest> = /*@__PUR
  */
 export type ListHistoryResponse = Message<"takt.admin.v1.ListHistoryResponse"> & {
   /**
-   * Changes, newest first. A short or empty page is not necessarily the last.
+   * Changes, newest first. More pages can follow even if this page is short or empty, so check `next_page_token`.
    *
    * @generated from field: repeated takt.admin.v1.AuditEntry entries = 1;
    */
   entries: AuditEntry[];
 
   /**
-   * Token for the next page. Empty on the last page; older changes are not retained.
+   * Token for the next page. Empty on the last page, which ends with the oldest change that is still retained.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -527,10 +532,9 @@ export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
  */
 export const ResourceService: GenService<{
   /**
-   * Streams the resources that changed after a revision, then all further changes.
-   *
-   * Each update has the resource's current state, so a slow client may skip intermediate states. Any node can serve
-   * this call.
+   * Streams the resources that changed after a revision, then all further changes. Each update contains the resource's
+   * current state. If a resource changes several times before a slow client reads the update, the client may receive
+   * only the latest state. Any node can serve this call.
    *
    * @generated from rpc takt.admin.v1.ResourceService.Watch
    */

@@ -39,7 +39,7 @@ export type GetStatusResponse = Message<"takt.admin.v1.GetStatusResponse"> & {
   node: bigint;
 
   /**
-   * Number of events that this node has applied.
+   * Number of control log events that this node has applied to its state.
    *
    * @generated from field: uint64 revision = 2;
    */
@@ -93,13 +93,14 @@ export const WatchStatusRequestSchema: GenMessage<WatchStatusRequest> = /*@__PUR
   messageDesc(file_takt_admin_v1_status, 2);
 
 /**
- * Sent on every change, and every two seconds as a heartbeat. A longer silence indicates a problem.
+ * The server sends this message on every change, and every two seconds as a heartbeat. If no message arrives for longer
+ * than that, the connection or the server has a problem.
  *
  * @generated from message takt.admin.v1.WatchStatusResponse
  */
 export type WatchStatusResponse = Message<"takt.admin.v1.WatchStatusResponse"> & {
   /**
-   * Number of events that this node has applied.
+   * Number of control log events that this node has applied to its state.
    *
    * @generated from field: uint64 revision = 1;
    */

@@ -69,7 +69,7 @@ export type Need = Message<"takt.admin.v1.Need"> & {
   subject?: Subject | undefined;
 
   /**
-   * True if the problem is critical: something is broken or being lost until it is fixed.
+   * True if the problem is critical: something does not work, or data is being lost, until you fix the problem.
    *
    * @generated from field: bool grave = 2;
    */

@@ -36,8 +36,8 @@ export type ListEntriesRequest = Message<"takt.admin.v1.ListEntriesRequest"> & {
   pageToken: string;
 
   /**
-   * Return only changes by this principal, such as token:ci. Append an address, as in token:ci@10.0.0.1, to match it
-   * too.
+   * Return only changes by this caller, such as token:ci. To also filter by the caller's network address, append the
+   * address, as in token:ci@10.0.0.1.
    *
    * @generated from field: string actor = 3;
    */
@@ -96,14 +96,15 @@ export type ListEntriesResponse = Message<"takt.admin.v1.ListEntriesResponse"> &
   nextPageToken: string;
 
   /**
-   * Entries before this revision are no longer retained.
+   * Revision (position in the control log) at which the audit log starts. Older entries are no longer retained.
    *
    * @generated from field: uint64 kept_after = 3;
    */
   keptAfter: bigint;
 
   /**
-   * Before this revision, only changes by users and billing events are retained; reports from nodes are not.
+   * Revision (position in the control log) from which the audit log is complete. For earlier revisions, it retains
+   * changes by users and billing events, but not reports from nodes.
    *
    * @generated from field: uint64 all_kept_after = 4;
    */

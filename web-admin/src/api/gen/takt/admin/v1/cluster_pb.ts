@@ -47,7 +47,8 @@ export type Cluster = Message<"takt.admin.v1.Cluster"> & {
   leader?: bigint | undefined;
 
   /**
-   * Feature level of the cluster. Events above this level are not written, because a voter might not support them.
+   * Feature level of the cluster: a version number for the event types in the control log. Takt does not write events
+   * that need a higher level, because some voters might not support them.
    *
    * @generated from field: uint32 level = 5;
    */
@@ -101,14 +102,15 @@ export type ClusterMember = Message<"takt.admin.v1.ClusterMember"> & {
   answers: boolean;
 
   /**
-   * Highest feature level that the member supports.
+   * Highest feature level that the member supports. A feature level is a version number for the event types in the
+   * control log.
    *
    * @generated from field: uint32 level = 5;
    */
   level: number;
 
   /**
-   * Number of events that the member has applied.
+   * Number of control log events that the member has applied to its state.
    *
    * @generated from field: uint64 revision = 6;
    */
@@ -402,8 +404,9 @@ export const ClusterService: GenService<{
     output: typeof BootstrapClusterResponseSchema;
   },
   /**
-   * Adds the node at an address as a learner: it receives the log, and votes once you promote it. A node started with
-   * `control.join` does both steps automatically. Use this call for a node that was removed or lost its disk.
+   * Adds a node to the cluster as a learner. A learner receives the control log, but does not vote until you promote
+   * it. A node started with `control.join` is added and promoted automatically. Use this call for a node that was
+   * removed or lost its disk.
    *
    * @generated from rpc takt.admin.v1.ClusterService.AddMember
    */
@@ -413,7 +416,8 @@ export const ClusterService: GenService<{
     output: typeof AddMemberResponseSchema;
   },
   /**
-   * Promotes a learner to a voter, after waiting briefly for it to catch up.
+   * Promotes a learner (a non-voting member) to a voter. The call first waits briefly for the learner to catch up with
+   * the leader.
    *
    * @generated from rpc takt.admin.v1.ClusterService.PromoteMember
    */

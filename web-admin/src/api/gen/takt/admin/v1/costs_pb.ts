@@ -97,7 +97,8 @@ export type Cost = Message<"takt.admin.v1.Cost"> & {
   receivedBytes: bigint;
 
   /**
-   * ISO 4217 currency code, such as `EUR`. Empty if the tenant has no billing terms; there are then no amounts.
+   * ISO 4217 currency code, such as `EUR`. If the tenant has no billing terms, this field is empty and Takt calculates
+   * no amounts.
    *
    * @generated from field: string currency = 3;
    */
@@ -111,14 +112,15 @@ export type Cost = Message<"takt.admin.v1.Cost"> & {
   total: bigint;
 
   /**
-   * Cost of usage, including any top-up to the minimum fee, before credits and tax.
+   * Cost of usage, before credits and tax. It includes any extra charge that is needed to reach the minimum fee.
    *
    * @generated from field: int64 usage = 5;
    */
   usage: bigint;
 
   /**
-   * Breakdown by `cost_attribution.dimensions`, if requested. The remainder of `usage` is unattributed.
+   * The cost in `usage`, split by the labels in `cost_attribution.dimensions`. Set only if the request sets `parts`.
+   * Any cost that these parts do not cover is not attributed to a label.
    *
    * @generated from field: repeated takt.admin.v1.CostPart parts = 6;
    */

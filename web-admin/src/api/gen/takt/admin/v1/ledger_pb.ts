@@ -126,14 +126,15 @@ export type Usage = Message<"takt.admin.v1.Usage"> & {
   closed: boolean;
 
   /**
-   * Quantity used, by dimension.
+   * Quantity used of each usage dimension, such as `received_bytes`.
    *
    * @generated from field: map<string, uint64> quantities = 3;
    */
   quantities: { [key: string]: bigint };
 
   /**
-   * Breakdown by `cost_attribution.dimensions`, if the tenant uses them. The parts of a dimension sum to its quantity.
+   * The usage, split by the labels in `cost_attribution.dimensions`, if the tenant has that setting. For each usage
+   * dimension, such as `received_bytes`, the parts add up to the value in `quantities`.
    *
    * @generated from field: repeated takt.admin.v1.UsagePart parts = 4;
    */
@@ -462,7 +463,8 @@ export type Invoice = Message<"takt.admin.v1.Invoice"> & {
   standing: InvoiceStanding;
 
   /**
-   * Invoice number, sequential without gaps across all tenants. 0 for a draft, including a voided draft.
+   * Invoice number. All tenants share one sequence of numbers, which has no gaps. 0 for a draft, including a voided
+   * draft.
    *
    * @generated from field: uint64 number = 9;
    */
@@ -525,7 +527,7 @@ export type InvoiceLine = Message<"takt.admin.v1.InvoiceLine"> & {
   kind: InvoiceLineKind;
 
   /**
-   * The SKU, or the id of the credit or commitment.
+   * Name of the billed product (SKU), or the ID of the credit or commitment.
    *
    * @generated from field: string name = 2;
    */
@@ -553,7 +555,7 @@ export type InvoiceLine = Message<"takt.admin.v1.InvoiceLine"> & {
   quantity: bigint;
 
   /**
-   * Quantity that the unit price applies to.
+   * Number of usage units, such as bytes, that `unit_price` pays for.
    *
    * @generated from field: uint64 unit = 6;
    */
@@ -574,15 +576,15 @@ export type InvoiceLine = Message<"takt.admin.v1.InvoiceLine"> & {
   amount: bigint;
 
   /**
-   * Breakdown by cost attribution labels, if the tenant uses them. The parts sum to the line. Omitted in lists, and for
-   * months whose usage is no longer retained.
+   * The line, split by cost attribution labels, if the tenant uses such labels. The amounts of the parts add up to the
+   * amount of the line. Omitted in lists of invoices, and for months whose usage is no longer retained.
    *
    * @generated from field: repeated takt.admin.v1.InvoicePart parts = 9;
    */
   parts: InvoicePart[];
 
   /**
-   * First day of the price, such as `2026-11-15`, if it took effect during the month.
+   * Day on which this line's price took effect, such as `2026-11-15`. Set only if the price changed during the month.
    *
    * @generated from field: string from = 10;
    */
@@ -767,7 +769,7 @@ export type GetUsageResponse = Message<"takt.admin.v1.GetUsageResponse"> & {
   usage: Usage[];
 
   /**
-   * The current month's usage compared with the `budget.*` overrides.
+   * The tenant's monthly budgets (set with the `budget.*` overrides), each with the usage of the current month.
    *
    * @generated from field: repeated takt.admin.v1.Budget budgets = 2;
    */
@@ -782,7 +784,7 @@ export const GetUsageResponseSchema: GenMessage<GetUsageResponse> = /*@__PURE__*
   messageDesc(file_takt_admin_v1_ledger, 16);
 
 /**
- * A monthly budget and the usage against it.
+ * A monthly budget and how much of it the tenant has used.
  *
  * @generated from message takt.admin.v1.Budget
  */
@@ -1011,14 +1013,14 @@ export type CorrectEntryRequest = Message<"takt.admin.v1.CorrectEntryRequest"> &
   tenant: string;
 
   /**
-   * Number of the posting to reverse.
+   * Number of the ledger entry (posting) to reverse.
    *
    * @generated from field: uint64 number = 3;
    */
   number: bigint;
 
   /**
-   * Lines of the replacement entry. If empty, the posting is only reversed.
+   * Lines of the replacement entry. If empty, Takt reverses the original entry and posts no replacement.
    *
    * @generated from field: repeated takt.control.log.v1.EntryLine lines = 4;
    */
@@ -1078,7 +1080,9 @@ export type RetireUsageSourceRequest = Message<"takt.admin.v1.RetireUsageSourceR
   source: string;
 
   /**
-   * Last epoch in which the source may have reported usage. Takt rejects reports up to this epoch.
+   * Highest epoch that the source has used. An epoch is a counter in each usage report, not a time: it increases when
+   * the source restarts its numbering of reports. Takt rejects new reports from the source with this epoch or a lower
+   * one.
    *
    * @generated from field: uint64 epoch = 3;
    */
@@ -1348,7 +1352,7 @@ export type SetTermsResponse = Message<"takt.admin.v1.SetTermsResponse"> & {
   account?: Account | undefined;
 
   /**
-   * Past months without an invoice, such as `2026-11`, that are invoiced as a result of this change.
+   * Past months, such as `2026-11`, that have no invoice yet and that Takt will invoice because of this change.
    *
    * @generated from field: repeated string to_bill = 3;
    */
@@ -1855,8 +1859,8 @@ export type PreviewInvoiceRequest = Message<"takt.admin.v1.PreviewInvoiceRequest
   card: string;
 
   /**
-   * Quantities to price instead of the actual usage, by dimension, such as `kept_bytes`. The prices in effect at the
-   * start of the month apply.
+   * Example quantities to use in the preview instead of the actual usage. Each key is a usage dimension, such as
+   * `kept_bytes`. The preview uses the prices in effect at the start of the month.
    *
    * @generated from field: map<string, uint64> usage = 4;
    */
@@ -2249,8 +2253,9 @@ export const LedgerService: GenService<{
     output: typeof GetUsageResponseSchema;
   },
   /**
-   * Lists a tenant's last 128 ledger entries, with their position in the hash chain. Older entries and individual usage
-   * postings are in the history.
+   * Lists a tenant's last 128 ledger entries. Each entry includes its position in the hash chain, which makes later
+   * changes to the ledger detectable. Older entries, and the entries for individual usage reports, are in the change
+   * history.
    *
    * @generated from rpc takt.admin.v1.LedgerService.ListPostings
    */
@@ -2290,7 +2295,8 @@ export const LedgerService: GenService<{
     output: typeof CorrectEntryResponseSchema;
   },
   /**
-   * Retires a usage source. Takt discards its state and rejects its reports for past epochs.
+   * Retires a usage source, such as a node that no longer reports usage. Takt discards its record of the source's
+   * progress, and rejects further reports from the source with the given `epoch` or a lower one.
    *
    * @generated from rpc takt.admin.v1.LedgerService.RetireUsageSource
    */
@@ -2331,10 +2337,9 @@ export const BillingService: GenService<{
     output: typeof GetRateCardResponseSchema;
   },
   /**
-   * Sets a rate card's prices from a month or a future day, and creates the card if needed.
-   *
-   * The price list replaces any list with the same start. Affected draft invoices are recalculated. Fails with
-   * `PERIOD_BILLED` if an affected invoice is final.
+   * Sets a rate card's prices, and creates the card if needed. The prices apply from the start of a given month, or
+   * from a future day. They replace any price list with the same start date. Affected draft invoices are recalculated.
+   * Fails with `PERIOD_BILLED` if an affected invoice is final.
    *
    * @generated from rpc takt.admin.v1.BillingService.UpdateRateCard
    */
@@ -2354,10 +2359,9 @@ export const BillingService: GenService<{
     output: typeof DeleteRateCardResponseSchema;
   },
   /**
-   * Replaces a tenant's billing terms from a given period on.
-   *
-   * Past months are invoiced and draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice is
-   * final.
+   * Replaces a tenant's billing terms from a given month on. If that month is in the past, Takt also invoices the past
+   * months that have no invoice yet. Draft invoices are recalculated. Fails with `PERIOD_BILLED` if an affected invoice
+   * is final.
    *
    * @generated from rpc takt.admin.v1.BillingService.SetTerms
    */
@@ -2397,8 +2401,8 @@ export const BillingService: GenService<{
     output: typeof VoidCreditResponseSchema;
   },
   /**
-   * Records a tenant's commitment to spend an amount. The first invoice bills the full amount, and usage then draws it
-   * down.
+   * Records a tenant's commitment to spend an amount. The first invoice bills the full amount in advance. Usage charges
+   * are then deducted from that amount.
    *
    * @generated from rpc takt.admin.v1.BillingService.CreateCommitment
    */
@@ -2448,8 +2452,8 @@ export const BillingService: GenService<{
     output: typeof GetInvoiceResponseSchema;
   },
   /**
-   * Calculates a period's invoice from the usage so far, without saving it. Callers that may read all rate cards can
-   * preview with a different card.
+   * Calculates a period's invoice from the usage so far, without saving it. If you have permission to read all rate
+   * cards, you can also preview the invoice with a different rate card.
    *
    * @generated from rpc takt.admin.v1.BillingService.PreviewInvoice
    */

@@ -78,7 +78,8 @@ export const ShowLogResponseSchema: GenMessage<ShowLogResponse> = /*@__PURE__*/
  */
 export type AtRequest = Message<"takt.admin.v1.AtRequest"> & {
   /**
-   * Revision to read. Changes are atomic, so a revision in the middle of a change returns the state before that change.
+   * Revision (position in the control log) to read. One change can span several revisions. If this revision is in the
+   * middle of a change, the server returns the state before that change.
    *
    * @generated from field: uint64 revision = 1;
    */
@@ -118,14 +119,15 @@ export const AtRequestSchema: GenMessage<AtRequest> = /*@__PURE__*/
  */
 export type AtResponse = Message<"takt.admin.v1.AtResponse"> & {
   /**
-   * Revision that was read: the end of the last change at or before the requested revision.
+   * Revision that the server actually read. It is lower than the requested revision if that revision is in the middle
+   * of a change.
    *
    * @generated from field: uint64 revision = 1;
    */
   revision: bigint;
 
   /**
-   * Time of that revision, in Unix nanoseconds.
+   * Time of the revision that was read, in Unix nanoseconds.
    *
    * @generated from field: fixed64 decided_at = 2;
    */

@@ -62,7 +62,8 @@ export type Operation = Message<"takt.admin.v1.Operation"> & {
   endedAt: bigint;
 
   /**
-   * Completed units of work: blocks for a tenant deletion, or the units that a job's worker reports.
+   * Amount of work completed so far. For a tenant deletion, this is a number of blocks. For a job, the worker that runs
+   * the job chooses the unit.
    *
    * @generated from field: uint64 done = 7;
    */

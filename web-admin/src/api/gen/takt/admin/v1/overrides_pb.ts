@@ -25,7 +25,7 @@ export type Scope = Message<"takt.admin.v1.Scope"> & {
    */
   scope: {
     /**
-     * Select the overrides set for this tenant.
+     * Select the overrides that an operator set for this tenant.
      *
      * @generated from field: string tenant = 1;
      */
@@ -33,7 +33,7 @@ export type Scope = Message<"takt.admin.v1.Scope"> & {
     case: "tenant";
   } | {
     /**
-     * Select the defaults that every tenant inherits. Must be true if set.
+     * Set to true to select the defaults that every tenant inherits. False is not allowed.
      *
      * @generated from field: bool defaults = 2;
      */
@@ -234,15 +234,15 @@ export type GetOverridesResponse = Message<"takt.admin.v1.GetOverridesResponse">
   overrides?: Overrides | undefined;
 
   /**
-   * Effective value of every field that has one, and the layer that it comes from.
+   * The value in effect for each field, and the layer that the value comes from. Fields without a value are omitted.
    *
    * @generated from field: repeated takt.admin.v1.Override effective = 2;
    */
   effective: Override[];
 
   /**
-   * Fields that are set but have no effect because this Takt version does not recognise or cannot parse them, each with
-   * the reason.
+   * Fields that are set but have no effect, because this Takt version does not recognise the field or cannot parse its
+   * value. The map gives the reason for each field.
    *
    * @generated from field: map<string, string> ignored = 3;
    */
@@ -314,7 +314,7 @@ export type ChangeOverridesRequest = Message<"takt.admin.v1.ChangeOverridesReque
   set: { [key: string]: string };
 
   /**
-   * Fields to clear, so that they inherit their value again.
+   * Fields to clear. A cleared field gets its value from a layer with lower priority, such as the defaults.
    *
    * @generated from field: repeated string clear = 4;
    */
@@ -478,7 +478,7 @@ export enum OverrideSource {
   DEFAULTS = 2,
 
   /**
-   * The overrides set for the tenant.
+   * The overrides that an operator set for the tenant.
    *
    * @generated from enum value: OVERRIDE_SOURCE_TENANT = 3;
    */
@@ -499,16 +499,16 @@ export const OverrideSourceSchema: GenEnum<OverrideSource> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_overrides, 0);
 
 /**
- * Manages per-tenant limits and settings (overrides).
- *
- * There are four layers. For each field, the first layer that sets it wins: the tenant's own user-configurable
- * overrides, the overrides set for the tenant, the defaults for all tenants, and Takt's startup configuration.
+ * Manages per-tenant limits and settings (overrides). A field can be set in four layers. From highest to lowest
+ * priority, they are: the tenant's own user-configurable overrides, the overrides set for the tenant, the defaults for
+ * all tenants, and Takt's startup configuration.
  *
  * @generated from service takt.admin.v1.OverridesService
  */
 export const OverridesService: GenService<{
   /**
-   * Returns one layer of overrides and the effective values.
+   * Returns one layer of overrides and the effective values. A layer is one source of overrides, such as the defaults
+   * for all tenants.
    *
    * @generated from rpc takt.admin.v1.OverridesService.GetOverrides
    */

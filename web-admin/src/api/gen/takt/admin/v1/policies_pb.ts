@@ -133,7 +133,8 @@ export const WantedPolicySchema: GenMessage<WantedPolicy> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_policies, 2);
 
 /**
- * The changes made by replacing a policy set. Empty if nothing changed, or on a retry with the same `command_id`.
+ * The changes made by replacing a policy set. Empty if nothing changed, or if the request is a retry with the same
+ * `command_id`.
  *
  * @generated from message takt.admin.v1.PolicyDifference
  */
@@ -441,7 +442,8 @@ export type ListPoliciesRequest = Message<"takt.admin.v1.ListPoliciesRequest"> &
   owner: string;
 
   /**
-   * If true, return only shadow policies. If false, return only other policies.
+   * If true, return only shadow policies, which count what they would keep or drop but do not affect traces. If false,
+   * return only the other policies.
    *
    * @generated from field: optional bool shadow = 6;
    */
@@ -815,7 +817,7 @@ export type PolicyTypeField = Message<"takt.admin.v1.PolicyTypeField"> & {
   values: PolicyTypeValue[];
 
   /**
-   * Nested fields, if the field is a message. Empty for nested rules.
+   * Nested fields, if the field is a message. Empty if the field contains other policy rules.
    *
    * @generated from field: repeated takt.admin.v1.PolicyTypeField fields = 7;
    */
@@ -885,7 +887,8 @@ export type Recommendation = Message<"takt.admin.v1.Recommendation"> & {
   policies: PolicySpec[];
 
   /**
-   * Totals for the traces that would have been kept if the recommended policies had been in effect too.
+   * Estimated result of the recommendation: totals for the traces that the current policies and the recommended
+   * policies together would keep.
    *
    * @generated from field: takt.admin.v1.TraceCounts forecast = 4;
    */
@@ -991,15 +994,16 @@ export type ListRecommendationsResponse = Message<"takt.admin.v1.ListRecommendat
   recommendations: Recommendation[];
 
   /**
-   * All kept and dropped traces of the last day. At high volume, all counts are estimated from intervals sampled across
-   * the day.
+   * Totals for all traces of the last day, both kept and dropped. If there are many traces, Takt reads only some time
+   * intervals of the day and estimates all counts from those intervals.
    *
    * @generated from field: takt.admin.v1.TraceCounts seen = 2;
    */
   seen?: TraceCounts | undefined;
 
   /**
-   * The traces in `seen` that the current policies would keep, simulated without the baselines that they have learned.
+   * Totals for the traces in `seen` that the current policies would keep. This is a simulation, which does not use what
+   * the running policies have learned about normal traffic.
    *
    * @generated from field: takt.admin.v1.TraceCounts kept = 3;
    */
@@ -1206,11 +1210,9 @@ export const PolicyOdditySchema: GenEnum<PolicyOddity> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_policies, 0);
 
 /**
- * Manages sampling policies, which decide which of a tenant's traces are kept.
- *
- * A tenant's policies are an unordered set. A trace is kept if any policy keeps it, unless a `drop` policy matches it.
- * If there are no policies, or only shadow policies, every trace is kept. Once a policy is in effect, traces that no
- * policy keeps are dropped.
+ * Manages sampling policies, which decide which of a tenant's traces are kept. The order of the policies does not
+ * matter. A trace is kept if any policy keeps it, unless a `drop` policy matches it. If there are no policies, or only
+ * shadow (test) policies, every trace is kept. Once a policy is in effect, traces that no policy keeps are dropped.
  *
  * @generated from service takt.admin.v1.PolicyService
  */
@@ -1312,8 +1314,8 @@ export const PolicyService: GenService<{
     output: typeof ListPolicyTypesResponseSchema;
   },
   /**
-   * Recommends sampling policies for a tenant, each with a backtest on the last day's traces. It reads those traces
-   * like a query.
+   * Recommends sampling policies for a tenant. Takt tests each recommendation on the last day's traces. To do so, it
+   * reads those traces in the same way as a query does.
    *
    * @generated from rpc takt.admin.v1.PolicyService.ListRecommendations
    */
@@ -1333,7 +1335,7 @@ export const PolicyService: GenService<{
     output: typeof ApplyRecommendationResponseSchema;
   },
   /**
-   * Hides this recommendation and future ones of the same kind. You can still apply them.
+   * Hides this recommendation and future ones of the same kind. You can still apply a hidden recommendation.
    *
    * @generated from rpc takt.admin.v1.PolicyService.DismissRecommendation
    */

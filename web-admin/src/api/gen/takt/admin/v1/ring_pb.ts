@@ -104,7 +104,8 @@ export type RingSpec = Message<"takt.admin.v1.RingSpec"> & {
   minOwners: number;
 
   /**
-   * How long a partition must have had its owners before it accepts writes. Defaults to 10 seconds.
+   * Time to wait before a partition accepts writes, counted from when it has `min_owners` owners. Defaults to 10
+   * seconds.
    *
    * @generated from field: optional uint64 min_wait_milliseconds = 4;
    */
@@ -118,7 +119,8 @@ export type RingSpec = Message<"takt.admin.v1.RingSpec"> & {
   lookbackMilliseconds?: bigint | undefined;
 
   /**
-   * How long to wait for a lost owner to return before its partitions are reassigned. Defaults to two minutes.
+   * How long to wait for an unreachable node to return before its partitions are assigned to other nodes. Defaults to
+   * two minutes.
    *
    * @generated from field: optional uint64 reassign_after_milliseconds = 6;
    */
@@ -179,7 +181,7 @@ export type Partition = Message<"takt.admin.v1.Partition"> & {
   seats: PartitionSeat[];
 
   /**
-   * True if the partition is flushed, so that removing it loses no data.
+   * True if all data of the partition is in the object store, so that removing the partition loses no data.
    *
    * @generated from field: bool flushed = 7;
    */
@@ -228,7 +230,8 @@ export type PartitionSeat = Message<"takt.admin.v1.PartitionSeat"> & {
   heir?: PartitionHolder | undefined;
 
   /**
-   * Time at which the owner reported that all data is flushed, in Unix nanoseconds. 0 if it has not.
+   * Time at which the owner reported that all data of the partition is in the object store, in Unix nanoseconds. 0 if
+   * the owner has not reported this yet.
    *
    * @generated from field: fixed64 flushed_at = 4;
    */
@@ -256,7 +259,8 @@ export type PartitionHolder = Message<"takt.admin.v1.PartitionHolder"> & {
   node: string;
 
   /**
-   * The fencing token.
+   * Fencing token: a number that increases each time the partition gets a new owner. Takt uses it to reject a previous
+   * owner.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -685,7 +689,7 @@ export type RemovePartitionRequest = Message<"takt.admin.v1.RemovePartitionReque
   partition: number;
 
   /**
-   * Remove the partition even if data that is not yet in the object store is lost.
+   * Remove the partition even if some of its data is not yet in the object store. That data is lost.
    *
    * @generated from field: bool abandon = 4;
    */
@@ -954,7 +958,7 @@ export const PreviewPlanRequestSchema: GenMessage<PreviewPlanRequest> = /*@__PUR
  */
 export type PreviewPlanResponse = Message<"takt.admin.v1.PreviewPlanResponse"> & {
   /**
-   * Steps in execution order. Their results may lead to further steps.
+   * Planned steps, in execution order. After these steps complete, the control plane may plan more steps.
    *
    * @generated from field: repeated takt.admin.v1.PlannedStep steps = 1;
    */
@@ -1011,7 +1015,8 @@ export type GetTenantShardRequest = Message<"takt.admin.v1.GetTenantShardRequest
   tenant: string;
 
   /**
-   * Number of partitions in the shard; 0 means all. See the limit `ingestion.tenant_shard_size`.
+   * Number of partitions that receive the tenant's spans (the tenant's shard); 0 means all partitions. See the limit
+   * `ingestion.tenant_shard_size`.
    *
    * @generated from field: uint32 size = 3;
    */
@@ -1064,14 +1069,14 @@ export enum RingPurpose {
   UNSPECIFIED = 0,
 
   /**
-   * Ingestion: ingesters, or live stores if the journal is Kafka.
+   * The ring for ingestion. Its partitions belong to ingesters, or to live stores if the journal is in Kafka.
    *
    * @generated from enum value: RING_PURPOSE_INGEST = 1;
    */
   INGEST = 1,
 
   /**
-   * Block builders, if the journal is Kafka.
+   * The ring for block builders. It is used only if the journal is in Kafka.
    *
    * @generated from enum value: RING_PURPOSE_BUILD = 2;
    */
@@ -1138,11 +1143,10 @@ export const PartitionStateSchema: GenEnum<PartitionState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_ring, 1);
 
 /**
- * Manages journal partitions and their owners.
- *
- * There is one ring for each purpose. A partition is pending until it has owners, active while it serves writes and
- * reads, and inactive while it serves only reads. It is removed once all its data is in the object store. The control
- * plane reconciles each ring with its spec automatically; the calls that change a single partition are for manual
+ * Manages journal partitions and the nodes that own them. A ring is the set of partitions for one kind of work, such as
+ * ingestion. A partition is pending until it has owners, active while it serves writes and reads, and inactive while it
+ * serves only reads. An inactive partition is removed once all its data is in the object store. The control plane
+ * automatically keeps each ring in its desired configuration; the calls that change a single partition are for manual
  * intervention.
  *
  * @generated from service takt.admin.v1.RingService
@@ -1229,7 +1233,8 @@ export const RingService: GenService<{
     output: typeof DeactivatePartitionResponseSchema;
   },
   /**
-   * Removes a partition. A pending one can be removed immediately; an inactive one must be flushed and no longer read.
+   * Removes a partition. You can remove a pending partition immediately. You can remove an inactive partition only when
+   * all its data is in the object store and queries no longer read it.
    *
    * @generated from rpc takt.admin.v1.RingService.RemovePartition
    */
@@ -1239,7 +1244,8 @@ export const RingService: GenService<{
     output: typeof RemovePartitionResponseSchema;
   },
   /**
-   * Assigns a partition to a node. The partition must have no owner in that node's zone, or an owner that is gone.
+   * Assigns a partition to a node. Fails if the partition already has an owner in that node's zone, unless that owner
+   * is gone.
    *
    * @generated from rpc takt.admin.v1.RingService.AssignPartition
    */
@@ -1249,7 +1255,8 @@ export const RingService: GenService<{
     output: typeof AssignPartitionResponseSchema;
   },
   /**
-   * Removes a partition's assignment in a zone whose owner is gone.
+   * Removes a partition's assignment in one zone. This is allowed only if the node that owns the partition in that zone
+   * is gone.
    *
    * @generated from rpc takt.admin.v1.RingService.UnassignPartition
    */
@@ -1259,8 +1266,8 @@ export const RingService: GenService<{
     output: typeof UnassignPartitionResponseSchema;
   },
   /**
-   * Starts handing a partition over to another node in the owner's zone. The handover completes when that node is
-   * ready.
+   * Starts handing a partition over to another node. The new node must be in the same zone as the current owner. The
+   * handover completes when the new node is ready.
    *
    * @generated from rpc takt.admin.v1.RingService.HandOverPartition
    */

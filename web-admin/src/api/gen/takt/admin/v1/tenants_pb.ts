@@ -75,7 +75,7 @@ export type Tenant = Message<"takt.admin.v1.Tenant"> & {
   blockFormat: BlockFormat;
 
   /**
-   * Cell of the installation that serves the tenant. If empty, any cell can serve it.
+   * Cell (a separate Takt or Tempo deployment) that serves the tenant. If empty, any cell can serve the tenant.
    *
    * @generated from field: string cell = 9;
    */
@@ -124,7 +124,8 @@ export type Purge = Message<"takt.admin.v1.Purge"> & {
   bytesPurged: bigint;
 
   /**
-   * The most recent error. Empty if there was none or the purge has recovered.
+   * The most recent error while deleting the tenant's data. Empty if there was no error, or if the deletion has
+   * continued successfully since then.
    *
    * @generated from field: string last_failure = 4;
    */
@@ -289,7 +290,7 @@ export type ListTenantsRequest = Message<"takt.admin.v1.ListTenantsRequest"> & {
   labels: { [key: string]: string };
 
   /**
-   * Return only tenants in this cell.
+   * Return only tenants that are assigned to this cell (a separate Takt or Tempo deployment).
    *
    * @generated from field: string cell = 6;
    */
@@ -396,8 +397,8 @@ export type UpdateTenantRequest = Message<"takt.admin.v1.UpdateTenantRequest"> &
   cell?: string | undefined;
 
   /**
-   * Suspend (true) or resume (false) the tenant in the same update. A tenant that is already suspended keeps its
-   * reason.
+   * Suspend (true) or resume (false) the tenant in the same update. If the tenant is already suspended, the recorded
+   * reason for the suspension stays unchanged.
    *
    * @generated from field: optional bool suspended = 8;
    */
@@ -813,7 +814,8 @@ export const TenantService: GenService<{
     output: typeof DeleteTenantResponseSchema;
   },
   /**
-   * Undoes a tenant's deletion if no data has been purged yet. Its overrides, policies and suspension are not restored.
+   * Undoes a tenant's deletion if no data has been purged yet. The tenant's overrides and policies are not restored,
+   * and the tenant is active even if it was suspended before.
    *
    * @generated from rpc takt.admin.v1.TenantService.UndeleteTenant
    */
