@@ -219,7 +219,10 @@ fn certificates_that_cannot_be_used_are_named() {
     );
     fs::write(dir.path().join("server.key"), "nothing").unwrap();
     let said = Server::refused(dir.path());
-    assert!(said.contains("`server.tls` cannot be used"), "{said}");
+    assert!(
+        said.contains("cannot set up TLS from `server.tls`"),
+        "{said}"
+    );
     assert!(said.contains("private key"), "{said}");
 }
 
