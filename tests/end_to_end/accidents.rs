@@ -338,8 +338,13 @@ async fn a_killed_cluster_that_starts_as_a_single_process_returns_partial_result
         storage: "",
         more: UNBOUNDED,
     };
-    let [mut server] = cluster.start(["only"]).await.expect("it starts");
+    let (mut server, _) = cluster.prepare("only", None).expect("ports are free");
     let own = dir.path().join("only");
+    let config = fs::read_to_string(own.join("takt.yaml")).expect("its file");
+    // With any other id, a single process rejects the cluster's control log.
+    let config = config.replace("control: {", "control: { node_id: 1,");
+    fs::write(own.join("takt.yaml"), &config).expect("its file");
+    server.run().await.expect("it starts");
     let has_heartbeat = eventually(SOON, || async {
         let (_, status) = takt(&own, &["store", "status"]);
         ensure!(status.contains("includes revision"), "{status}");
@@ -347,7 +352,6 @@ async fn a_killed_cluster_that_starts_as_a_single_process_returns_partial_result
     });
     has_heartbeat.await.expect("the cluster owns its store");
     server.kill().expect("it runs");
-    let config = fs::read_to_string(own.join("takt.yaml")).expect("its file");
     let is_kept = |line: &&str| !line.starts_with("cluster:") && !line.starts_with("control:");
     let lines: Vec<&str> = config.lines().filter(is_kept).collect();
     fs::write(own.join("takt.yaml"), lines.join("\n")).expect("its file");
