@@ -154,9 +154,11 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     report.tell("ports", machine::ports(settings, runs))?;
     report.tell("disk", machine::disks(settings))?;
     report.tell("disk", machine::owner(settings, runs))?;
-    report.tell("bucket", bucket::examine(settings).await)?;
+    let of_bucket = bucket::examine(settings).await;
+    let is_usable = of_bucket.iter().all(|it| it.verdict != Verdict::Problem);
+    report.tell("bucket", of_bucket)?;
     // A running server reports this itself.
-    if !runs {
+    if !runs && is_usable {
         report.tell("store", bucket::ownership(settings).await)?;
     }
     report.tell("kafka", machine::brokers(settings).await)?;

@@ -144,7 +144,7 @@ async fn each_port_takes_its_formats_from_who_may_send_and_says_what_is_wrong() 
             json,
             good.into(),
             &secret,
-            "400 request is not an array of Zipkin's",
+            "400 request is not a JSON array of Zipkin v2 spans",
         ),
         (v2, "", format!("[{good}]").into(), &secret, "202 "),
         (v2, thrift, Vec::new(), &secret, "415 "),
@@ -153,7 +153,7 @@ async fn each_port_takes_its_formats_from_who_may_send_and_says_what_is_wrong() 
             thrift,
             data("jaeger-pay.post.pb"),
             &secret,
-            "400 request is not a `Batch`",
+            "400 request is not a Jaeger `Batch`",
         ),
         (
             (http, "/v1/traces"),
