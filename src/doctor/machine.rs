@@ -162,10 +162,10 @@ pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
     match (Local::is_in_use(dir).ok()?, runs) {
         (true, false) => Some(Finding::problem(
             format!(
-                "a process that does not respond on {address} has locked `{}`",
+                "another process has locked `{}`, and that process does not respond on {address}",
                 dir.display()
             ),
-            "stop that process or wait for it, or give this server its own `data_dir`",
+            "stop the process that holds the lock or wait for it, or give this server its own `data_dir`",
         )),
         (false, true) if is_alone && settings.target.has(Role::Distributor) => {
             Some(Finding::warning(

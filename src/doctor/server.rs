@@ -108,7 +108,9 @@ fn members(cluster: &Cluster) -> Finding {
             );
             Finding::problem(
                 seen,
-                format!("start them; if they are permanently lost, {advice}"),
+                format!(
+                    "start the members that do not respond; if they are permanently lost, {advice}"
+                ),
             )
         }
         (Some(_), "") => Finding::ok(format!(
@@ -119,7 +121,7 @@ fn members(cluster: &Cluster) -> Finding {
                 format!("the control plane has {all} members, and these do not respond: {silent}");
             Finding::warning(
                 seen,
-                "start them, or remove them with `takt ctl cluster remove-member`",
+                "start the members that do not respond, or remove them with `takt ctl cluster remove-member`",
             )
         }
     }

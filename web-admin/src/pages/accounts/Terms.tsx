@@ -111,7 +111,7 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
     >
       <Field
         label="From"
-        help="The terms apply from this month until newer terms start. Takt recreates the affected draft invoices."
+        help="The terms apply from the selected month until newer terms start. Takt recreates the affected draft invoices."
       >
         <select autoFocus value={from} onChange={(event) => setFrom(event.target.value)}>
           {around(period).map((one) => (

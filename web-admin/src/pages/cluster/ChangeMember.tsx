@@ -19,7 +19,7 @@ export const MemberActs = ({ member: { node, role } }: { member: ClusterMember }
             action="Transfer leadership"
             onClose={close}
           >
-            The control plane pauses changes for about one second.
+            During the transfer, the control plane applies no changes for about one second.
           </Sure>
         )}
       >

@@ -25,7 +25,7 @@ export function Move({
     ifMatch: version,
     onClose,
     children: (
-      <Field label="New owner" help="This node replaces the current owner in its zone.">
+      <Field label="New owner" help="The selected node replaces the partition's owner in the same zone.">
         <select autoFocus value={node} onChange={(event) => choose(event.target.value)}>
           <option value="">Choose a node</option>
           {able
@@ -95,7 +95,7 @@ export function Remove({ partition: { ring, partition, version }, onClose }: Pro
     >
       <TextField
         label={`Type ${partition} to discard data that is not yet stored`}
-        help="Leave this field blank to remove the partition only if it has no data left to store."
+        help="If you leave this field empty, Takt removes the partition only if all its data is in object storage."
         value={typed}
         inputMode="numeric"
         onWrite={type}

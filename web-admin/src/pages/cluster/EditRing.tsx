@@ -8,9 +8,9 @@ import type { Purpose } from "./purposes";
 import { purposes } from "./words";
 
 const numbers = [
-  ["partitions", "Partitions", "Leave empty to use “Per node” times the number of nodes in the largest zone."],
+  ["partitions", "Partitions", "If empty, Takt multiplies “Per node” by the number of nodes in the largest zone."],
   ["perNode", "Per node", "Partitions per node. Used only if the “Partitions” field is empty."],
-  ["minOwners", "Minimum owners", "A partition accepts writes once it has this many owners, each in its own zone."],
+  ["minOwners", "Minimum owners", "A partition accepts writes once it has this many owners, each in a different zone."],
 ] as const;
 const spans = [
   ["minWaitMilliseconds", "Delay before new owners accept writes", "10 s"],

@@ -12,7 +12,7 @@ test("what became of a trace is said with who decided it", () => {
 
 test("a trace that was kept by chance stands for others", () => {
   expect(likely({ outcome: "kept", share: 0.4 })).toBe(
-    "40 % of similar traces are kept, and each represents 2.5 of them.",
+    "40 % of similar traces are kept, so each kept trace represents 2.5 traces.",
   );
   expect(likely({ outcome: "kept", share: 0.0001 })).toContain("represents 10,000");
   expect(likely({ outcome: "dropped", share: 0.4 })).toBe(

@@ -45,7 +45,7 @@ export function likely({
   if (share <= 0) return "No similar traces are kept.";
   const all = `${part(share)} of similar traces are kept`;
   return outcome === "kept" && !restored
-    ? `${all}, and each represents ${standsFor(share)} of them.`
+    ? `${all}, so each kept trace represents ${standsFor(share)} traces.`
     : `${all}; this trace was not selected.`;
 }
 

@@ -87,7 +87,7 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
         {made === undefined ? (
           sentence ? (
             <>
-              Planned change{rows.length > 1 && `, and the same for ${several(rows.length - 1, "more invoice")}`}:
+              Planned change{rows.length > 1 && `, repeated for ${several(rows.length - 1, "more invoice")}`}:
               <ul>
                 <li>{sentence}</li>
               </ul>

@@ -50,7 +50,7 @@ export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: Rat
       )}
       <Field
         label="From"
-        help="Earlier months keep their prices. Draft invoices from this month onwards are recreated."
+        help="Earlier months keep their prices. Takt recreates the drafts for the selected month and later months."
       >
         <select value={from} onChange={(event) => setFrom(event.target.value)}>
           {around(now).map((one) => (

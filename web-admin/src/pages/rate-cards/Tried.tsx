@@ -81,7 +81,7 @@ export function Tried() {
       </header>
       <div className={page.bar}>
         <span className={page.faint}>
-          Usage charges without credits, tax or custom prices. This preview changes nothing.
+          The amounts are usage charges and ignore credits, tax and custom prices. This preview changes nothing.
         </span>
         {isPast ? (
           <OnlyNow what="the price preview" />

@@ -20,7 +20,7 @@ export function Budget({ tenant, spec, onChange }: Props) {
   return (
     <TextField
       label={currency ? `Monthly budget (${currency})` : "Monthly budget"}
-      help="Maximum cost of the traces that this policy keeps. To stay within this budget, the policy lowers its sample rate. Backtests use the budget only after you save it."
+      help="Maximum cost of the traces that this policy keeps. To stay within this budget, the policy lowers its sample rate. A backtest ignores this budget until you save the policy."
       wrong={text.trim() && (micro(text) ?? -1n) < 0n ? NO_NUMBER : undefined}
       placeholder="Unlimited"
       inputMode="decimal"

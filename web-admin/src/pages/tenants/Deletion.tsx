@@ -13,7 +13,7 @@ export function Deletion({ tenant }: { tenant: Tenant }) {
     <section className={css.next}>
       <h2>{gone ? "Deleted" : "Being deleted"}</h2>
       <p>
-        {gone ? "All of the tenant's data is deleted. Its ID stays reserved." : `Since ${asMoment(deletedAt)}.`}{" "}
+        {gone ? "All of the tenant's data is deleted. Its ID cannot be reused." : `Since ${asMoment(deletedAt)}.`}{" "}
         {blocksPurged > 0n
           ? `Deleted so far: ${several(blocksPurged, "block")} with ${bytes(Number(bytesPurged))}.`
           : !gone && "No blocks have been deleted yet."}

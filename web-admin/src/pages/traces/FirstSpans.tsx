@@ -54,7 +54,7 @@ export function FirstSpans({ tenant, whose }: { tenant: string | undefined; whos
   const elsewhere = isUsual ? "" : ` API=${location.origin} OTLP=${http}`;
   const whom = tenant ? ` TENANT=${tenant}` : "";
   const ways = [
-    ["Sample data", "Run this command in the Takt directory, in another terminal.", `make demo${elsewhere}${whom}`],
+    ["Sample data", "Open another terminal and run this in the Takt source directory.", `make demo${elsewhere}${whom}`],
     [
       "An application with an OpenTelemetry SDK",
       "Set these environment variables for the application.",

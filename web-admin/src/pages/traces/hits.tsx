@@ -57,7 +57,7 @@ export const columnsFor = (slowest: number, isSampled: boolean): Column<Hit>[] =
 
 const sampled: Column<Hit> = {
   name: "Sampled",
-  hint: "Fraction of similar traces that sampling keeps. Empty if it keeps all of them",
+  hint: "Fraction of similar traces that sampling keeps. Empty if sampling keeps all similar traces",
   width: "84px",
   small: false,
   number: true,
