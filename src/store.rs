@@ -48,11 +48,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let (status, view) = status(&settings).await?;
     let id = view.as_ref().and_then(View::installation);
     print_status(&settings, &status, id.as_deref());
+    let changes_owner = matches!(args.command, Command::TakeOver { dry_run: false, .. });
+    if let Some(problem) = status.problem.as_ref().filter(|_| !changes_owner) {
+        let text = format!("{}. {}", problem.summary, problem.detail);
+        println!("\n{}", harmless(&text, ""));
+    }
     let Command::TakeOver { dry_run, force, .. } = args.command else {
-        if let Some(problem) = &status.problem {
-            let text = format!("{}. {}", problem.summary, problem.detail);
-            println!("\n{}", harmless(&text, ""));
-        }
         return Ok(());
     };
     ensure!(
