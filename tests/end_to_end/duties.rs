@@ -70,16 +70,18 @@ impl Receivers {
         assert!(times("endsAt").is_sorted(), "it was resolved: {sent:?}");
     }
 
-    /// Waits for more samples, and checks that none was written twice.
+    /// Waits for more samples, and checks that only one ruler writes them. If the previous ruler exits before its last state is
+    /// fetched, its successor repeats one evaluation with the same timestamp.
     async fn samples_go_on(&self) {
         let before = self.writes.lock().len();
         let written = eventually(SOON, || async {
             let writes = self.writes.lock().clone();
-            ensure!(writes.len() > before + 1, "no sample was written");
+            ensure!(writes.len() > before + 3, "too few samples were written");
             Ok(writes)
         });
         let written = written.await.expect("samples are written");
-        assert_eq!(BTreeSet::from_iter(&written).len(), written.len());
+        let repeated = written.len() - BTreeSet::from_iter(&written).len();
+        assert!(repeated <= 1, "{repeated} samples were written twice");
     }
 }
 
