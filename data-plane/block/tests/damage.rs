@@ -116,7 +116,7 @@ fn a_forged_footer_is_an_error_or_the_same_spans() {
             }
         }
     }
-    let negative = "the Parquet footer is damaged: an offset or size is negative";
+    let negative = "the Parquet footer is damaged: a Parquet offset or size is negative";
     assert!(refusals.contains(negative), "{refusals:#?}");
 }
 
