@@ -436,7 +436,7 @@ fn series_and_halves_from_a_clock_that_was_ahead_end_when_it_is_corrected() {
     let client = Span {
         start_time_unix_nano: world.now.0,
         end_time_unix_nano: world.now.0,
-        ..half(Client, 1, json!({ "db.system": "pg", "db.name": "shop" }))
+        ..half(Client, 1, json!({ "peer.service": "pg" }))
     };
     let later = Span {
         span_id: vec![9; 8],

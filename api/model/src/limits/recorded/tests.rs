@@ -124,7 +124,7 @@ fn filter_policies_have_a_shape_and_expressions_that_compile() {
     };
     let cases = [
         (policies, regex("("), "span.a"),
-        (policies, "[{}]".to_owned(), "nothing"),
+        (policies, "[{}]".to_owned(), "must include or exclude"),
         (
             policies,
             r#"[{"exclude":{"match_type":"strict","attributes":[{"key":"a","value":1}]}}]"#
