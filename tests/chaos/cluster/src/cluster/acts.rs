@@ -176,13 +176,22 @@ pub(super) async fn wiped(world: &World, node: u64) -> anyhow::Result<()> {
     let began = Instant::now();
     world.node(node).kill()?;
     world.node(node).disk.wipe()?;
+    // On a slow machine the history is so short that the node can fetch all of it after the snapshot.
+    let gaps_closed = || {
+        world
+            .node(node)
+            .said()
+            .matches("fetched older control log history")
+            .count()
+    };
+    let before = gaps_closed();
     world.node(node).start()?;
     world.whole().await?;
     let request = wire::ListEntriesRequest::default();
     let shown = world.door(node).audit().list_entries(request).await?;
     let from = shown.into_inner().kept_after;
     ensure!(
-        from > 0,
+        from > 0 || gaps_closed() > before,
         "node {node} was given the whole log, and no snapshot"
     );
     println!(
