@@ -113,7 +113,7 @@ test("a clerk asks why a bill is higher, corrects one and closes a month of 300 
     await keyboard.press("i");
     await all(301);
     await press(page, "Finalise 301 invoices");
-    await expect(dialog).toContainText("the same for 300 more", { timeout: 60_000 });
+    await expect(dialog).toContainText("repeated for 300 more", { timeout: 60_000 });
     await press(page, "Finalise 301 invoices", dialog);
     await expect(page.getByText("301 of 301 finalised.")).toBeVisible({ timeout: 120_000 });
     await press(page, "Close");
