@@ -198,7 +198,7 @@ test("who keeps a share sees that in a search, and is told what else to keep", a
 
   await page.goto(`${takt.console}tenants/${tenant}/sampling`);
   const advice = page.getByRole("region", { name: "Recommendations" });
-  await soon(advice.getByText("kept of 130 traces"));
+  await soon(advice.getByText("based on 130 traces"));
   expect(await faults(page)).toEqual([]);
   let scans = 0;
   page.on("request", (request) => request.url().endsWith("/ListRecommendations") && scans++);
