@@ -66,8 +66,11 @@ docs: $(PYTHON) $(CONSOLE) ## builds the documentation site, with the reference 
 	cargo build --locked --workspace --bin takt
 	$(TOOLS)/python/bin/python docs/site/build.py $(CARGO_TARGET_DIR)/debug/takt $(TOOLS) $(CARGO_TARGET_DIR)/site
 
-test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA)) ## tests the links and commands of the site against the built server; SLOW=1 includes the pages that start clusters
+test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA) /usr/bin/faketime) ## tests the links and commands of the site against the built server; SLOW=1 includes clusters, a wrong clock and a full disk
 	$(UNITTEST) docs/tests
+
+/usr/bin/faketime:
+	$(INSTALL) faketime
 
 budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's pages; use an idle machine
 	cargo build --locked --release --workspace --bin takt
