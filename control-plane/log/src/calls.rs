@@ -133,12 +133,13 @@ impl Caller {
         &self,
         to: NodeId,
         address: &str,
+        log_index: u64,
         deadline: Duration,
     ) -> Result<(), CallError> {
         let mut client = self.client(address)?;
         let route = Some(self.route(Some(to)));
         let asked = |request| async move { client.admit(request).await };
-        within(deadline, wire::AdmitRequest { route }, asked).await?;
+        within(deadline, wire::AdmitRequest { route, log_index }, asked).await?;
         Ok(())
     }
 

@@ -18,6 +18,18 @@ pub(crate) struct Belongs {
     pub(crate) cluster: ClusterId,
     /// It named the cluster itself.
     pub(crate) founder: bool,
+    /// The log index at which it was admitted. Earlier entries may list it as a voter from before it lost its disk.
+    pub(crate) admitted_at: u64,
+}
+
+impl Belongs {
+    pub(crate) fn as_founder(cluster: ClusterId) -> Self {
+        Self {
+            cluster,
+            founder: true,
+            admitted_at: 0,
+        }
+    }
 }
 
 /// Clones are the same.
@@ -36,8 +48,11 @@ impl Identity {
             Some(bytes) => {
                 let stored = stored::Identity::decode(bytes.as_slice()).map_err(corrupt)?;
                 let cluster = Option::<ClusterId>::from_stored(stored.cluster).map_err(corrupt)?;
-                let founder = stored.founder;
-                cluster.map(|cluster| Belongs { cluster, founder })
+                cluster.map(|cluster| Belongs {
+                    cluster,
+                    founder: stored.founder,
+                    admitted_at: stored.admitted_at,
+                })
             }
         };
         Ok(Self {
@@ -69,6 +84,7 @@ impl Identity {
         let identity = stored::Identity {
             cluster: belongs.cluster.to_stored(),
             founder: belongs.founder,
+            admitted_at: belongs.admitted_at,
         };
         let bytes = identity.encode_to_vec();
         self.store

@@ -6,6 +6,7 @@
 //! knows what it promised: it comes back as a stranger, so its old place is removed first.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use openraft::BasicNode;
 use openraft::errors::{InitializeError, RaftError};
 use takt_domain::cluster::ClusterId;
+use takt_kit::Tasks;
 use takt_model::{NodeId, Term};
 
 use crate::calls::{CallError, Caller, Description};
@@ -189,7 +191,9 @@ impl Members {
             .await
             .map_err(|_| MemberError::Stopped)?;
         let id = match self.identity.known() {
-            Some(Belongs { cluster, founder }) if initialized || !founder => {
+            Some(Belongs {
+                cluster, founder, ..
+            }) if initialized || !founder => {
                 return Err(MemberError::Founded(cluster));
             }
             Some(Belongs { cluster, .. }) => cluster,
@@ -198,11 +202,7 @@ impl Members {
                 None => id,
             },
         };
-        let belongs = Belongs {
-            cluster: id,
-            founder: true,
-        };
-        self.identity.settle(belongs).await?;
+        self.identity.settle(Belongs::as_founder(id)).await?;
         let members = BTreeMap::from([(self.node.0, BasicNode::new(address))]);
         match self.raft.initialize(members).await {
             Ok(()) => {}
@@ -219,6 +219,25 @@ impl Members {
             .await
             .map_err(|_| MemberError::Timeout)?;
         Ok(id)
+    }
+
+    /// Lets this node start elections once its log has reached the index at which it was admitted (ADR 84).
+    ///
+    /// A node that lost its disk replays old entries, and some of them may make it the only voter. It would elect itself at once.
+    pub(crate) async fn allow_elections_when_caught_up(
+        self,
+        tasks: Tasks,
+    ) -> Result<(), Infallible> {
+        let admitted_at = || self.identity.known().map_or(0, |it| it.admitted_at);
+        let wait = self.raft.wait(None);
+        let caught_up = wait.metrics(|it| it.last_log_index >= Some(admitted_at()), "catching up");
+        tokio::select! {
+            biased;
+            () = tasks.stopped() => {}
+            // An error means that Raft has stopped, which another task reports.
+            caught_up = caught_up => self.raft.runtime_config().elect(caught_up.is_ok()),
+        }
+        Ok(())
     }
 
     /// Asks the leader to give up for `to`, and waits until it leads.

@@ -215,6 +215,10 @@ pub async fn open(
     let members = assembled?;
     let (raft, published) = (members.raft.clone(), Arc::clone(&members.published));
     stop_with(tasks, members.clone(), store.clone());
+    let elections = members
+        .clone()
+        .allow_elections_when_caught_up(tasks.clone());
+    tasks.spawn("control_elections", elections);
     let new_cluster = cluster_id(parts.seed, parts.clock.now().0);
     settle(&settings, &members, new_cluster).await?;
 
@@ -376,11 +380,10 @@ async fn settle(
     let initialized = members.raft.is_initialized().await.map_err(consensus)?;
     if initialized && members.identity.known().is_none() {
         // It was made from a backup: the first voter of a cluster of its own.
-        let belongs = Belongs {
-            cluster: new_cluster,
-            founder: true,
-        };
-        let settled = members.identity.settle(belongs).await;
+        let settled = members
+            .identity
+            .settle(Belongs::as_founder(new_cluster))
+            .await;
         settled.map_err(|source| storage(settings, source))?;
     }
     match &settings.start {
@@ -525,6 +528,8 @@ async fn start(
         max_in_snapshot_log_to_keep: settings.snapshot_every,
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MILLIS,
         enable_pre_vote: Some(true),
+        // See `Members::allow_elections_when_caught_up`.
+        enable_elect: false,
         // A leader that comes back does not know what it committed: its notes of that are not synced, and
         // restored at once it would answer reads from before them.
         enable_leader_restore: Some(false),
@@ -581,4 +586,42 @@ fn stop_with(tasks: &Tasks, members: Members, store: Store) {
         members.raft.shutdown().await.map_err(io::Error::other)?;
         store.close().await
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_kit::SystemClock;
+
+    use super::*;
+    use crate::reserve::Reserve;
+
+    #[tokio::test]
+    async fn a_snapshot_waits_until_the_disk_has_space() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let settings = Settings::new(dir.path().join("log"));
+        let (parts, mut registry) = (Parts::new(Arc::new(SystemClock)), Registry::default());
+        let log = Box::pin(open(settings, parts, &tasks, &mut registry)).await;
+        let log = log.unwrap();
+        let has_snapshot = async |within: Duration| {
+            let wait = log.raft.wait(Some(within));
+            let taken = wait.metrics(|it| it.snapshot.is_some(), "a snapshot").await;
+            taken.is_ok()
+        };
+
+        // This reserve reports a full disk until a monitor measures the free space.
+        let reserve = Arc::new(Reserve::open(dir.path()).unwrap());
+        let written = reserve.write(1, || Err(io::ErrorKind::StorageFull.into()));
+        assert!(written.is_err());
+        let (mut store, due) = (log.store.clone(), Arc::new(Notify::new()));
+        store.reserve = Some(Arc::clone(&reserve));
+        due.notify_one();
+        let snapshots = take_snapshots(log.raft.clone(), store, due, tasks.clone());
+        tasks.spawn("snapshots", snapshots);
+        assert!(!has_snapshot(reserve::CHECK_EVERY * 3 / 2).await);
+
+        let (members, problems) = (log.members.clone(), Problems::default());
+        let monitor = reserve::monitor(reserve, members, problems, tasks.clone());
+        tasks.spawn("monitor", monitor);
+        assert!(has_snapshot(Duration::from_secs(20)).await);
+    }
 }

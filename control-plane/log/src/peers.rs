@@ -243,7 +243,8 @@ impl PeerService for Peers {
         &self,
         request: Request<wire::AdmitRequest>,
     ) -> Result<Response<wire::AdmitResponse>, Status> {
-        let cluster = self.addressed(request.into_inner().route)?;
+        let request = request.into_inner();
+        let cluster = self.addressed(request.route)?;
         let cluster = cluster.ok_or_else(|| garbled(DecodeError::Missing("cluster")))?;
         match self.members.identity.cluster() {
             Some(own) if own == cluster => {}
@@ -252,6 +253,7 @@ impl PeerService for Peers {
                 let belongs = Belongs {
                     cluster,
                     founder: false,
+                    admitted_at: request.log_index,
                 };
                 let settled = self.members.identity.settle(belongs).await;
                 settled.map_err(|error| Status::internal(error.to_string()))?;

@@ -254,6 +254,9 @@ pub struct DescribeResponse {
 pub struct AdmitRequest {
     #[prost(message, optional, tag = "1")]
     pub route: ::core::option::Option<Route>,
+    /// The last entry that the leader has applied. The node starts no election until its log has reached this index.
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdmitResponse {}

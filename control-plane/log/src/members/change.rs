@@ -157,7 +157,11 @@ impl Members {
                 self.change(ChangeMembers::AddNodes(learner)).await?;
             }
         }
-        let admitted = self.caller.admit(node, address, DESCRIBE_WITHIN).await;
+        let applied = self.describe_self().applied;
+        let admitted = self
+            .caller
+            .admit(node, address, applied, DESCRIBE_WITHIN)
+            .await;
         admitted.map_err(|source| MemberError::Unreachable {
             node,
             address: address.to_owned(),

@@ -4,6 +4,7 @@
     reason = "helpers of tests stop at the first surprise"
 )]
 
+mod admission;
 mod cord;
 mod divergence;
 mod full;

@@ -4539,6 +4539,9 @@ pub struct Identity {
     /// It named the cluster itself.
     #[prost(bool, tag = "2")]
     pub founder: bool,
+    /// `AdmitRequest.log_index` of the request that admitted it.
+    #[prost(uint64, tag = "3")]
+    pub admitted_at: u64,
 }
 /// How far the state has come.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -826,7 +826,9 @@ type Identity struct {
 	// 16 bytes.
 	Cluster []byte `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// It named the cluster itself.
-	Founder       bool `protobuf:"varint,2,opt,name=founder,proto3" json:"founder,omitempty"`
+	Founder bool `protobuf:"varint,2,opt,name=founder,proto3" json:"founder,omitempty"`
+	// `AdmitRequest.log_index` of the request that admitted it.
+	AdmittedAt    uint64 `protobuf:"varint,3,opt,name=admitted_at,json=admittedAt,proto3" json:"admitted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -873,6 +875,13 @@ func (x *Identity) GetFounder() bool {
 		return x.Founder
 	}
 	return false
+}
+
+func (x *Identity) GetAdmittedAt() uint64 {
+	if x != nil {
+		return x.AdmittedAt
+	}
+	return 0
 }
 
 // How far the state has come.
@@ -1598,10 +1607,12 @@ const file_takt_control_log_v1_log_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\v2\x1a.takt.control.log.v1.LogIdR\x02id\x12?\n" +
 	"\n" +
 	"membership\x18\x02 \x01(\v2\x1f.takt.control.log.v1.MembershipR\n" +
-	"membership\">\n" +
+	"membership\"_\n" +
 	"\bIdentity\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x18\n" +
-	"\afounder\x18\x02 \x01(\bR\afounder\"\x80\x01\n" +
+	"\afounder\x18\x02 \x01(\bR\afounder\x12\x1f\n" +
+	"\vadmitted_at\x18\x03 \x01(\x04R\n" +
+	"admittedAt\"\x80\x01\n" +
 	"\aApplied\x12.\n" +
 	"\x04last\x18\x01 \x01(\v2\x1a.takt.control.log.v1.LogIdR\x04last\x12E\n" +
 	"\n" +

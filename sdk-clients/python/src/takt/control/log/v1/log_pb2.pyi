@@ -133,12 +133,14 @@ class StoredMembership(_message.Message):
     def __init__(self, id: _Optional[_Union[LogId, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ...) -> None: ...
 
 class Identity(_message.Message):
-    __slots__ = ("cluster", "founder")
+    __slots__ = ("cluster", "founder", "admitted_at")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     FOUNDER_FIELD_NUMBER: _ClassVar[int]
+    ADMITTED_AT_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     founder: bool
-    def __init__(self, cluster: _Optional[bytes] = ..., founder: _Optional[bool] = ...) -> None: ...
+    admitted_at: int
+    def __init__(self, cluster: _Optional[bytes] = ..., founder: _Optional[bool] = ..., admitted_at: _Optional[int] = ...) -> None: ...
 
 class Applied(_message.Message):
     __slots__ = ("last", "membership")
