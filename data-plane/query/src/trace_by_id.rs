@@ -271,10 +271,10 @@ impl Frontend {
         let mut held = context.lease();
         let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
         held.hold(room.saturating_mul(EXPANSION))?;
-        let turn = self.workers().turn(context);
+        let worker = |decode| self.workers().spawn(context, decode);
         let columns = self
             .store()
-            .columns(&opened, place.group, projection, part, turn)
+            .columns(&opened, place.group, projection, part, worker)
             .await?;
         let Some(trace) = columns.traces.find(id) else {
             return Err(Failure::Unreadable(format!(

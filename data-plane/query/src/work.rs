@@ -22,7 +22,9 @@ use takt_kit::shares::{Refused, Share, Shares};
 use takt_meter::Dimension;
 use takt_model::TenantId;
 use takt_store::Unreadable;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use crate::bill::Bill;
@@ -41,36 +43,50 @@ impl Workers {
         Self(Turns::new(count.max(1)))
     }
 
-    /// The right to use a processor. Whoever works calls what this returns on their thread, and holds what comes of that
-    /// until they are done.
-    pub(crate) async fn turn(
-        &self,
-        context: &QueryContext,
-    ) -> impl FnOnce() -> Working + Send + 'static {
-        let turn = self.0.take(context.query.memory.seat()).await;
-        let context = context.clone();
-        move || Working {
-            began: thread_time(),
-            context,
-            _turn: turn,
-        }
+    /// Waits for a place without using a thread.
+    pub(crate) async fn turn(&self, context: &QueryContext) -> Turn {
+        self.0.take(context.query.memory.seat()).await
     }
 
-    /// Runs `work` on a worker thread when it is this query's turn. `work` should look at `context` and give up early.
+    /// Runs `work` on a worker thread when it is this query's turn, and counts its CPU time. Dropping the future before that cancels it.
+    ///
+    /// The work starts even if the future is not being polled. A streamed query does not poll its pieces while it makes a message.
+    /// If they held their turns meanwhile, the message would wait for a worker forever.
+    pub(crate) async fn spawn<T: Send + 'static>(
+        &self,
+        context: &QueryContext,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        let (seat, context) = (context.query.memory.seat(), context.clone());
+        let (start, started) = oneshot::channel();
+        let runtime = Handle::current();
+        let _request = self.0.request(seat, move |turn| {
+            let thread = runtime.spawn_blocking(move || {
+                let _working = Working {
+                    began: thread_time(),
+                    context,
+                    _turn: turn,
+                };
+                work()
+            });
+            let _cancelled = start.send(thread);
+        });
+        started
+            .await
+            .expect("a request is kept until it is granted")
+            .await
+    }
+
+    /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should look at `context` and give up early.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         context: &QueryContext,
         work: impl FnOnce(&QueryContext) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let begin = self.turn(context).await;
-        let done = tokio::task::spawn_blocking(move || {
-            let working = begin();
-            let context = &working.context;
-            if context.still() {
-                work(context)
-            } else {
-                Err(Failure::Cancelled)
-            }
+        let own = context.clone();
+        let done = self.spawn(context, move || match own.still() {
+            true => work(&own),
+            false => Err(Failure::Cancelled),
         });
         done.await.map_err(|error| {
             Failure::Internal(format!("a query worker stopped unexpectedly: {error}"))
@@ -80,7 +96,7 @@ impl Workers {
 
 /// A thread that works for a query; counts its time when dropped, and passes its turn on.
 #[derive(Debug)]
-pub(crate) struct Working {
+struct Working {
     began: Duration,
     context: QueryContext,
     _turn: Turn,
@@ -421,6 +437,20 @@ mod tests {
         workers.run(context, work).await.unwrap();
         let took = Duration::from_nanos(context.cpu_nanoseconds()) - waited;
         assert!(took >= Duration::from_millis(60), "{took:?}");
+    }
+
+    #[tokio::test]
+    async fn pieces_that_are_not_polled_do_not_hold_their_turns() {
+        let (workers, running) = (Workers::new(1), running());
+        let context = running.context();
+        let busy = workers.turn(context).await;
+        let mut piece = workers.run(context, |_| Ok("piece")).boxed();
+        assert!(futures::poll!(&mut piece).is_pending());
+        drop(busy);
+        let message = workers.run(context, |_| Ok("message"));
+        let message = tokio::time::timeout(Duration::from_secs(30), message).await;
+        assert_eq!(message.expect("no deadlock").unwrap(), "message");
+        assert_eq!(piece.await.unwrap(), "piece");
     }
 
     #[tokio::test]

@@ -33,6 +33,7 @@ use takt_model::{BlockId, TenantId, UnixNano};
 pub use catalogue::{Blocks, Catalogue, Disposal, News, Unreadable};
 pub use metrics::Metrics;
 pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
+pub use read::{Decode, Decoded};
 
 use cache::Caches;
 use objects::persist;

@@ -10,6 +10,7 @@ use object_store::ObjectStoreExt as _;
 use takt_block::{Fetched, Meta, Opened, Reader, Rows};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
+use tokio::task::JoinError;
 use tokio::time::timeout;
 
 use crate::shared::{Key, Role, SharedCaches};
@@ -17,6 +18,10 @@ use crate::{DATA, Error, INDEX, Store, failed};
 
 /// A store that has just failed is not waited for longer, only to say better why.
 const LENGTH_WITHIN: Duration = Duration::from_millis(500);
+
+/// The decoding of fetched bytes, which takes CPU time.
+pub type Decode = Box<dyn FnOnce() -> Decoded + Send>;
+pub type Decoded = Result<SpanColumns, takt_block::Error>;
 
 impl Store {
     /// Reads all of a block, past every cache and checksum.
@@ -104,7 +109,7 @@ impl Store {
         group: usize,
     ) -> Result<Arc<SpanColumns>, Error> {
         let all = &Projection::All;
-        self.read_columns(opened, group, all, Rows::All, std::future::ready(|| ()))
+        self.read_columns(opened, group, all, Rows::All, takt_kit::spawn_blocking)
             .await
     }
 
@@ -208,20 +213,22 @@ impl Store {
     }
 
     /// Spans of a row group, or of some of its `rows`. Columns that were named are kept in memory for the
-    /// next query; all columns are read anew. Decoding takes a processor: it begins when `turn` comes,
-    /// calls what that is on the thread that works, and drops what it returns when it is done.
+    /// next query; all columns are read anew. `worker` runs the decoding on a thread that may block.
     ///
     /// # Errors
     /// When they cannot be read or are damaged.
-    pub async fn columns<T>(
+    pub async fn columns<F>(
         &self,
         opened: &Arc<Reader>,
         group: usize,
         projection: &Projection,
         rows: Rows,
-        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
-    ) -> Result<Arc<SpanColumns>, Error> {
-        let read = self.read_columns(opened, group, projection, rows.clone(), turn);
+        worker: impl FnOnce(Decode) -> F,
+    ) -> Result<Arc<SpanColumns>, Error>
+    where
+        F: Future<Output = Result<Decoded, JoinError>>,
+    {
+        let read = self.read_columns(opened, group, projection, rows.clone(), worker);
         match projection {
             Projection::Only(columns) => {
                 let key = (opened.meta().key(), group, rows, columns.clone());
@@ -247,14 +254,17 @@ impl Store {
         }
     }
 
-    async fn read_columns<T>(
+    async fn read_columns<F>(
         &self,
         opened: &Arc<Reader>,
         group: usize,
         projection: &Projection,
         rows: Rows,
-        turn: impl Future<Output = impl FnOnce() -> T + Send + 'static>,
-    ) -> Result<Arc<SpanColumns>, Error> {
+        worker: impl FnOnce(Decode) -> F,
+    ) -> Result<Arc<SpanColumns>, Error>
+    where
+        F: Future<Output = Result<Decoded, JoinError>>,
+    {
         let meta = opened.meta();
         let block = meta.block;
         let broken = |source| Error::Block { block, source };
@@ -263,11 +273,9 @@ impl Store {
         self.metrics.read(bytes.iter().map(Bytes::len).sum());
         let fetched = Fetched::new(&ranges, bytes);
         let (opened, projection) = (Arc::clone(opened), projection.clone());
-        let begin = turn.await;
-        let decoded = takt_kit::spawn_blocking(move || {
-            let _working = begin();
+        let decoded = worker(Box::new(move || {
             opened.decode(group, &projection, &rows, &fetched)
-        });
+        }));
         decoded.await?.map(Arc::new).map_err(broken)
     }
 

@@ -9,7 +9,6 @@
 
 mod fixture;
 
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ async fn suite(store: Store) {
             found.group,
             &Projection::All,
             Rows::Of(vec![found.rows.clone()]),
-            ready(|| ()),
+            takt_kit::spawn_blocking,
         )
         .await
         .unwrap();
@@ -73,7 +72,7 @@ async fn suite(store: Store) {
     );
     let names = Projection::only([Column::Name]);
     for (rows, spans) in [(Rows::All, 3), (Rows::Of(vec![found.rows]), 1)] {
-        let read = || store.columns(&opened, 0, &names, rows.clone(), ready(|| ()));
+        let read = || store.columns(&opened, 0, &names, rows.clone(), takt_kit::spawn_blocking);
         let (columns, again) = (read().await.unwrap(), read().await.unwrap());
         assert_eq!(columns.len(), spans);
         assert!(Arc::ptr_eq(&columns, &again), "kept in memory");

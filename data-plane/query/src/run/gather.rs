@@ -231,10 +231,10 @@ pub(crate) async fn stored(
     }
     let (mut fragments, groups) = (Vec::new(), by_group.len() as u64);
     let read = |group, rows| {
-        let turn = frontend.workers().turn(context);
+        let worker = |decode| frontend.workers().spawn(context, decode);
         frontend
             .store()
-            .columns(&opened, group, projection, rows, turn)
+            .columns(&opened, group, projection, rows, worker)
     };
     for (group, each) in by_group {
         if each.len() <= ONE_BY_ONE {

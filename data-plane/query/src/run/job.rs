@@ -499,10 +499,10 @@ pub(crate) async fn load(
         .sum();
     let room = usize::try_from(fetched).unwrap_or(usize::MAX);
     lease.hold(room.saturating_mul(EXPANSION))?;
-    let turn = frontend.workers().turn(context);
+    let worker = |decode| frontend.workers().spawn(context, decode);
     let columns = frontend
         .store()
-        .columns(opened, group, projection, rows, turn)
+        .columns(opened, group, projection, rows, worker)
         .await?;
     let bytes = columns.memory();
     lease.hold(bytes)?;

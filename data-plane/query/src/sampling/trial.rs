@@ -213,13 +213,10 @@ impl<'a> Piece<'a> {
         let projection = opened.index().map_or(&Projection::All, |_| projection);
         // None is read ahead: it could be given the worker that this waits for, while nobody polls it.
         for group in 0..opened.groups() {
-            let columns = store.columns(
-                opened,
-                group,
-                projection,
-                takt_block::Rows::All,
-                workers.turn(context),
-            );
+            let columns =
+                store.columns(opened, group, projection, takt_block::Rows::All, |decode| {
+                    workers.spawn(context, decode)
+                });
             let columns = columns.await?;
             held.hold(trial.memory() + columns.memory())?;
             let add = move |context: &QueryContext| Ok(trial.with(&columns, context));

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use takt_kit::Credential;
@@ -31,7 +31,15 @@ struct State {
     last: Option<TenantId>,
 }
 
-type Call = oneshot::Sender<Turn>;
+type Begin = Mutex<Option<Box<dyn FnOnce(Turn) + Send>>>;
+/// A request in a queue. It is void once its [`Request`] is dropped.
+type Call = Weak<Begin>;
+
+/// Withdraws a request for a place when it is dropped.
+#[must_use]
+pub(super) struct Request {
+    _begin: Arc<Begin>,
+}
 
 /// The calls of each caller of a tenant that waits, the next one's first.
 #[derive(Debug, Default)]
@@ -41,8 +49,7 @@ struct Queue(VecDeque<(Option<Credential>, VecDeque<Call>)>);
 #[derive(Debug)]
 pub(crate) struct Turn {
     turns: Turns,
-    /// `None` once it was given on.
-    tenant: Option<TenantId>,
+    tenant: TenantId,
 }
 
 impl Turns {
@@ -60,25 +67,35 @@ impl Turns {
     fn turn(&self, tenant: TenantId) -> Turn {
         Turn {
             turns: self.clone(),
-            tenant: Some(tenant),
+            tenant,
         }
     }
 
+    /// Waits for a place. The caller must keep polling, because the place is taken from the moment that it is granted.
     pub(super) async fn take(&self, seat: &Seat) -> Turn {
-        let tenant = seat.tenant();
-        let called = {
-            let mut state = self.0.lock();
-            if state.has_place_for(tenant) {
-                return self.turn(tenant.clone());
-            }
-            let (call, called) = oneshot::channel();
-            let queue = state.waiting.entry(tenant.clone()).or_default();
-            queue.push(seat.credential(), call);
-            called
-        };
-        called
+        let (grant, granted) = oneshot::channel();
+        let _request = self.request(seat, move |turn| drop(grant.send(turn)));
+        granted
             .await
-            .expect("a waiting call is dropped only once it is answered")
+            .expect("a request is kept until it is granted")
+    }
+
+    /// Calls `begin` as soon as there is a place: at once, or on the thread that frees one.
+    pub(super) fn request(
+        &self,
+        seat: &Seat,
+        begin: impl FnOnce(Turn) + Send + 'static,
+    ) -> Option<Request> {
+        let (tenant, mut state) = (seat.tenant(), self.0.lock());
+        if state.has_place_for(tenant) {
+            drop(state);
+            begin(self.turn(tenant.clone()));
+            return None;
+        }
+        let begin: Arc<Begin> = Arc::new(Mutex::new(Some(Box::new(begin))));
+        let queue = state.waiting.entry(tenant.clone()).or_default();
+        queue.push(seat.credential(), Arc::downgrade(&begin));
+        Some(Request { _begin: begin })
     }
 
     /// Hands the place of `tenant` to the next who waits, or keeps it free.
@@ -88,13 +105,9 @@ impl Turns {
             let Some((next, call)) = next else {
                 return;
             };
-            // Whoever waited may have gone.
-            match call
-                .send(self.turn(next))
-                .map_err(|mut back| back.tenant.take())
-            {
-                Err(Some(back)) => tenant = back,
-                Ok(()) | Err(None) => return,
+            match call.upgrade().and_then(|begin| begin.lock().take()) {
+                Some(begin) => return begin(self.turn(next)),
+                None => tenant = next,
             }
         }
     }
@@ -177,9 +190,7 @@ impl Queue {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if let Some(tenant) = self.tenant.take() {
-            self.turns.clone().pass_on(tenant);
-        }
+        self.turns.pass_on(self.tenant.clone());
     }
 }
 

@@ -1,7 +1,6 @@
 //! Store, control plane and workers, each of which can be taken away.
 
 use std::collections::BTreeMap;
-use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -244,7 +243,7 @@ impl World {
                         group,
                         &ids,
                         takt_block::Rows::All,
-                        ready(|| ()),
+                        takt_kit::spawn_blocking,
                     );
                     for id in &spans.await?.span_id {
                         *found.entry(u64::from_be_bytes(id.0)).or_default() += 1;
