@@ -9,19 +9,20 @@
 
 mod change;
 mod expired;
+mod poll;
 mod stored;
 mod tenant;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use moka::ops::compute::Op;
 use moka::sync::Cache;
 use parking_lot::Mutex;
 use takt_block::Meta;
-use takt_kit::{AccessLevel, Clock};
+use takt_kit::{AccessLevel, Clock, Tasks};
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
@@ -55,12 +56,8 @@ impl Default for Settings {
 
 /// Tenants nobody has asked for so long are forgotten.
 const IDLE: Duration = Duration::from_secs(3600);
-/// How long a look may take when there is an earlier one to answer from.
-const PATIENCE: Duration = Duration::from_secs(3);
 /// A look that takes longer has failed.
 const LONGEST_LOOK: Duration = Duration::from_secs(120);
-/// After a look that failed nobody tries again for so long.
-const REST: Duration = Duration::from_secs(10);
 
 /// What is known of a tenant's blocks, and why that may not be all.
 #[derive(Debug, Clone)]
@@ -87,6 +84,8 @@ pub struct Catalogue {
     metrics: Metrics,
     tenants: Cache<TenantId, Arc<Entry>>,
     lately: Arc<Mutex<Lately>>,
+    /// The polls that are in progress. They only read, so nothing waits for them at shutdown.
+    polls: Tasks,
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +115,7 @@ impl Catalogue {
                 .weigher(weigher)
                 .build(),
             lately: Arc::default(),
+            polls: Tasks::default(),
             store,
             settings,
             clock,
@@ -148,66 +148,15 @@ impl Catalogue {
         Ok(listed)
     }
 
-    async fn polled(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
-        let (entry, outdated) = (self.entry(tenant), self.lately.lock().outdated);
-        // One looks; the others wait for what it finds.
-        let mut looks = match tokio::time::timeout(PATIENCE, entry.looks.lock()).await {
-            Ok(looks) => looks,
-            Err(_) if entry.was_seen.load(Ordering::Relaxed) => {
-                return Ok(entry.listed(Some(&Error::Slow.to_string())));
-            }
-            Err(_) => entry.looks.lock().await,
-        };
-        let now = Instant::now();
-        let fresh = |at: Option<Instant>, long| at.is_some_and(|at| now < at + long);
-        let is_current = fresh(looks.succeeded, self.settings.poll)
-            && looks.outdated >= outdated
-            && looks.changes.max(entry.next_change()) >= news.changes;
-        if is_current && entry.unknown(&news.blocks).is_empty() {
-            return Ok(entry.listed(None));
-        }
-        if looks.succeeded.is_some() && fresh(looks.failed, REST) {
-            return Ok(entry.listed(Some(&looks.why)));
-        }
-        let look = async {
-            if !is_current {
-                self.look(tenant, &entry).await?;
-            }
-            entry.learn(&self.store, tenant, &news.blocks).await
-        };
-        let found = match looks.succeeded {
-            None => look.await,
-            Some(_) => match tokio::time::timeout(PATIENCE, look).await {
-                Ok(found) => found,
-                Err(_) => Err(Error::Slow),
-            },
-        };
-        match found {
-            Ok(()) if is_current => Ok(entry.listed(None)),
-            Ok(()) => {
-                (looks.succeeded, looks.outdated, looks.changes) =
-                    (Some(now), outdated, news.changes);
-                Ok(entry.listed(None))
-            }
-            Err(error) if looks.succeeded.is_some() => {
-                tracing::warn!(%tenant, %error, "cannot poll for blocks written by other processes");
-                looks.failed = Some(now);
-                looks.why = error.to_string();
-                Ok(entry.listed(Some(&looks.why)))
-            }
-            Err(error) => Err(error),
-        }
-    }
-
     /// Looks for blocks of others now.
     ///
     /// # Errors
     /// When the store cannot be asked; what is known then stays as it was.
     pub async fn refresh(&self, tenant: &TenantId) -> Result<Arc<Blocks>, Error> {
         let entry = self.entry(tenant);
-        let mut looks = entry.looks.lock().await;
+        let _listing = entry.listing.lock().await;
         self.look(tenant, &entry).await?;
-        looks.succeeded = Some(Instant::now());
+        entry.polls.lock().note_listing();
         Ok(entry.blocks())
     }
 
@@ -216,9 +165,14 @@ impl Catalogue {
         let looked = entry.look(&self.store, tenant).await;
         match &looked {
             Ok(()) => {
-                entry.was_seen.store(true, Ordering::Relaxed);
-                // What it weighs has changed.
-                self.tenants.insert(tenant.clone(), Arc::clone(entry));
+                // Its weight has changed. If it was evicted in the meantime, it may lack blocks that were added since.
+                let slot = self.tenants.entry_by_ref(tenant);
+                slot.and_compute_with(|cached| match cached {
+                    Some(cached) if Arc::ptr_eq(cached.value(), entry) => {
+                        Op::Put(Arc::clone(entry))
+                    }
+                    _ => Op::Nop,
+                });
             }
             Err(_) => {
                 self.metrics.poll_failures.inc();
@@ -403,10 +357,10 @@ impl Catalogue {
     async fn write_index(&self, tenant: &TenantId) -> Result<(Index, Names), Error> {
         self.store.ensure_owner()?;
         let entry = self.entry(tenant);
-        let mut looks = entry.looks.lock().await;
+        let _listing = entry.listing.lock().await;
         let now = self.clock.now();
         let found = entry.look_everywhere(&self.store, tenant).await?;
-        looks.succeeded = Some(Instant::now());
+        entry.polls.lock().note_listing();
         let index = entry.index(now);
         self.store.put_index(tenant, &index).await?;
         entry.wrote_index();

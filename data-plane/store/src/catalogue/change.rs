@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use takt_block::{Encoded, Meta};
-use takt_kit::Safeguard;
 use takt_model::{BlockId, TenantId};
-use tokio::time::Instant;
 
 use super::tenant::MARGIN;
 use super::{Catalogue, Change, cut};
@@ -67,9 +65,8 @@ impl Catalogue {
         let (meta, index) = (store.path(tenant, block, META), store.index_path(tenant));
         let (meta, index) = tokio::try_join!(store.stored_at(&meta), store.stored_at(&index))?;
         let now = self.clock.now();
-        let by_store = meta.max(index);
-        let by_store = by_store.filter(|_| Safeguard::AnnounceBlocks.is_enabled());
-        if now.max(by_store.unwrap_or_default()).since(cut(block)) < MARGIN / 2 {
+        let by_store = meta.max(index).unwrap_or_default();
+        if now.max(by_store).since(cut(block)) < MARGIN / 2 {
             return Ok(());
         }
         let StoredMeta::Block(meta) = store.meta(tenant, block).await? else {
@@ -240,10 +237,10 @@ impl Catalogue {
         precondition: Precondition,
     ) -> Result<(), CommitError> {
         let entry = self.entry(tenant);
-        let mut looks = entry.looks.lock().await;
+        let _listing = entry.listing.lock().await;
         loop {
             self.look(tenant, &entry).await?;
-            looks.succeeded = Some(Instant::now());
+            entry.polls.lock().note_listing();
             if entry.has_made(&change) {
                 return Ok(());
             }

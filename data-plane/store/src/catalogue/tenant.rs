@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -13,6 +12,7 @@ use takt_block::Meta;
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
+use super::poll::Polls;
 use super::stored::{Change, Index, listed_at};
 use super::{Listed, cut};
 use crate::objects::Names;
@@ -48,24 +48,14 @@ pub struct Unreadable {
 
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// Held by who looks.
-    pub(super) looks: tokio::sync::Mutex<Looks>,
-    /// Whether a look has succeeded, for who cannot wait for the one under way.
-    pub(super) was_seen: AtomicBool,
+    /// Held while the store is listed, or a change is committed.
+    pub(super) listing: Arc<tokio::sync::Mutex<()>>,
+    pub(super) polls: Mutex<Polls>,
+    /// Held while announced blocks are read, so that concurrent queries read each once.
+    learning: tokio::sync::Mutex<()>,
     state: Mutex<State>,
     blocks: ArcSwap<Blocks>,
     metrics: Metrics,
-}
-
-/// How the last looks went.
-#[derive(Debug, Default)]
-pub(super) struct Looks {
-    pub(super) succeeded: Option<Instant>,
-    pub(super) failed: Option<Instant>,
-    pub(super) why: String,
-    /// What the last one that succeeded was asked to be newer than.
-    pub(super) outdated: u64,
-    pub(super) changes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -125,8 +115,9 @@ impl Everything<'_> {
 impl Entry {
     pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
-            looks: tokio::sync::Mutex::default(),
-            was_seen: AtomicBool::default(),
+            listing: Arc::default(),
+            polls: Mutex::default(),
+            learning: tokio::sync::Mutex::default(),
             state: Mutex::default(),
             blocks: ArcSwap::default(),
             metrics: metrics.clone(),
@@ -165,16 +156,11 @@ impl Entry {
         }
     }
 
-    /// Those of some blocks of which nothing is known.
-    pub(super) fn unknown(&self, blocks: &[BlockId]) -> Vec<BlockId> {
+    /// Returns the list, unless nothing is known about one of `blocks`.
+    pub(super) fn listed_with(&self, blocks: &[BlockId]) -> Option<Listed> {
+        // The list is published under this lock, so it matches the state.
         let state = self.state.lock();
-        let is_known = |block: &BlockId| {
-            state.metas.contains_key(block)
-                || state.removed.contains_key(block)
-                || state.unreadable.contains_key(block)
-                || state.absent.contains(block)
-        };
-        blocks.iter().copied().filter(|it| !is_known(it)).collect()
+        state.unknown(blocks).is_empty().then(|| self.listed(None))
     }
 
     /// Reads the metas of blocks that others told of.
@@ -184,10 +170,10 @@ impl Entry {
         tenant: &TenantId,
         blocks: &[BlockId],
     ) -> Result<(), Error> {
+        let _learning = self.learning.lock().await;
         let read = |block| async move { (block, store.meta(tenant, block).await) };
-        let mut metas = stream::iter(self.unknown(blocks))
-            .map(read)
-            .buffer_unordered(AT_ONCE);
+        let unknown = self.state.lock().unknown(blocks);
+        let mut metas = stream::iter(unknown).map(read).buffer_unordered(AT_ONCE);
         while let Some((block, meta)) = metas.next().await {
             match meta? {
                 StoredMeta::Block(meta) => self.add(meta),
@@ -579,6 +565,17 @@ impl Drop for Entry {
 }
 
 impl State {
+    /// Those of some blocks of which nothing is known.
+    fn unknown(&self, blocks: &[BlockId]) -> Vec<BlockId> {
+        let is_known = |block: &BlockId| {
+            self.metas.contains_key(block)
+                || self.removed.contains_key(block)
+                || self.unreadable.contains_key(block)
+                || self.absent.contains(block)
+        };
+        blocks.iter().copied().filter(|it| !is_known(it)).collect()
+    }
+
     /// Blocks that count, and those that did.
     fn known(&self) -> BTreeSet<BlockId> {
         let removed = self.removed.keys();

@@ -1,0 +1,196 @@
+//! Keeps a tenant's list of blocks current for queries.
+//!
+//! A poll runs in a task of its own, so it finishes however long the store takes to list. A query waits for it only briefly, and
+//! then uses the previous list and says so. A tenant whose polls are slow is polled before its list is out of date.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_model::TenantId;
+use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::tenant::Entry;
+use super::{Catalogue, Listed, News};
+use crate::Error;
+
+/// How long a query waits for each step of a poll if there is a previous list.
+const MAX_WAIT: Duration = Duration::from_secs(3);
+/// After a poll has failed or kept a query waiting, queries use the previous list without waiting for this long.
+const BACKOFF: Duration = Duration::from_secs(10);
+
+/// The outcome of a tenant's latest polls.
+#[derive(Debug, Default)]
+pub(super) struct Polls {
+    /// The moment as of which the list is complete.
+    listed_at: Option<Instant>,
+    /// The duration of the last successful poll, and the events that it is known to include.
+    took: Duration,
+    includes: Events,
+    failure: Option<(Instant, String)>,
+    is_scheduled: bool,
+}
+
+/// Counts of the events that make a list out of date before its time.
+#[derive(Debug, Clone, Copy, Default)]
+struct Events {
+    /// Calls of [`Catalogue::outdate`].
+    outdated: u64,
+    changes: u64,
+}
+
+impl Polls {
+    /// Records that the store has just been listed for another purpose.
+    pub(super) fn note_listing(&mut self) {
+        (self.listed_at, self.failure) = (Some(Instant::now()), None);
+    }
+
+    /// Returns `None` once the list has less time left than two polls take.
+    fn until_early_poll(&self, interval: Duration) -> Option<Duration> {
+        let left = interval.saturating_sub(self.listed_at?.elapsed() + 2 * self.took);
+        Some(left).filter(|it| !it.is_zero())
+    }
+
+    fn recent_failure(&self) -> Option<String> {
+        let (at, why) = self.failure.as_ref()?;
+        (self.listed_at.is_some() && at.elapsed() < BACKOFF).then(|| why.clone())
+    }
+}
+
+impl Catalogue {
+    pub(super) async fn polled(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
+        let entry = self.entry(tenant);
+        let wanted = Events {
+            outdated: self.lately.lock().outdated,
+            changes: news.changes,
+        };
+        let error = match self.update(tenant, &entry, news, wanted).await {
+            Ok(listed) => return Ok(listed),
+            Err(error) => error,
+        };
+        let (why, mut polls) = (error.to_string(), entry.polls.lock());
+        if polls.listed_at.is_none() {
+            return Err(error);
+        }
+        tracing::warn!(%tenant, %error, "cannot poll for blocks written by other processes");
+        let listed = entry.listed(Some(&why));
+        polls.failure = Some((Instant::now(), why));
+        Ok(listed)
+    }
+
+    async fn update(
+        &self,
+        tenant: &TenantId,
+        entry: &Arc<Entry>,
+        news: &News,
+        wanted: Events,
+    ) -> Result<Listed, Error> {
+        let backoff = || {
+            let why = entry.polls.lock().recent_failure()?;
+            Some(entry.listed(Some(&why)))
+        };
+        if !self.is_current(entry, wanted) {
+            if let Some(listed) = backoff() {
+                return Ok(listed);
+            }
+            let Ok(listing) = bounded(entry, Arc::clone(&entry.listing).lock_owned()).await else {
+                return Ok(entry.listed(Some(&Error::Slow.to_string())));
+            };
+            // Another query may have polled in the meantime.
+            if !self.is_current(entry, wanted) {
+                if let Some(listed) = backoff() {
+                    return Ok(listed);
+                }
+                let poll = self.start_poll(tenant, entry, wanted, listing);
+                bounded(entry, poll)
+                    .await?
+                    .expect("a poll does not panic")?;
+            }
+        }
+        self.schedule_early_poll(tenant, entry);
+        // A concurrent poll can forget an announced block that is unreadable or gone.
+        loop {
+            if let Some(listed) = entry.listed_with(&news.blocks) {
+                return Ok(listed);
+            }
+            if let Some(listed) = backoff() {
+                return Ok(listed);
+            }
+            bounded(entry, entry.learn(&self.store, tenant, &news.blocks)).await??;
+        }
+    }
+
+    fn is_current(&self, entry: &Entry, wanted: Events) -> bool {
+        let (next_change, polls) = (entry.next_change(), entry.polls.lock());
+        polls
+            .listed_at
+            .is_some_and(|at| at.elapsed() < self.settings.poll)
+            && polls.includes.outdated >= wanted.outdated
+            && polls.includes.changes.max(next_change) >= wanted.changes
+    }
+
+    /// If polls take too long for a query to wait, schedules one that finishes before the list is out of date.
+    fn schedule_early_poll(&self, tenant: &TenantId, entry: &Arc<Entry>) {
+        let mut polls = entry.polls.lock();
+        if polls.took < MAX_WAIT / 2 || std::mem::replace(&mut polls.is_scheduled, true) {
+            return;
+        }
+        drop(polls);
+        let (catalogue, tenant, entry) = (self.clone(), tenant.clone(), Arc::clone(entry));
+        self.polls.spawn("catalogue_poll", async move {
+            let remaining = || entry.polls.lock().until_early_poll(catalogue.settings.poll);
+            while let Some(wait) = remaining() {
+                sleep(wait).await;
+            }
+            let listing = Arc::clone(&entry.listing).lock_owned().await;
+            entry.polls.lock().is_scheduled = false;
+            // Another poll may have finished in the meantime.
+            if remaining().is_none() && entry.polls.lock().recent_failure().is_none() {
+                let includes = entry.polls.lock().includes;
+                drop(catalogue.start_poll(&tenant, &entry, includes, listing));
+            }
+            Ok::<_, Infallible>(())
+        });
+    }
+
+    /// The poll continues if the receiver of its result is dropped.
+    fn start_poll(
+        &self,
+        tenant: &TenantId,
+        entry: &Arc<Entry>,
+        includes: Events,
+        listing: OwnedMutexGuard<()>,
+    ) -> oneshot::Receiver<Result<(), Error>> {
+        let (catalogue, tenant, entry) = (self.clone(), tenant.clone(), Arc::clone(entry));
+        let (finish, finished) = oneshot::channel();
+        self.polls.spawn("catalogue_poll", async move {
+            let began = Instant::now();
+            let result = Box::pin(catalogue.look(&tenant, &entry)).await;
+            match &result {
+                Ok(()) => {
+                    let mut polls = entry.polls.lock();
+                    (polls.listed_at, polls.took) = (Some(began), began.elapsed());
+                    (polls.includes, polls.failure) = (includes, None);
+                }
+                Err(error) => entry.polls.lock().failure = Some((Instant::now(), error.to_string())),
+            }
+            drop(listing);
+            if let Err(Err(error)) = finish.send(result) {
+                tracing::warn!(%tenant, %error, "cannot poll for blocks written by other processes");
+            }
+            Ok::<_, Infallible>(())
+        });
+        finished
+    }
+}
+
+/// Waits for at most [`MAX_WAIT`] if the tenant has a previous list, and without a limit otherwise.
+async fn bounded<T>(entry: &Entry, step: impl Future<Output = T>) -> Result<T, Error> {
+    let mut step = Box::pin(step);
+    match timeout(MAX_WAIT, &mut step).await {
+        Ok(done) => Ok(done),
+        Err(_) if entry.polls.lock().listed_at.is_some() => Err(Error::Slow),
+        Err(_) => Ok(step.await),
+    }
+}
