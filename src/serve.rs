@@ -12,6 +12,7 @@ mod generator;
 mod nodes;
 mod peer_http;
 mod receivers;
+pub(crate) mod retention_preview;
 mod ring;
 mod roles;
 mod rules;

@@ -14,7 +14,8 @@ use crate::FileArgs;
 use crate::config::{self, Settings};
 use crate::ctl::harmless;
 use crate::query::units::moment;
-use crate::serve::store::{describe_impacts, installation_settings};
+use crate::serve::retention_preview::describe_impacts;
+use crate::serve::store::installation_settings;
 use crate::serve::wire;
 
 #[derive(Debug, clap::Args)]
@@ -45,7 +46,8 @@ enum Command {
 pub(crate) async fn run(args: Args) -> Result<()> {
     let (Command::Status(file) | Command::TakeOver { file, .. }) = &args.command;
     let settings = config::load(file.config.as_deref(), file.target.clone())?.settings;
-    let (status, view) = status(&settings).await?;
+    let installation = installation(&settings)?;
+    let (status, view) = status(&installation, &settings).await?;
     let id = view.as_ref().and_then(View::installation);
     print_status(&settings, &status, id.as_deref());
     let changes_owner = matches!(args.command, Command::TakeOver { dry_run: false, .. });
@@ -88,7 +90,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         force || !status.is_in_use_elsewhere,
         "the store's current owner is running; stop it first, or add `--force`"
     );
-    let kept = installation(&settings)?.take_over(&id).await;
+    let kept = installation.take_over(&id).await;
     if let Some(kept) = kept.map_err(|error| anyhow!("{error}"))? {
         println!("The previous backup of the control log is kept in the store as `{kept}`.");
     }
@@ -96,18 +98,23 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-/// Returns what the store says about its owner, and the view that the server last saved.
+/// Returns the state of the store's ownership, and the view that the server last saved.
 ///
 /// # Errors
 /// When the store or the view cannot be read.
-pub(crate) async fn status(settings: &Settings) -> Result<(StoreStatus, Option<View>)> {
+pub(crate) async fn status(
+    installation: &Installation,
+    settings: &Settings,
+) -> Result<(StoreStatus, Option<View>)> {
     let view = takt_follower::saved_view(&settings.control.view_dir, settings.overrides.clone())?;
     let id = view.as_ref().and_then(View::installation);
-    let status = installation(settings)?.status(id.as_deref()).await;
+    let status = installation.status(id.as_deref()).await;
     Ok((status.map_err(|error| anyhow!("{error}"))?, view))
 }
 
-fn installation(settings: &Settings) -> Result<Installation> {
+/// # Errors
+/// When the settings do not make a client of the store.
+pub(crate) fn installation(settings: &Settings) -> Result<Installation> {
     let (settings, clock) = (installation_settings(settings)?, Arc::new(SystemClock));
     Ok(Installation::new(settings, Problems::default(), clock))
 }

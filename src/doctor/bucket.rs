@@ -42,7 +42,9 @@ pub(super) async fn ownership(settings: &Settings) -> Option<Finding> {
     if settings.storage.read_only || is_absent && !settings.control.log.dir.exists() {
         return None;
     }
-    let status = match crate::store::status(settings).await {
+    let ownership =
+        async { crate::store::status(&crate::store::installation(settings)?, settings).await };
+    let status = match ownership.await {
         Ok((status, _)) => status,
         Err(error) => return Some(Finding::problem(format!("{error:#}"), ADVICE)),
     };

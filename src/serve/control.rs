@@ -59,7 +59,11 @@ impl Server<'_> {
                 .with_presence(presence)
                 .with_problems(self.problems.clone())
                 .with_read_only(settings.storage.read_only)
-                .with_retention_preview(self.stores.retention_preview(settings, clock()))
+                .with_retention_preview(super::retention_preview::new(
+                    self.stores.kept.clone(),
+                    settings,
+                    clock(),
+                ))
                 .with_cells(
                     settings.routing.name.clone(),
                     settings.routing.others.keys().cloned(),

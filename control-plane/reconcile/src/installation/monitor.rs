@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use takt_domain::SEEN_MAX;
-use takt_kit::{Problem, Safeguard, Tasks};
+use takt_kit::{Problem, Tasks};
 use takt_log::{Handle, History, Leader};
 use takt_model::{Revision, UnixNano};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::records::{BACKUP, Heartbeat, Owner, Position, Restore};
-use super::verdict::Verdict;
+use super::verdict::{Deployment, Verdict};
 use super::{Installation, InstallationError, reports};
 use crate::backup;
 
@@ -74,8 +74,18 @@ impl Installation {
         if let Control::Replica { log, .. } = &control {
             log.record_cluster_id().await;
         }
-        let monitor = Monitor {
-            installation: self,
+        let monitor = Monitor::new(self, control);
+        let (checked, first_check) = oneshot::channel();
+        let run = Box::pin(monitor.run(checked, tasks.clone()));
+        tasks.spawn("installation", run);
+        let _still_checking = timeout(FIRST_CHECK_TIMEOUT, first_check).await;
+    }
+}
+
+impl Monitor {
+    fn new(installation: Installation, control: Control) -> Self {
+        Self {
+            installation,
             control,
             verdict: None,
             heartbeat: None,
@@ -85,15 +95,9 @@ impl Installation {
             backup_due: Instant::now(),
             reports_due: Instant::now(),
             reported: None,
-        };
-        let (checked, first_check) = oneshot::channel();
-        let run = Box::pin(monitor.run(checked, tasks.clone()));
-        tasks.spawn("installation", run);
-        let _still_checking = timeout(FIRST_CHECK_TIMEOUT, first_check).await;
+        }
     }
-}
 
-impl Monitor {
     async fn run(
         mut self,
         checked: oneshot::Sender<()>,
@@ -212,15 +216,16 @@ impl Monitor {
             Some(Verdict::Owner) => MAX_LATE_BEATS,
             _ => 0,
         };
-        let late_beats = self.is_alone().then_some(late_beats);
+        let deployment = match self.is_alone() {
+            true => Deployment::Alone { late_beats },
+            false => Deployment::Shared,
+        };
         let (installation, heartbeat) = (&mut self.installation, self.heartbeat.as_ref());
         let mut verdict =
-            installation.compare(id.as_deref(), owner.as_ref(), heartbeat, late_beats);
+            installation.compare(id.as_deref(), owner.as_ref(), heartbeat, deployment);
         if verdict == Some(Verdict::Unclaimed) {
             let local = &mut installation.local;
-            local.may_claim = local.may_claim
-                || !Safeguard::ClaimOnlyIfSafe.is_enabled()
-                || !blocks.has_takt_blocks().await?;
+            local.may_claim = local.may_claim || !blocks.has_takt_blocks().await?;
             let Some(id) = &id else {
                 return Ok(Verdict::Pending(
                     "the control plane has not been reached yet",
@@ -234,7 +239,7 @@ impl Monitor {
                 takeovers: 0,
             };
             owner = Some(blocks.create(claim).await?);
-            verdict = installation.compare(Some(id), owner.as_ref(), None, None);
+            verdict = installation.compare(Some(id), owner.as_ref(), None, deployment);
         }
         if !matches!(verdict, Some(Verdict::Moved | Verdict::RolledBack)) {
             let local = &mut installation.local;
@@ -242,13 +247,6 @@ impl Monitor {
                 local.beat = 0;
             }
             (local.location, local.owner) = (blocks.name, owner);
-        }
-        let is_of_cluster = |it: &Heartbeat| it.running && it.layout.is_some();
-        if verdict.is_none()
-            && self.is_alone()
-            && self.heartbeat.as_ref().is_some_and(is_of_cluster)
-        {
-            return Ok(Verdict::LeftCluster);
         }
         match verdict.or_else(|| self.rival()) {
             Some(verdict) => Ok(verdict),
@@ -271,8 +269,7 @@ impl Monitor {
         let is_rival = |it: &&Heartbeat| it.running && it.holder != self.installation.holder();
         let heartbeat = self.heartbeat.as_ref().filter(is_rival);
         // After a restore, this process has already waited for the previous owner.
-        let has_waited = self.installation.local.restored.is_some()
-            || !Safeguard::RestoreOnlyIfStopped.is_enabled();
+        let has_waited = self.installation.local.restored.is_some();
         let Some(heartbeat) = heartbeat
             .filter(|_| self.is_alone() && !has_waited)
             .cloned()
@@ -299,7 +296,7 @@ impl Monitor {
     /// Checks that the control state of this process contains everything that was backed up.
     async fn compare_with_backup(&self) -> Result<Verdict, InstallationError> {
         let backup = self.heartbeat.as_ref().and_then(|it| it.backup.as_ref());
-        let Some(backup) = backup.filter(|_| Safeguard::CurrentLog.is_enabled()) else {
+        let Some(backup) = backup else {
             return Ok(Verdict::Owner);
         };
         let log = match &self.control {
@@ -399,7 +396,7 @@ impl Monitor {
         let led = log.leader() == Leader::Here;
         loop {
             sleep(self.installation.settings.period / 40).await;
-            if log.leader() != Leader::Here || !Safeguard::PromptBackup.is_enabled() {
+            if log.leader() != Leader::Here {
                 continue;
             }
             if !led {
@@ -513,4 +510,89 @@ fn recent_restore(restore: Restore, now: UnixNano) -> Option<Problem> {
             ),
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt as _;
+    use prometheus_client::registry::Registry;
+    use takt_domain::{CommandId, State};
+    use takt_kit::{AccessLevel, SystemClock};
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::installation::fixture::{installation, layout, location, settings};
+    use crate::installation::{ClusterLocation, Location, Settings};
+
+    /// Records that the installation `id` owns the store, and has a backup at revision 100.
+    async fn record_backup(blocks: &Location, id: &str) {
+        let (mut state, command) = (State::default(), CommandId(Uuid::from_u128(1)));
+        state.seen.remember(command, Revision(100), None);
+        let owner = Owner {
+            installation: id.to_owned(),
+            takeovers: 0,
+        };
+        let heartbeat = Heartbeat {
+            installation: id.to_owned(),
+            backup: Position::of(&state),
+            ..Heartbeat::default()
+        };
+        blocks.write(&owner).await.unwrap();
+        blocks.write(&heartbeat).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_voter_with_a_stale_log_does_not_overwrite_the_backup_of_its_cluster() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let alone = takt_log::Settings::new(dir.path().to_owned());
+        let parts = takt_log::Parts::new(Arc::new(SystemClock));
+        let mut registry = Registry::default();
+        let log = takt_log::open(alone, parts, &tasks, &mut registry);
+        let log = log.await.unwrap();
+        log.record_cluster_id().await;
+        let id = log.state().cluster.id.unwrap().to_string();
+        let cluster = location("cluster");
+        let path = cluster.path("backup");
+        cluster.store.put(&path, "newer".into()).await.unwrap();
+        let voter = installation(Settings {
+            cluster: Some(ClusterLocation {
+                location: cluster.clone(),
+                layout: layout(),
+            }),
+            ..settings(&dir, "blocks")
+        });
+        record_backup(&voter.settings.blocks, &id).await;
+        let cluster_backup = Some(path.clone());
+        let mut monitor = Monitor::new(
+            voter,
+            Control::Replica {
+                log,
+                cluster_backup,
+            },
+        );
+
+        monitor.cycle(true).await.unwrap();
+        assert_eq!(monitor.verdict, Some(Verdict::StaleLog { backup: 100 }));
+        let stored = cluster.store.get(&path).await.unwrap();
+        assert_eq!(stored.bytes().await.unwrap(), "newer");
+        tasks.stop();
+        tasks.drain(SHUTDOWN_TIMEOUT).await;
+    }
+
+    #[tokio::test]
+    async fn a_process_whose_view_is_older_than_the_backup_is_not_the_owner() {
+        for (revision, is_owner) in [(99, false), (100, true)] {
+            let dir = tempfile::tempdir().unwrap();
+            let process = installation(Settings {
+                period: Duration::ZERO,
+                ..settings(&dir, "blocks")
+            });
+            record_backup(&process.settings.blocks, "a").await;
+            let access = process.access();
+            let view = move || Some(("a".to_owned(), Revision(revision)));
+            let mut monitor = Monitor::new(process, Control::View(Box::new(view)));
+            monitor.cycle(true).await.unwrap();
+            assert_eq!(access.level() == AccessLevel::Owner, is_owner);
+        }
+    }
 }

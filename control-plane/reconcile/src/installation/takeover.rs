@@ -5,10 +5,10 @@ use takt_kit::Problem;
 use takt_model::UnixNano;
 
 use super::records::{BACKUP, Binding, Heartbeat, Owner, Record};
-use super::verdict::Verdict;
+use super::verdict::{Deployment, Verdict};
 use super::{Installation, InstallationError, Location};
 
-/// What a store says about its owner.
+/// The state of a store's ownership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoreStatus {
     /// The id of the installation that owns it.
@@ -49,8 +49,11 @@ impl Installation {
         };
         let backup = heartbeat.as_ref().and_then(|it| it.backup.as_ref());
         let backup_revision = backup.map(|it| it.revision);
-        let lost_beats = self.settings.cluster.is_none().then_some(0);
-        let verdict = match self.compare(id, owner.as_ref(), heartbeat.as_ref(), lost_beats) {
+        let deployment = match self.settings.cluster {
+            Some(_) => Deployment::Shared,
+            None => Deployment::Alone { late_beats: 0 },
+        };
+        let verdict = match self.compare(id, owner.as_ref(), heartbeat.as_ref(), deployment) {
             Some(Verdict::Unclaimed)
                 if self.local.may_claim || !blocks.has_takt_blocks().await? =>
             {

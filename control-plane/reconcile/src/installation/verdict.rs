@@ -1,6 +1,6 @@
 //! The outcomes of an ownership check: what each allows, and what it tells the operator.
 
-use takt_kit::{AccessLevel, Problem, Safeguard};
+use takt_kit::{AccessLevel, Problem};
 
 use super::Installation;
 use super::records::{Heartbeat, Owner};
@@ -37,6 +37,16 @@ pub(super) enum Verdict {
     },
 }
 
+/// Whether other processes write the store's heartbeat too.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Deployment {
+    /// Only this process writes it, so it must not be more than `late_beats` behind the local record.
+    Alone {
+        late_beats: u64,
+    },
+    Shared,
+}
+
 impl Installation {
     /// Compares the store's records with the local one. Returns `None` if the store is this installation's, as far as they tell.
     pub(super) fn compare(
@@ -44,34 +54,40 @@ impl Installation {
         id: Option<&str>,
         owner: Option<&Owner>,
         heartbeat: Option<&Heartbeat>,
-        lost_beats: Option<u64>,
+        deployment: Deployment,
     ) -> Option<Verdict> {
         let known = self.local.owner.as_ref();
-        let checks_store = Safeguard::SameStore.is_enabled();
         let Some(owner) = owner else {
             return Some(match known {
-                Some(_) if checks_store => Verdict::Moved,
-                _ => Verdict::Unclaimed,
+                Some(_) => Verdict::Moved,
+                None => Verdict::Unclaimed,
             });
         };
         let is_own = id == Some(&*owner.installation);
         let is_taken_over = known.is_some_and(|known| owner.takeovers > known.takeovers);
         let has_other_owner = known.is_some_and(|it| it.installation != owner.installation);
         let is_elsewhere = self.local.location != self.settings.blocks.name;
-        if checks_store && has_other_owner && !(is_taken_over && (is_own || !is_elsewhere)) {
+        if has_other_owner && !(is_taken_over && (is_own || !is_elsewhere)) {
             return Some(Verdict::Moved);
         }
         let beat = heartbeat.map_or(0, |it| it.beat);
+        let (lacks_beats, has_left_cluster) = match deployment {
+            Deployment::Alone { late_beats } => (
+                beat + late_beats < self.local.beat,
+                heartbeat.is_some_and(|it| it.running && it.layout.is_some()),
+            ),
+            Deployment::Shared => (false, false),
+        };
         let is_older = known.is_some_and(|known| owner.takeovers < known.takeovers)
-            || known == Some(owner) && lost_beats.is_some_and(|it| beat + it < self.local.beat);
-        if is_older && !has_other_owner && Safeguard::NoRollback.is_enabled() {
+            || known == Some(owner) && lacks_beats;
+        if is_older && !has_other_owner {
             return Some(Verdict::RolledBack);
         }
         match id {
             None => Some(Verdict::Pending(
                 "the control plane has not been reached yet",
             )),
-            Some(_) if is_own => None,
+            Some(_) if is_own => has_left_cluster.then_some(Verdict::LeftCluster),
             Some(_) => Some(Verdict::Foreign {
                 owner: owner.installation.clone(),
             }),
@@ -91,7 +107,6 @@ impl Installation {
             Verdict::Moved | Verdict::RolledBack | Verdict::LeftCluster => {
                 AccessLevel::WrongStore(why())
             }
-            _ if !Safeguard::Ownership.is_enabled() => AccessLevel::Owner,
             _ => AccessLevel::AppendOnly(why()),
         }
     }

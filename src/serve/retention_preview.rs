@@ -1,0 +1,87 @@
+//! Describes how much a change of retention would delete, for dry runs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_compact::retention::{RetentionImpact, in_words, retention_impact};
+use takt_kit::Clock;
+use takt_model::UnixNano;
+use takt_server::{RetentionChange, RetentionPreview};
+use takt_store::Catalogue;
+
+use crate::config::Settings;
+
+/// A dry run must answer before its caller gives up.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(4);
+/// Maximum number of tenants that a dry run names.
+const TENANTS_SHOWN: usize = 10;
+
+pub(super) fn new(
+    catalogue: Catalogue,
+    settings: &Settings,
+    clock: Arc<dyn Clock>,
+) -> RetentionPreview {
+    let grace = settings.compaction.unwrap_or_default().retention_grace;
+    RetentionPreview::new(move |change| preview(catalogue.clone(), change, clock.now(), grace))
+}
+
+async fn preview(
+    catalogue: Catalogue,
+    change: RetentionChange,
+    now: UnixNano,
+    grace: Duration,
+) -> Vec<String> {
+    let impacts = async {
+        let tenants = match change.tenant() {
+            Some(tenant) => vec![tenant.clone()],
+            None => catalogue.store().list_tenants().await?,
+        };
+        let changed = tenants.into_iter().filter_map(|tenant| {
+            let limits = change.new_limits(&tenant)?;
+            Some((tenant, limits))
+        });
+        retention_impact(&catalogue, changed.collect(), now).await
+    };
+    let retention = match change.limits_of_layer().block_retention {
+        Duration::ZERO => "Blocks will be kept forever.".to_owned(),
+        retention => format!("Blocks will be kept for {}.", in_words(retention)),
+    };
+    let unknown = |why: String| {
+        vec![format!(
+            "{retention} How much this deletes is unknown: {why}."
+        )]
+    };
+    match tokio::time::timeout(PREVIEW_TIMEOUT, impacts).await {
+        Ok(Ok(impacts)) if impacts.is_empty() => {
+            vec![format!("{retention} No stored block is deleted now.")]
+        }
+        Ok(Ok(impacts)) => describe_impacts(&impacts, grace),
+        Ok(Err(error)) => unknown(error.to_string()),
+        Err(_) => {
+            unknown("listing the blocks took too long; try again, or for one tenant".to_owned())
+        }
+    }
+}
+
+/// Returns one sentence for each of the largest tenants, and one on how to undo the deletion.
+pub(crate) fn describe_impacts(impacts: &[RetentionImpact], grace: Duration) -> Vec<String> {
+    let (shown, rest) = impacts.split_at(impacts.len().min(TENANTS_SHOWN));
+    let mut sentences: Vec<String> = shown.iter().map(ToString::to_string).collect();
+    if !rest.is_empty() {
+        let blocks: usize = rest.iter().map(|it| it.blocks).sum();
+        let tenants = rest.len();
+        sentences.push(format!(
+            "It also deletes {blocks} blocks of {tenants} more tenants."
+        ));
+    }
+    sentences.push(match grace {
+        Duration::ZERO => {
+            "This cannot be undone, because `compaction.retention_grace` is 0.".to_owned()
+        }
+        grace => format!(
+            "You can undo this with `takt block restore` for {}.",
+            in_words(grace)
+        ),
+    });
+    sentences
+}
