@@ -35,7 +35,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -90,8 +90,10 @@ verify: $(PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need 
 	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py
 	$(call in_sdks,$(filter-out rust,$(SDKS)),verify)
-	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
-	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat .
+	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache . ../chaos/guards
+	cd tests/compat && $(TOOLS)/python/bin/ruff check --quiet --no-cache . ../chaos/guards
+	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat . ../chaos/guards
+	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
 	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
 	cargo fetch --quiet --locked
 	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
@@ -217,9 +219,13 @@ sim-journal: ## simulates bucket journals under faults for SEEDS seeds from FIRS
 	cargo build --locked --workspace --bin sim-journal $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
-accident-test: ## runs SEEDS random sequences of operator accidents, starting at seed FIRST; WITHOUT_SAFEGUARDS=1 checks that each disabled safeguard is noticed
+accident-test: ## runs SEEDS random sequences of operator accidents, starting at seed FIRST
 	cargo build --locked --workspace --bin takt-accidents $(ALSO)
-	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(WITHOUT_SAFEGUARDS),--without-safeguards)
+	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST))
+
+guard-test: native tools ## disables each guard against accidents in a copy of the checkout, and checks that a test fails; GUARDS=REGEX selects some
+	command -v rsync >/dev/null || { $(INSTALL) rsync; }
+	tests/services/run $(TOOLS) $(TOOLS)/python/bin/python tests/chaos/guards/run.py --dir $(CARGO_TARGET_DIR)/guards --only '$(GUARDS)'
 
 explore: ## runs every random test with today's date as the seed, and the pages that start clusters; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"

@@ -146,3 +146,49 @@ pub(super) async fn claims(peers: &Peers, duty: &str) -> Vec<(Peer, Claim)> {
         .filter_map(|(peer, claim)| Some((peer, claim?.0)))
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+    use prometheus_client::registry::Registry;
+    use takt_follower::ViewHandle;
+    use takt_journal::Metrics;
+    use takt_journal::bucket::{Bucket, Settings};
+    use takt_peers::{Census, Dial, Identity, Journals};
+    use takt_wire::takt::ingest::v1::GreetRequest;
+    use tokio::time::timeout;
+    use tonic::transport::Channel;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_election_does_not_wait_for_a_candidate_that_never_responds() {
+        let (store, settings) = (Arc::new(InMemory::new()), Settings::default());
+        let bucket = Bucket::new(store, "journals".into(), settings, Metrics::default());
+        let journals = Journals::Bucket(Census::new(bucket, Vec::new()));
+        let own = Identity {
+            node: "own".to_owned(),
+            zone: String::new(),
+            address: "own".to_owned(),
+        };
+        let dial: Dial = Box::new(|address: &str| {
+            let endpoint = Channel::from_shared(format!("http://{address}")).ok()?;
+            Some(endpoint.connect_lazy())
+        });
+        let view = ViewHandle::default();
+        let peers = Peers::new(own, view, journals, dial, &mut Registry::default());
+
+        // Its greetings arrive, but it responds to no request.
+        let candidate = TcpListener::bind("127.0.0.1:0").unwrap();
+        let _response = peers.greeted(&GreetRequest {
+            address: candidate.local_addr().unwrap().to_string(),
+            logs: Vec::new(),
+        });
+        assert_eq!(peers.answering().len(), 1);
+        let rivals = timeout(10 * CLAIM_WITHIN, claims(&peers, "ruler")).await;
+        assert!(rivals.unwrap().is_empty());
+    }
+}

@@ -3,8 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message as _;
-use takt_follower::{Following, View};
+use takt_follower::Following;
 use takt_ingest::FirstView;
 use takt_kit::Problem;
 use takt_wire::takt::admin::v1::Resource;
@@ -34,12 +35,12 @@ impl Server<'_> {
         let (following, problems) = (following.clone(), self.problems.clone());
         let (node, incarnation) = (wire::node(settings).to_owned(), self.started.0);
         let problem = problem(&node);
-        // A replica that is catching up confirms outdated views. A view that lists this run of the process is current.
         let is_anonymous = is_alone || wire::roles(settings).is_empty();
+        let incarnation = (!is_anonymous).then_some(incarnation);
         let is_current = move || {
-            following.status().confirmed_at.is_some()
-                && (is_anonymous
-                    || incarnation_of(&following.view().load(), &node) == Some(incarnation))
+            let is_confirmed = following.status().confirmed_at.is_some();
+            let view = following.view().load();
+            is_confirmed && lists_this_run(view.rows.get(Resource::Node, "", &node), incarnation)
         };
         let (waiting, began) = (first_view.clone(), Instant::now());
         self.stages.control.spawn("first_view", async move {
@@ -63,8 +64,14 @@ impl Server<'_> {
     }
 }
 
-fn incarnation_of(view: &View, node: &str) -> Option<u64> {
-    let row = view.rows.get(Resource::Node, "", node)?;
+/// A replica that is catching up confirms outdated views. A view that lists this run of the process is current.
+///
+/// `row` is the view's row for this node. `incarnation` is `None` if the process does not have to be listed.
+fn lists_this_run(row: Option<&Bytes>, incarnation: Option<u64>) -> bool {
+    incarnation.is_none() || row.and_then(incarnation_of) == incarnation
+}
+
+fn incarnation_of(row: &Bytes) -> Option<u64> {
     let node_row::Row::Shown(shown) = NodeRow::decode(row.clone()).ok()?.row? else {
         return None;
     };
@@ -80,4 +87,25 @@ fn problem(node: &str) -> Problem {
         "The process has no saved copy of tenants, limits and sampling policies, so it accepts no spans. Check that the control \
          plane is running, and check `control.tls`, `control.addresses` and `control.advertise_address`.",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_wire::takt::admin::v1 as admin;
+
+    use super::*;
+
+    #[test]
+    fn the_first_view_in_a_cluster_must_list_this_run_of_the_process() {
+        let row = Some(Row::Node(admin::Node {
+            incarnation: 1,
+            ..admin::Node::default()
+        }));
+        let row = Some(node_row::Row::Shown(admin::Row { row }));
+        let first_run = Bytes::from(NodeRow { row }.encode_to_vec());
+        assert!(lists_this_run(Some(&first_run), Some(1)));
+        assert!(!lists_this_run(Some(&first_run), Some(2)));
+        assert!(!lists_this_run(None, Some(1)));
+        assert!(lists_this_run(None, None));
+    }
 }

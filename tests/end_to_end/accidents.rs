@@ -164,15 +164,20 @@ async fn another_installation_deletes_nothing_until_it_takes_the_store_over() {
     });
     listed.await.expect("the dry run lists a waiting redaction");
 
-    let (_, refusal) = takt(other_dir.path(), &["store", "take-over"]);
-    assert!(refusal.contains("owner is running"), "{refusal}");
+    let (is_done, refusal) = takt(other_dir.path(), &["store", "take-over"]);
+    assert!(!is_done && refusal.contains("stop it first"), "{refusal}");
     owner.stop().await.expect("it stops");
+    let record = || fs::read(store.path().join("@owner.json")).expect("the owner's record");
+    let before = record();
     let (_, plan) = takt(other_dir.path(), &["store", "take-over", "--dry-run"]);
     assert!(plan.contains("A retention of 1 second deletes"), "{plan}");
+    assert_eq!(record(), before, "a dry run changes nothing");
     finds(&other, "", spans).await;
 
     let (is_done, said) = takt(other_dir.path(), &["store", "take-over"]);
     assert!(is_done, "{said}");
+    let kept = store.path().join("@control.backup.before-takeover-1");
+    assert!(kept.exists(), "{said}");
     attention(&other, "another installation", false).await;
     finds(&other, "", 0).await;
     owner.run().await.expect("it starts");
@@ -248,8 +253,39 @@ async fn a_mistaken_retention_shows_in_its_dry_run_and_is_undone_without_redacte
     assert!(plan.contains("single-tenant: would restore"), "{plan}");
     finds(&server, "", 0).await;
     let (is_done, said) = takt(dir.path(), &["block", "restore"]);
-    assert!(is_done, "{said}");
+    // The dry run has left the blocks for this command.
+    assert!(
+        is_done && said.contains("single-tenant: restored"),
+        "{said}"
+    );
     finds(&server, "", spans - redacted.len() as u64).await;
+}
+
+#[tokio::test]
+async fn a_redaction_deletes_the_expired_blocks_that_it_cannot_read() {
+    let (dir, store) = (directory(), directory());
+    let (server, _) = filled(&dir, store.path()).await;
+    set_retention(&server, "1s", &[]);
+    finds(&server, "", 0).await;
+    let objects = |name: &str| -> Vec<PathBuf> {
+        let blocks = fs::read_dir(store.path().join("single-tenant")).expect("a directory");
+        let paths = blocks.flatten().map(|block| block.path().join(name));
+        paths.filter(|path| path.exists()).collect()
+    };
+    assert!(!objects("data.parquet").is_empty());
+    for meta in objects("meta.json") {
+        fs::write(meta, "damaged").expect("a file");
+    }
+    let redact = ["job", "redact-traces", "--query", "{ status = error }"];
+    ctl(&server, &[&redact[..], &TENANT].concat());
+    let done = eventually(SOON, || async {
+        let list = ["job", "list", "--kinds", "redaction", "-o", "json"];
+        let jobs = ctl(&server, &list);
+        ensure!(jobs.contains("JOB_STATE_DONE"), "{jobs}");
+        Ok(())
+    });
+    done.await.expect("the redaction ends");
+    assert_eq!(objects("data.parquet"), [""; 0].map(PathBuf::from));
 }
 
 #[tokio::test]
@@ -358,6 +394,8 @@ async fn a_killed_cluster_that_starts_as_a_single_process_returns_partial_result
 
     server.run().await.expect("it starts");
     attention(&server, "a cluster that did not stop cleanly", true).await;
+    let (_, status) = takt(&own, &["store", "status"]);
+    assert!(status.contains("did not stop cleanly"), "{status}");
     let (_, why) = count(&server, "").await.expect("a result");
     assert!(why.is_some_and(|it| it.contains("may be missing")));
 }

@@ -12,7 +12,6 @@ pub mod file;
 pub mod ids;
 pub mod problems;
 pub mod rate;
-pub mod safeguard;
 pub mod shares;
 #[cfg(debug_assertions)]
 pub mod simulation;
@@ -26,7 +25,6 @@ pub use clock::{Clock, ManualClock, SystemClock};
 pub use code::{Code, Reject, cause};
 pub use erased::Erased;
 pub use problems::{Problem, Problems};
-pub use safeguard::Safeguard;
 pub use shares::{Credential, Share, Shares};
 pub use store_access::{AccessLevel, StoreAccess};
 pub use tasks::Tasks;

@@ -1,4 +1,4 @@
-//! What this process may do to its block store (ADR 77). The control plane decides it, and the store enforces it.
+//! The access of this process to its block store (ADR 77). The control plane sets the level, and the store enforces it.
 
 use tokio::sync::watch;
 

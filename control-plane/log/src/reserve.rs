@@ -230,7 +230,18 @@ pub(crate) async fn monitor(
 mod tests {
     use std::cell::Cell;
 
+    use prometheus_client::registry::Registry;
+    use redb::Durability;
+    use takt_kit::SystemClock;
+    use takt_model::NodeId;
+    use tokio::net::TcpListener;
+    use tokio_stream::wrappers::TcpListenerStream;
+    use tonic::transport::Server;
+
     use super::*;
+    use crate::codec::LEVEL;
+    use crate::store::{NODE, Store, put_value};
+    use crate::{Disk, Handle, Parts, Settings, Start, open};
 
     fn full() -> io::Result<()> {
         Err(io::ErrorKind::StorageFull.into())
@@ -288,5 +299,63 @@ mod tests {
                 .is_err()
         );
         assert_eq!(reserve.space(), Space::Enough);
+    }
+
+    #[test]
+    fn the_log_file_is_written_through_the_reserve() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, reserve) = (dir.path().join("log"), Arc::new(replenished(dir.path())));
+        let store = Store::open_with_reserve(Disk::File, &file, LEVEL, Some(Arc::clone(&reserve)));
+        let store = store.unwrap().unwrap();
+        // Only a write that passes through the reserve clears this flag.
+        reserve.status.lock().is_waiting = true;
+        let written = store.write_now(Durability::Immediate, |txn| put_value(txn, NODE, &[1]));
+        written.unwrap();
+        assert_eq!(store.space(), Space::Enough);
+    }
+
+    /// Starts a node that serves its peers over loopback.
+    async fn serving(dir: &Path, node: u64, start: Start, tasks: &Tasks) -> Handle {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let settings = Settings {
+            node: NodeId(node),
+            address: Some(listener.local_addr().unwrap().to_string()),
+            start,
+            ..Settings::new(dir.join(node.to_string()))
+        };
+        let (parts, mut registry) = (Parts::new(Arc::new(SystemClock)), Registry::default());
+        let log = Box::pin(open(settings, parts, tasks, &mut registry)).await;
+        let log = log.unwrap();
+        let server = Server::builder()
+            .add_service(log.peers())
+            .serve_with_incoming_shutdown(TcpListenerStream::new(listener), tasks.stopped());
+        tasks.spawn("server", server);
+        log
+    }
+
+    #[tokio::test]
+    async fn a_leader_with_a_full_disk_hands_over() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let patience = Duration::from_secs(10);
+        let first = serving(dir.path(), 1, Start::Alone, &tasks).await;
+        let join = vec![first.members.address.clone().unwrap()];
+        let second = serving(dir.path(), 2, Start::Wait { join }, &tasks).await;
+        let promoted = async {
+            while first.promote_member(second.node).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(patience, promoted).await.unwrap();
+
+        // Any disk is full for a reserve of this size.
+        let reserve = Arc::new(Reserve {
+            target: u64::MAX / 2,
+            ..Reserve::open(dir.path()).unwrap()
+        });
+        let (members, problems) = (first.members.clone(), Problems::default());
+        tasks.spawn("full", monitor(reserve, members, problems, tasks.clone()));
+        let wait = second.raft.wait(Some(patience));
+        let leads = wait.metrics(|it| it.current_leader == Some(2), "the next leader");
+        leads.await.unwrap();
     }
 }

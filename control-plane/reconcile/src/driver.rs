@@ -210,25 +210,8 @@ impl Reconciler {
                 command,
                 dry_run: false,
             };
-            match self.log.propose(proposal).await {
-                Ok(_) => {
-                    status.done += 1;
-                    self.metrics.command("done");
-                }
-                Err(ProposeError::Rejected(rejection)) => {
-                    self.metrics.command("refused");
-                    tracing::debug!(%rejection, "skipped an automatic change, because the control plane's state changed after it was planned; no action is needed");
-                }
-                // Heartbeats must still be answered, or the leases of all nodes would end.
-                Err(error @ ProposeError::DiskFull) => {
-                    self.metrics.command("failed");
-                    status.trouble = Some(error.to_string());
-                }
-                Err(error) => {
-                    self.metrics.command("failed");
-                    return Err(error.into());
-                }
-            }
+            let outcome = self.log.propose(proposal).await;
+            record(outcome.map(drop), status, &self.metrics)?;
         }
         let state = if status.done == 0 {
             state
@@ -260,6 +243,34 @@ impl Reconciler {
     }
 }
 
+/// Records the outcome of one command. Returns an error if the run must end.
+fn record(
+    outcome: Result<(), ProposeError>,
+    status: &mut Status,
+    metrics: &Metrics,
+) -> Result<(), RunError> {
+    match outcome {
+        Ok(()) => {
+            status.done += 1;
+            metrics.command("done");
+        }
+        Err(ProposeError::Rejected(rejection)) => {
+            metrics.command("refused");
+            tracing::debug!(%rejection, "skipped an automatic change, because the control plane's state changed after it was planned; no action is needed");
+        }
+        // Heartbeats must still be answered, or the leases of all nodes would end.
+        Err(error @ ProposeError::DiskFull) => {
+            metrics.command("failed");
+            status.trouble = Some(error.to_string());
+        }
+        Err(error) => {
+            metrics.command("failed");
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
 /// Names a command by its place in the plan and the state that was planned on, so that a plan that is carried out twice is carried out once.
 ///
 /// The revision alone would not do. Views and backups recognise a log by its last command, and an old copy of a log reaches the same
@@ -268,4 +279,30 @@ fn command_id(state: &State, place: u64) -> CommandId {
     let last = state.last_command().map_or(Uuid::nil(), |id| id.0);
     let name = [state.revision.0.to_be_bytes(), place.to_be_bytes()].concat();
     CommandId::internal(Uuid::new_v5(&last, &name))
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_model::Revision;
+
+    use super::*;
+
+    #[test]
+    fn two_histories_of_one_revision_give_different_command_ids() {
+        let after = |command: u128| {
+            let (mut state, command) = (State::default(), CommandId(Uuid::from_u128(command)));
+            state.seen.remember(command, Revision(1), None);
+            command_id(&state, 0)
+        };
+        assert_eq!(after(1), after(1));
+        assert_ne!(after(1), after(2));
+    }
+
+    #[test]
+    fn a_full_disk_is_reported_and_does_not_end_the_run() {
+        let (mut status, metrics) = (Status::default(), Metrics::default());
+        assert!(record(Err(ProposeError::DiskFull), &mut status, &metrics).is_ok());
+        assert_eq!(status.trouble, Some(ProposeError::DiskFull.to_string()));
+        assert!(record(Err(ProposeError::Timeout), &mut status, &metrics).is_err());
+    }
 }

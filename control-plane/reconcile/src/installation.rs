@@ -11,6 +11,8 @@
 //!
 //! Start reading at [`Installation`], then `verdict`, then `monitor`.
 
+#[cfg(test)]
+mod fixture;
 mod local;
 mod monitor;
 mod records;
@@ -26,7 +28,7 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use takt_kit::rate::Throttle;
-use takt_kit::{AccessLevel, Clock, Problems, Safeguard, StoreAccess};
+use takt_kit::{AccessLevel, Clock, Problems, StoreAccess};
 use takt_log::RestoreError;
 
 use self::local::LocalRecord;
@@ -133,7 +135,7 @@ impl Installation {
         let local = LocalRecord::load(&settings);
         let has_moved = local.owner.is_some() && local.location != settings.blocks.name;
         let why = "the owner of the store has not been checked yet".to_owned();
-        let access = StoreAccess::new(match has_moved && Safeguard::SameStore.is_enabled() {
+        let access = StoreAccess::new(match has_moved {
             true => AccessLevel::WrongStore(why),
             false => AccessLevel::AppendOnly(why),
         });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_kit::{Problem, Safeguard};
+use takt_kit::Problem;
 use takt_model::UnixNano;
 
 use crate::Parts;
@@ -29,7 +29,7 @@ impl Parts {
 }
 
 fn disagreement(now: UnixNano, of_store: UnixNano, of_log: UnixNano) -> Option<Problem> {
-    if now.apart(of_store) > MAX_SKEW && Safeguard::StoreClock.is_enabled() {
+    if now.apart(of_store) > MAX_SKEW {
         let side = if now > of_store { "ahead of" } else { "behind" };
         return Some(Problem::critical(
             "Retention is paused because this machine's clock differs from the store's",
@@ -40,7 +40,7 @@ fn disagreement(now: UnixNano, of_store: UnixNano, of_log: UnixNano) -> Option<P
         ));
     }
     let has_jumped = of_log > UnixNano::MIN && now.since(of_log) > MAX_AHEAD_OF_LOG;
-    (has_jumped && Safeguard::LogClock.is_enabled()).then(|| {
+    has_jumped.then(|| {
         Problem::warning(
             "Retention is paused because this machine's clock is far ahead of the control log",
             format!(

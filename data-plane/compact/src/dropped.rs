@@ -66,3 +66,22 @@ impl Dropped {
         self.catalogue.tidy(tenant, Duration::ZERO).await.map(drop)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{Fixture, YEAR};
+
+    #[tokio::test]
+    async fn a_clock_that_is_ahead_deletes_no_dropped_traces() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let dropped = Dropped {
+            catalogue: fixture.parts.catalogue.clone(),
+            set_aside: fixture.parts.set_aside.clone(),
+        };
+        fixture.clock.advance(YEAR);
+        let expired = dropped.expire(&fixture.tenant, &fixture.parts);
+        expired.await.unwrap();
+        assert_eq!(fixture.blocks().await.metas.len(), 1);
+    }
+}

@@ -11,6 +11,8 @@
 mod clock;
 mod control;
 mod dropped;
+#[cfg(test)]
+mod fixture;
 pub mod metrics;
 pub mod plan;
 mod planner;

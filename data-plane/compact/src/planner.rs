@@ -8,7 +8,7 @@ use std::time::Duration;
 use takt_block::Meta;
 use takt_follower::{Role, Source, TenantState};
 use takt_journal::{LogId, Offset};
-use takt_kit::{Safeguard, Tasks};
+use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_peers::{Journals, Peers, Seat};
 use takt_store::Blocks;
@@ -344,10 +344,7 @@ impl<S: Source> Planner<S> {
             let retention = Kind::Retention(log::RetentionJob {});
             self.control.plan(tenant.as_str(), retention, 5).await?;
         }
-        let grace = match Safeguard::RetentionGrace.is_enabled() {
-            true => self.settings.retention_grace,
-            false => Duration::ZERO,
-        };
+        let grace = self.settings.retention_grace;
         let past_grace = |now: UnixNano| -> Vec<BlockId> {
             let over = blocks
                 .expired
@@ -445,5 +442,41 @@ impl<S: Source> Planner<S> {
         }
         metrics.verified.inc();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_store::Disposal;
+
+    use super::*;
+    use crate::fixture::{Fixture, YEAR, control};
+
+    #[tokio::test]
+    async fn a_clock_that_jumps_after_its_check_purges_no_block() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let (catalogue, tenant) = (&fixture.parts.catalogue, &fixture.tenant);
+        let expired = catalogue.commit(tenant, Vec::new(), vec![fixture.block], Disposal::Expire);
+        expired.await.unwrap();
+        let mut planner = Planner::new(Settings::default(), fixture.parts.clone(), control());
+        planner.is_clock_confirmed = true;
+        fixture.clock.advance(YEAR);
+        planner.look_after(tenant, false).await.unwrap();
+        assert!(fixture.blocks().await.expired.contains_key(&fixture.block));
+    }
+
+    #[tokio::test]
+    async fn storage_is_not_billed_for_the_hour_of_a_clock_that_is_ahead() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let mut planner = Planner::new(Settings::default(), fixture.parts.clone(), control());
+        let now = fixture.parts.clock.now();
+        for time in [now.plus(YEAR), now] {
+            fixture.clock.set(time);
+            let (mut listed, mut reads) = (Instant::now(), Instant::now());
+            planner.turn(&mut listed, &mut reads).await;
+            planner.count_stored(&fixture.tenant, 100).await;
+        }
+        let unreported = &planner.tenants[&fixture.tenant].stored;
+        assert_eq!(*unreported, BTreeMap::from([(now.as_secs() / HOUR, 100)]));
     }
 }

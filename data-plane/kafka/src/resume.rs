@@ -138,17 +138,27 @@ impl Kafka {
         if lost.timestamp > millis(self.0.clock.now()) {
             return Ok(first);
         }
-        // Requests that were in flight can put slightly older records into a new topic. Deleting a topic also deletes its
-        // committed offsets.
-        let oldest_in_flight = lost.timestamp.saturating_sub(MAX_REORDERING_MILLIS);
-        if self.offset_at_time(at, oldest_in_flight).await?.0 == 0
-            && self.committed(at.0, &[at.1]).await?[0].0 == 0
-        {
-            return Ok(first);
-        }
-        let newer = self.offset_at_time(at, lost.timestamp + 1).await?;
-        Ok(newer.min(kafka_offset(Offset(lost.offset))))
+        let offset_at_time = |time: i64| self.offset_at_time(at, time);
+        let committed = async { Ok::<_, Error>(self.committed(at.0, &[at.1]).await?[0]) };
+        first_by_timestamps(lost, first, offset_at_time, committed).await
     }
+}
+
+/// Finds the first record after a reset in a partition that begins at `first`, if the timestamp of `lost` can be trusted.
+async fn first_by_timestamps<F: Future<Output = Result<Offset, Error>>>(
+    lost: Seen,
+    first: Offset,
+    offset_at_time: impl Fn(i64) -> F,
+    committed: impl Future<Output = Result<Offset, Error>>,
+) -> Result<Offset, Error> {
+    // Requests that were in flight can put slightly older records into a new topic. Deleting a topic also deletes its
+    // committed offsets.
+    let oldest_in_flight = lost.timestamp.saturating_sub(MAX_REORDERING_MILLIS);
+    if offset_at_time(oldest_in_flight).await?.0 == 0 && committed.await?.0 == 0 {
+        return Ok(first);
+    }
+    let newer = offset_at_time(lost.timestamp + 1).await?;
+    Ok(newer.min(kafka_offset(Offset(lost.offset))))
 }
 
 impl Resume {
@@ -238,5 +248,33 @@ impl Resume {
             self.note(Note::Mark(next));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn records_that_were_in_flight_to_a_new_topic_are_not_skipped() {
+        let lost = Seen {
+            offset: 5,
+            timestamp: 100_000,
+        };
+        for (case, timestamps, committed, expected) in [
+            ("recreated", [98_000_i64, 99_000, 101_000], 0, 0),
+            ("truncated, with a commit", [98_000, 99_000, 101_000], 1, 2),
+            ("truncated, with an old record", [0, 99_000, 101_000], 0, 2),
+        ] {
+            let offset_at_time = |time: i64| {
+                let older = timestamps.partition_point(|it| *it < time);
+                ready(Ok::<_, Error>(Offset(older as u64)))
+            };
+            let committed = ready(Ok::<_, Error>(Offset(committed)));
+            let start = first_by_timestamps(lost, Offset(0), offset_at_time, committed).await;
+            assert_eq!(start.unwrap().0, expected, "{case}");
+        }
     }
 }

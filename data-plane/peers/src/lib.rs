@@ -408,3 +408,37 @@ impl Peers {
 fn parse_names(logs: &[String]) -> Vec<Name> {
     logs.iter().filter_map(|log| log.parse().ok()).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+    use takt_journal::Metrics;
+    use takt_journal::bucket::{Duty, Settings};
+
+    use super::*;
+
+    #[test]
+    fn the_claim_of_an_unreachable_process_to_an_open_journal_is_ignored() {
+        let (store, settings) = (Arc::new(InMemory::new()), Settings::default());
+        let bucket = Bucket::new(store, "journals".into(), settings, Metrics::default());
+        let census = Census::new(bucket, Vec::new());
+        let log = Name::of_partition(Duty::Build, "spans", 0);
+        census.hold(&log);
+        let own = Identity {
+            node: "own".to_owned(),
+            zone: String::new(),
+            address: "own".to_owned(),
+        };
+        let (view, journals) = (ViewHandle::default(), Journals::Bucket(census.clone()));
+        let dial: Dial = Box::new(|_: &str| None);
+        let peers = Peers::new(own, view, journals, dial, &mut Registry::default());
+        peers.0.known.lock().unreachable = BTreeSet::from(["unreachable".to_owned()]);
+        for (address, is_believed) in [("unreachable", false), ("reachable", true)] {
+            let _response = peers.greeted(&GreetRequest {
+                address: address.to_owned(),
+                logs: vec![log.to_string()],
+            });
+            assert_eq!(census.was_answered(&log), is_believed, "{address}");
+        }
+    }
+}

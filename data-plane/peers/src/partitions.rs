@@ -146,3 +146,31 @@ impl Partitions {
         self.0.losses.outdate();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use takt_journal::Metrics;
+    use takt_journal::bucket::Settings;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn results_are_partial_while_the_list_of_losses_cannot_be_read() {
+        let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
+        let (store, settings) = (Arc::new(store), Settings::default());
+        let notes = Bucket::new(store.clone(), "notes".into(), settings, Metrics::default());
+        let losses = Losses::new(store.clone(), "losses".into(), None);
+        let (topic, view) = ("spans".to_owned(), ViewHandle::default());
+        let partitions = Partitions::new(topic, notes, losses, view, Vec::new());
+        assert_eq!(partitions.lost_since(&[], UnixNano(0)).await, None);
+
+        store.config_mut(|config| config.wait_list_per_call = Duration::from_hours(1));
+        partitions.outdate();
+        let reason = partitions.lost_since(&[], UnixNano(0)).await.unwrap();
+        assert!(reason.contains("cannot read the list"), "{reason}");
+    }
+}

@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use object_store::ObjectStore as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
 use takt_block::{Encoded, Meta, Spec};
-use takt_kit::{AccessLevel, StoreAccess, SystemClock};
+use takt_kit::{AccessLevel, Clock as _, ManualClock, StoreAccess, SystemClock};
 use takt_model::{BlockFormat, BlockId, TenantId};
 use takt_store::catalogue::{self, CommitError};
 use takt_store::{Catalogue, Disposal, Error, Metrics, Store};
+use takt_testkit::Shim;
 
 #[derive(Default)]
 struct Bucket(Arc<InMemory>);
@@ -33,13 +34,17 @@ fn block(format: BlockFormat, replaces: &[BlockId], traces: u8) -> Encoded {
     fixture::block_of(&spec, traces)
 }
 
+fn catalogue_over(objects: Arc<dyn ObjectStore>, level: AccessLevel) -> Catalogue {
+    let store = Store::over(objects, Path::default(), 0, Metrics::default());
+    let store = store.with_access(StoreAccess::new(level));
+    let settings = catalogue::Settings::default();
+    Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default())
+}
+
 impl Bucket {
     /// The catalogue of a process that has just started.
     fn catalogue(&self, level: AccessLevel) -> Catalogue {
-        let store = Store::over(self.0.clone(), Path::default(), 0, Metrics::default());
-        let store = store.with_access(StoreAccess::new(level));
-        let settings = catalogue::Settings::default();
-        Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default())
+        catalogue_over(self.0.clone(), level)
     }
 
     fn owner(&self) -> Catalogue {
@@ -131,6 +136,37 @@ async fn an_expired_block_of_any_format_can_be_restored_until_it_is_purged() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_block_that_expires_again_during_its_restore_can_be_restored_again() {
+    for format in BlockFormat::ALL {
+        let (bucket, tenant) = (Bucket::default(), tenant());
+        let block = bucket.put(format).await;
+        bucket.commit(block, 0, Disposal::Expire).await;
+        let expired = bucket.expired().await;
+        let slow = Shim::new(bucket.0.clone(), Duration::from_secs(1));
+        let slow = catalogue_over(Arc::new(slow), AccessLevel::Owner);
+        let retention = async {
+            while bucket
+                .owner()
+                .refresh(&tenant)
+                .await
+                .unwrap()
+                .metas
+                .is_empty()
+            {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            bucket.commit(block, 0, Disposal::Expire).await;
+        };
+        let (restored, ()) = tokio::join!(slow.restore(&tenant, &expired), retention);
+        restored.unwrap();
+
+        let expired = bucket.expired().await;
+        bucket.owner().restore(&tenant, &expired).await.unwrap();
+        assert_eq!(bucket.visible().await, [block], "{format:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_restore_replaces_the_blocks_that_hold_only_the_traces_kept_longer() {
     let bucket = Bucket::default();
@@ -183,4 +219,19 @@ async fn only_the_owner_deletes_or_rewrites() {
         let is_denied = matches!(added, Err(Error::Denied(_)));
         assert_eq!(is_denied, level != AccessLevel::AppendOnly(why()));
     }
+}
+
+#[tokio::test]
+async fn a_clock_that_is_ahead_deletes_no_unfinished_block() {
+    let (bucket, block) = (Bucket::default(), takt_kit::ids::block(&SystemClock));
+    let data = Path::from(format!("{}/{block}/data.parquet", tenant()));
+    bucket.0.put(&data, "spans".into()).await.unwrap();
+    let ahead = ManualClock::at(SystemClock.now().plus(Duration::from_hours(365 * 24)));
+    let (store, settings) = (
+        bucket.owner().store().clone(),
+        catalogue::Settings::default(),
+    );
+    let catalogue = Catalogue::new(store, settings, Arc::new(ahead), Metrics::default());
+    catalogue.tidy(&tenant(), Duration::ZERO).await.unwrap();
+    assert!(bucket.has_objects_of(block).await);
 }

@@ -1,4 +1,4 @@
-//! What a process remembers on its own disk about the store that it used last.
+//! The record, on a process's own disk, of the store that it used last.
 
 use std::io::{self, Write as _};
 

@@ -1,6 +1,6 @@
-//! What a process checks before it opens its control log.
+//! The checks that a process makes before it opens its control log.
 
-use takt_kit::{Problem, Safeguard};
+use takt_kit::Problem;
 use takt_log::Start;
 use takt_model::Revision;
 use tokio::time::{Instant, sleep};
@@ -106,13 +106,13 @@ impl Installation {
     pub async fn restore_log(&mut self, log: &takt_log::Settings) -> Result<(), InstallationError> {
         // Before a log exists: from then on, a missing record would be taken for an upgrade.
         self.save_local_record().await;
-        if log.start != Start::Alone || log.file().exists() || !Safeguard::Restore.is_enabled() {
+        if log.start != Start::Alone || log.file().exists() {
             return Ok(());
         }
         let Some(first) = self.heartbeat_to_restore().await else {
             return Ok(());
         };
-        if first.running && Safeguard::RestoreOnlyIfStopped.is_enabled() {
+        if first.running {
             tracing::warn!(owner = first.holder, wait = ?self.silence(), "this process has no control log, and the store has a backup of one; it is restored unless the store's owner is still running");
             let deadline = Instant::now() + self.silence();
             let mut latest = first.clone();
@@ -169,5 +169,67 @@ impl Installation {
         let is_known = known.is_none_or(|known| known.installation == owner.installation);
         let is_single = heartbeat.layout.is_none() && heartbeat.installation == owner.installation;
         (is_known && is_single).then_some(heartbeat)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt as _;
+
+    use super::*;
+    use crate::installation::fixture::{installation, layout, location, settings};
+    use crate::installation::{ClusterLocation, Settings};
+
+    #[tokio::test]
+    async fn a_new_process_without_blocks_does_not_join_a_cluster_of_an_earlier_release() {
+        let (dir, location) = (tempfile::tempdir().unwrap(), location("cluster"));
+        let object = location.path("control").join("1").join("backup");
+        location.store.put(&object, "".into()).await.unwrap();
+        let layout = layout();
+        let mut new = installation(Settings {
+            cluster: Some(ClusterLocation { location, layout }),
+            ..settings(&dir, "blocks")
+        });
+        let checked = new.check_layout(true).await;
+        assert!(matches!(checked, Err(InstallationError::UnknownCluster(_))));
+    }
+
+    #[tokio::test]
+    async fn only_the_backup_of_the_known_single_process_is_restored() {
+        let dir = tempfile::tempdir().unwrap();
+        let owner = |id: &str| Owner {
+            installation: id.to_owned(),
+            takeovers: 0,
+        };
+        for (known, layout, restores) in [
+            ("a", None, true),
+            ("b", None, false),
+            ("a", Some(layout()), false),
+        ] {
+            let mut process = installation(settings(&dir, "blocks"));
+            process.local.owner = Some(owner(known));
+            let heartbeat = Heartbeat {
+                installation: "a".to_owned(),
+                layout,
+                ..Heartbeat::default()
+            };
+            process.settings.blocks.write(&owner("a")).await.unwrap();
+            process.settings.blocks.write(&heartbeat).await.unwrap();
+            assert_eq!(process.heartbeat_to_restore().await.is_some(), restores);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_upgraded_process_may_claim_only_the_store_that_it_started_with() {
+        let dir = tempfile::tempdir().unwrap();
+        let upgraded = |blocks| {
+            installation(Settings {
+                has_local_state: true,
+                ..settings(&dir, blocks)
+            })
+        };
+        upgraded("blocks").save_local_record().await;
+        assert!(upgraded("blocks").local.may_claim);
+        assert!(!upgraded("other").local.may_claim);
     }
 }

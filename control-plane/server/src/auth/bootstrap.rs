@@ -1,6 +1,6 @@
 //! The first way in: a token in a file, for whoever can read the file.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -51,7 +51,7 @@ impl AdminToken {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let secret = fresh_secret()?;
-                create(path, &secret).map_err(failed)?;
+                create(path, |file| writeln!(file, "{}", secret.reveal())).map_err(failed)?;
                 Ok((Self::of(&secret), Some(secret)))
             }
             Err(error) => Err(failed(error)),
@@ -68,7 +68,7 @@ impl AdminToken {
     }
 }
 
-fn create(path: &Path, secret: &Secret) -> io::Result<()> {
+fn create(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent)?;
     }
@@ -77,7 +77,7 @@ fn create(path: &Path, secret: &Secret) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(path)?;
-    let written = writeln!(file, "{}", secret.reveal()).and_then(|()| file.sync_all());
+    let written = write(&mut file).and_then(|()| file.sync_all());
     // An empty file would stop every later start, too.
     written.inspect_err(|_| drop(std::fs::remove_file(path)))
 }
@@ -111,5 +111,14 @@ mod tests {
         std::fs::write(&path, "admin").unwrap();
         let refused = AdminToken::open(&path).unwrap_err();
         assert!(matches!(refused, BootstrapError::NotASecret { .. }));
+    }
+
+    #[test]
+    fn a_token_that_could_not_be_written_does_not_stop_the_next_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("admin.token");
+        create(&path, |_| Err(io::ErrorKind::StorageFull.into())).unwrap_err();
+        let (_, shown) = AdminToken::open(&path).unwrap();
+        assert!(shown.is_some());
     }
 }

@@ -95,3 +95,40 @@ fn matching(columns: &SpanColumns, selectors: &[Selector]) -> SpanColumns {
         .collect();
     reorder::select(columns, &kept)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use takt_follower::View;
+
+    use super::*;
+    use crate::Settings;
+    use crate::fixture::{Fixture, YEAR, control};
+
+    async fn run_job(fixture: &Fixture) {
+        let worker = Worker::new(Settings::default(), fixture.parts.clone(), control());
+        let progress = Progress::default();
+        worker.expire(&fixture.tenant, &progress).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_retention_job_removes_nothing_while_the_clock_is_ahead() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        fixture.clock.advance(YEAR);
+        run_job(&fixture).await;
+        assert_eq!(fixture.blocks().await.metas.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_block_with_traces_that_are_kept_longer_stays_restorable() {
+        let fixture = Fixture::new(YEAR).await;
+        let mut view = View::default();
+        Arc::make_mut(&mut view.defaults).keeps = r#"400d { name = "kept" }"#.parse().unwrap();
+        fixture.parts.view.publish(view);
+        run_job(&fixture).await;
+        let blocks = fixture.blocks().await;
+        assert_eq!(blocks.metas[0].takt.replaces, [fixture.block]);
+        assert!(blocks.expired.contains_key(&fixture.block));
+    }
+}

@@ -194,6 +194,26 @@ async fn a_result_is_partial_if_the_dropped_part_of_a_trace_cannot_be_read() {
 }
 
 #[tokio::test]
+async fn a_result_is_partial_if_too_many_traces_were_sampled_in_two_parts() {
+    const MAX_TRACES: u32 = 4096;
+    let fixture = Fixture::forgetful(Settings::default());
+    fixture.sample(TenantId::SINGLE).await;
+    let parts = |id: u8, state: &str| -> Vec<Span> {
+        let part = |trace: u32| span(&trace.to_string(), id).at(100, 5).state(state);
+        (1..=MAX_TRACES + 1).map(part).collect()
+    };
+    let (dropped, kept) = (parts(1, DROPPED), parts(2, KEPT));
+    fixture.drop_spans(TenantId::SINGLE, &dropped).await;
+    fixture.fill(&[kept], Where::Blocks).await;
+    let result = count(&fixture, "{ } | count_over_time()").await;
+    // One trace lacks its dropped span, and each span has a weight of two.
+    let expected = 2.0 * f64::from(2 * MAX_TRACES + 1);
+    assert_eq!(result["series"][0]["value"], expected, "{result}");
+    assert!(is_partial(&result), "{result}");
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn dropped_traces_that_cannot_be_listed_cause_only_a_warning() {
     let fixture = with_split_traces(Where::Blocks).await;
     fixture.damage_dropped("meta.json");

@@ -12,8 +12,8 @@ use super::{Blocks, Catalogue, Change, CommitError, Unreadable, cut};
 use crate::tempo::{COMPACTED, NO_COMPACT};
 use crate::{Error, META, StoredMeta};
 
-/// Number of metadata objects that are read concurrently.
-const CONCURRENT_READS: usize = 32;
+/// Number of metadata objects that are read or moved concurrently.
+const CONCURRENT_REQUESTS: usize = 32;
 
 impl Catalogue {
     /// Reads the metadata of the expired blocks in `listed`, and returns them as if they were the tenant's blocks.
@@ -29,7 +29,7 @@ impl Catalogue {
             Ok::<_, Error>((block, meta))
         };
         let reads: Vec<_> = listed.expired.keys().copied().map(read).collect();
-        let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+        let mut reads = stream::iter(reads).buffered(CONCURRENT_REQUESTS);
         let mut expired = Blocks::default();
         while let Some((block, meta)) = reads.try_next().await? {
             let reason = match meta {
@@ -61,11 +61,7 @@ impl Catalogue {
             .map(|it| Meta::clone(it))
             .collect();
         // Before the commit: afterwards retention may expire the block again, and the marker would be its only metadata.
-        for meta in &adds {
-            self.store.copy_meta(meta, COMPACTED, META).await?;
-            let marker = self.store.path(tenant, meta.block, COMPACTED);
-            self.store.delete(&marker).await?;
-        }
+        self.unmark(&adds).await?;
         let expired: BTreeSet<BlockId> = metas.iter().map(|meta| meta.block).collect();
         let precondition = Precondition {
             active: subsets.difference(&expired).copied().collect(),
@@ -88,6 +84,20 @@ impl Catalogue {
         // Tempo's list of blocks is written with the index.
         self.write_index(tenant).await?;
         Ok(())
+    }
+
+    /// Moves the metadata of expired blocks back from Tempo's marker for deleted blocks.
+    async fn unmark(&self, metas: &[Meta]) -> Result<(), Error> {
+        let unmark = |at: usize| async move {
+            let meta = &metas[at];
+            self.store.copy_meta(meta, COMPACTED, META).await?;
+            let marker = self.store.path(&meta.tenant, meta.block, COMPACTED);
+            self.store.delete(&marker).await
+        };
+        let each = stream::iter(0..metas.len()).map(unmark);
+        each.buffer_unordered(CONCURRENT_REQUESTS)
+            .try_collect()
+            .await
     }
 
     /// Ends the grace period of expired blocks. [`Catalogue::tidy`] then deletes their objects.

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use takt_block::Meta;
-use takt_kit::Safeguard;
 use takt_model::{BlockId, UnixNano};
 use uuid::{NoContext, Timestamp, Uuid};
 
@@ -89,9 +88,7 @@ pub(super) fn listed_at(time: UnixNano) -> BlockId {
 impl Index {
     /// Caps `listed` by the store's timestamp. Otherwise a writer whose clock was ahead would hide every block written after it.
     pub(crate) fn stored_at(mut self, time: UnixNano) -> Self {
-        if Safeguard::CapIndexTime.is_enabled() {
-            self.listed = self.listed.min(listed_at(time));
-        }
+        self.listed = self.listed.min(listed_at(time));
         self
     }
 

@@ -14,9 +14,8 @@ mod accidents;
 mod process;
 mod world;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use clap::Parser;
-use takt_kit::Safeguard;
 
 use accidents::Counts;
 
@@ -28,28 +27,14 @@ struct Args {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     first: u64,
-    /// Disable each safeguard in turn, and fail unless one of the seeds notices.
-    #[arg(long)]
-    without_safeguards: bool,
 }
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    let seeds = args.first..args.first + args.seeds;
-    if args.without_safeguards {
-        for safeguard in Safeguard::ALL {
-            let failed = |seed| Some((seed, run(seed, Some(safeguard)).err()?));
-            let Some((seed, error)) = seeds.clone().find_map(failed) else {
-                bail!("no seed noticed that {safeguard:?} is disabled");
-            };
-            println!("without {safeguard:?}, seed {seed} fails: {error:#}");
-        }
-        return Ok(());
-    }
     let mut total = Counts::default();
-    for seed in seeds {
+    for seed in args.first..args.first + args.seeds {
         let again = || format!("to repeat: make accident-test FIRST={seed} SEEDS=1");
-        for (what, count) in run(seed, None).with_context(again)? {
+        for (what, count) in run(seed).with_context(again)? {
             *total.entry(what).or_default() += count;
         }
     }
@@ -58,16 +43,9 @@ fn main() -> Result<()> {
 }
 
 /// Runs one seed on this thread, with time that passes only when every task waits.
-fn run(seed: u64, disabled: Option<Safeguard>) -> Result<Counts> {
+fn run(seed: u64) -> Result<Counts> {
     #[cfg(debug_assertions)]
-    {
-        takt_kit::simulation::begin(seed);
-        takt_kit::safeguard::disable(disabled);
-    }
-    anyhow::ensure!(
-        cfg!(debug_assertions) || disabled.is_none(),
-        "only a build with debug assertions can disable a safeguard"
-    );
+    takt_kit::simulation::begin(seed);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().start_paused(true).build()?;
     runtime.block_on(Box::pin(accidents::run(seed)))

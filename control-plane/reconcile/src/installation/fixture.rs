@@ -1,0 +1,37 @@
+//! Installations with stores in memory, for tests.
+
+use std::sync::Arc;
+
+use object_store::memory::InMemory;
+use takt_kit::{Problems, SystemClock};
+use tempfile::TempDir;
+
+use super::{CHECK_EVERY, Installation, Layout, Location, Settings};
+
+pub(super) fn location(name: &str) -> Location {
+    Location {
+        store: Arc::new(InMemory::new()),
+        prefix: name.into(),
+        name: name.to_owned(),
+    }
+}
+
+pub(super) fn settings(dir: &TempDir, blocks: &str) -> Settings {
+    Settings {
+        blocks: location(blocks),
+        cluster: None,
+        dir: dir.path().to_owned(),
+        has_local_state: false,
+        node: "node".to_owned(),
+        maintains_blocks: true,
+        period: CHECK_EVERY,
+    }
+}
+
+pub(super) fn installation(settings: Settings) -> Installation {
+    Installation::new(settings, Problems::default(), Arc::new(SystemClock))
+}
+
+pub(super) fn layout() -> Layout {
+    Layout::new("blocks".as_ref(), "cluster".as_ref())
+}

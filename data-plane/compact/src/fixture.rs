@@ -1,0 +1,94 @@
+//! A store with one block, for tests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_block::Spec;
+use takt_follower::{Replicas, View, ViewHandle};
+use takt_ingest::Lanes;
+use takt_ingest::set_aside::SetAside;
+use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
+use takt_model::{BlockId, TenantId, UnixNano};
+use takt_store::{Blocks, Catalogue, Metrics, Settings, Store, catalogue};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use tempfile::TempDir;
+use tonic::service::Routes;
+
+use crate::{Control, Parts};
+
+pub(crate) const YEAR: Duration = Duration::from_hours(365 * 24);
+
+pub(crate) struct Fixture {
+    pub(crate) parts: Parts,
+    /// The clock of `parts`. The store keeps the right time.
+    pub(crate) clock: ManualClock,
+    pub(crate) tenant: TenantId,
+    pub(crate) block: BlockId,
+    _dir: TempDir,
+}
+
+impl Fixture {
+    /// The block has one span of this age, named `kept`.
+    pub(crate) async fn new(age: Duration) -> Self {
+        let (dir, tenant) = (tempfile::tempdir().unwrap(), TenantId::single());
+        let clock = ManualClock::at(SystemClock.now());
+        let block = takt_kit::ids::block(&clock);
+        let span = one_span(clock.now().minus(age));
+        let encoded = takt_block::write(&span, &Spec::new(block, tenant.clone())).unwrap();
+        let local = Settings::local(dir.path().to_owned());
+        let store = Store::open(&local, Metrics::default()).unwrap();
+        store.put_block(&encoded).await.unwrap();
+        let settings = catalogue::Settings::default();
+        let parts = Parts {
+            catalogue: Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
+            view: ViewHandle::new(View::default()),
+            lanes: Lanes::default(),
+            peers: None,
+            set_aside: SetAside::in_dir(dir.path().join("set-aside")),
+            dropped: None,
+            clock: Arc::new(clock.clone()),
+            metrics: crate::Metrics::default(),
+            problems: Problems::default(),
+        };
+        Self {
+            parts,
+            clock,
+            tenant,
+            block,
+            _dir: dir,
+        }
+    }
+
+    pub(crate) async fn blocks(&self) -> Arc<Blocks> {
+        self.parts.catalogue.refresh(&self.tenant).await.unwrap()
+    }
+}
+
+/// A control plane that rejects every request.
+pub(crate) fn control() -> Control<Routes> {
+    Control::new(Replicas::new(vec![Routes::default()]), "worker")
+}
+
+/// Decodes an OTLP request that is written by hand, because this crate has no Protobuf encoder.
+fn one_span(at: UnixNano) -> SpanColumns {
+    fn bytes(field: u8, value: &[u8]) -> Vec<u8> {
+        let mut encoded = vec![(field << 3) | 2, u8::try_from(value.len()).unwrap()];
+        encoded.extend_from_slice(value);
+        encoded
+    }
+    let mut span = [bytes(1, &[1; 16]), bytes(2, &[1; 8]), bytes(5, b"kept")].concat();
+    for time_field in [7_u8, 8] {
+        span.push((time_field << 3) | 1);
+        span.extend(at.0.to_le_bytes());
+    }
+    let request = bytes(1, &bytes(2, &bytes(2, &span)));
+    let limits = DecodeLimits {
+        max_attribute_bytes: 0,
+    };
+    let mut columns = SpanColumns::default();
+    Decoder::default()
+        .append(&mut columns, &request, &limits)
+        .unwrap();
+    columns
+}
