@@ -138,7 +138,8 @@ async fn an_expired_block_of_any_format_can_be_restored_until_it_is_purged() {
 
 #[tokio::test(start_paused = true)]
 async fn a_block_that_expires_again_during_its_restore_can_be_restored_again() {
-    for format in BlockFormat::ALL {
+    let lags = (0..5).map(Duration::from_secs);
+    for (format, lag) in lags.flat_map(|lag| BlockFormat::ALL.map(|format| (format, lag))) {
         let (bucket, tenant) = (Bucket::default(), tenant());
         let block = bucket.put(format).await;
         bucket.commit(block, 0, Disposal::Expire).await;
@@ -156,6 +157,7 @@ async fn a_block_that_expires_again_during_its_restore_can_be_restored_again() {
             {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
+            tokio::time::sleep(lag).await;
             bucket.commit(block, 0, Disposal::Expire).await;
         };
         let (restored, ()) = tokio::join!(slow.restore(&tenant, &expired), retention);
@@ -163,7 +165,7 @@ async fn a_block_that_expires_again_during_its_restore_can_be_restored_again() {
 
         let expired = bucket.expired().await;
         bucket.owner().restore(&tenant, &expired).await.unwrap();
-        assert_eq!(bucket.visible().await, [block], "{format:?}");
+        assert_eq!(bucket.visible().await, [block], "{format:?}, {lag:?}");
     }
 }
 

@@ -101,6 +101,8 @@ async fn spans_in_memory_reach_blocks_when_their_topic_is_recreated() {
     finds_after_loss(&door, spans(&corpus, 0..3)).await;
     let stored = || Stored::under(&deployment.blocks()).expect("blocks").spans as u64;
     assert!(stored() >= spans(&corpus, 0..1));
+    // The live store would store them too, but there may be none.
+    reaches_soon(&builder, "takt_ingest_spans_stored", spans(&corpus, 0..1)).await;
     assert_eq!(
         builder
             .metric("takt_kafka_partition_resets")

@@ -83,11 +83,12 @@ impl Run {
             Accident::LostDisk => self.lost_disk().await?,
             Accident::OldDisk => self.old_disk().await?,
             Accident::WrongClock => self.wrong_clock().await?,
-            Accident::ChangedPrefix => self.other_prefix("typo").await?,
+            Accident::ChangedPrefix => self.other_prefix("typo", "is not the one").await?,
             Accident::OldStore => {
                 self.world.copy_store(COPY).await?;
                 self.pass_hours(0..5).await?;
-                self.other_prefix(COPY).await?;
+                self.other_prefix(COPY, "that this process used before")
+                    .await?;
             }
             Accident::ForeignProcess => self.second_process(false).await?,
             Accident::ClonedProcess => self.second_process(true).await?,
@@ -210,12 +211,12 @@ impl Run {
         Ok(())
     }
 
-    async fn other_prefix(&mut self, prefix: &'static str) -> Result<()> {
+    async fn other_prefix(&mut self, prefix: &'static str, problem: &str) -> Result<()> {
         self.stop().await?;
         self.world.setup.prefix = prefix;
         self.world.resume().await?;
         self.pass_hours(0..11).await?;
-        self.expect_report("that this process used before")?;
+        self.expect_report(problem)?;
         self.stop().await?;
         self.world.setup.prefix = PREFIX;
         self.world.resume().await
