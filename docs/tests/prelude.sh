@@ -42,6 +42,12 @@ interrupt() {
 	while grep -qs '^State:.[^Z]' "/proc/$(cat .server.pid)/status"; do sleep 0.1; done
 }
 
+# mount_tmpfs SIZE DIRECTORY: a small disk. A page that calls this has its own mount namespace, so the mount ends with it.
+mount_tmpfs() {
+	mkdir -p "$2"
+	mount -t tmpfs -o "size=$1" tmpfs "$2"
+}
+
 # await REGEX COMMAND…: asks again until the answer matches, be it an error.
 await() {
 	local answer deadline=$((SECONDS + 120))

@@ -30,6 +30,7 @@ TAKT, TOOLS = os.path.abspath(os.environ["TAKT"]), os.path.abspath(os.environ["T
 RUN = ("run", "run if slow") if os.environ.get("SLOW") else ("run",)
 PAGE_SECONDS = 600
 NEXT_BLOCK = "\x1e"
+OWN_MOUNTS = ["unshare", "--map-root-user", "--mount"]
 MAX_WORDS = {"README.md": 900, "CHANGELOG.md": 1500}
 
 SITE: dict[str, Page] = {}
@@ -204,7 +205,10 @@ def run(page: Page) -> str | None:
     net = server.free_net()
     script = "".join(f"printf '{NEXT_BLOCK}'\n{script_of(it)}" for it in blocks)
     script = re.sub(r"\b127\.0\.0\.", f"{net}.", re.sub(r"\b(localhost|0\.0\.0\.0):", "127.0.0.1:", script))
-    status, output = shell(script, net)
+    wrapper = OWN_MOUNTS if "mount_tmpfs" in script else []
+    if wrapper and (error := mount_error()):
+        return f"this page needs permission to mount a tmpfs in a user namespace: {error}"
+    status, output = shell(script, net, wrapper)
     outputs = output.replace(f"{net}.", "127.0.0.").split(NEXT_BLOCK)[1:]
     if status != 0:
         return f"{status=} of\n{blocks[len(outputs) - 1].text}\n{outputs[-1][-3000:]}"
@@ -217,7 +221,13 @@ def run(page: Page) -> str | None:
     return None
 
 
-def shell(script: str, net: str) -> tuple[int | str, str]:
+def mount_error() -> str | None:
+    """Returns the reason why a page cannot mount a tmpfs, or None if it can."""
+    status, output = subprocess.getstatusoutput(shlex.join([*OWN_MOUNTS, "mount", "-t", "tmpfs", "tmpfs", tempfile.gettempdir()]))
+    return f"{status=}, {output}" if status else None
+
+
+def shell(script: str, net: str, wrapper: list[str]) -> tuple[int | str, str]:
     """Status and output of a script whose servers listen in `net`. Nothing that it starts outlives it."""
     env = {name: value for name, value in os.environ.items() if not re.match(r"(?i)TAKT|ADDRESS$|OTEL_|MAKE|\w+_proxy", name)}
     env |= {"PAGE_TAKT": TAKT, "TOOLS": TOOLS, "PAGE_PYTHON": sys.executable, "NET": net, "TAKT_ENDPOINT": f"http://{net}.1:3200"}
@@ -226,7 +236,7 @@ def shell(script: str, net: str) -> tuple[int | str, str]:
         env |= {"HOME": directory, "PATH": f"{HERE / 'bin'}:{env['PATH']}"}
         for name in ("Makefile", "deploy", "docs", "src", "tests", "web-admin"):
             Path(directory, name).symlink_to(ROOT / name)
-        command = ["bash", "-c", (HERE / "prelude.sh").read_text() + script]
+        command = [*wrapper, "bash", "-c", (HERE / "prelude.sh").read_text() + script]
         process = subprocess.Popen(
             command, cwd=directory, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
         )
