@@ -359,6 +359,7 @@ async fn a_look_that_hangs_keeps_no_question_waiting() {
     store.put_block(&block(1, "a", 3)).await.unwrap();
     let (tenant, catalogue) = (TenantId::new("a").unwrap(), catalogue(&store));
     catalogue.refresh(&tenant).await.unwrap();
+    catalogue.outdate();
     let listed = tokio::select! {
         biased;
         _ = catalogue.refresh(&tenant) => panic!("the question has waited for the look"),
