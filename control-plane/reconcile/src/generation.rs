@@ -113,6 +113,10 @@ impl Place {
                 ..
             } = beacon.clone().unwrap_or_default();
             let members = members_with_a_log(join.iter().chain(&learners), settings, dial).await;
+            // A member that responds may have founded the next generation in the meantime.
+            if self.newest().await? > newest {
+                continue;
+            }
             // The leader would take it for that one with an empty disk, and leave that one behind on a view that never changes.
             if let Some((address, _)) = members.iter().find(|(_, node)| *node == settings.node.0) {
                 return Err(GenerationError::Namesake((*address).clone()));
@@ -320,7 +324,10 @@ impl Generation {
                 }
             }
             let leads = leader == Leader::Here;
-            if (leads && members != told)
+            // A node that waits to be admitted must notice a restore before the restored control plane admits it.
+            let is_waiting = status.voters.is_empty();
+            if is_waiting
+                || (leads && members != told)
                 || (due <= Instant::now() && (leads || leader == Leader::Unknown))
             {
                 due = Instant::now() + BEACON_EVERY;
@@ -348,9 +355,47 @@ impl Generation {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use object_store::memory::InMemory;
+    use takt_log::{DialError, TcpDial};
+    use tonic::transport::Channel;
 
     use super::*;
+
+    /// Founds generation 2 whenever a member is called. No call succeeds.
+    #[derive(Debug)]
+    struct Restoring(Place);
+
+    impl Dial for Restoring {
+        fn dial(&self, _: &str) -> Result<Channel, DialError> {
+            let path = self.0.path(2, FOUNDER);
+            let founded = self.0.store.put(&path, "9".into()).now_or_never();
+            founded.unwrap().unwrap();
+            TcpDial::default().dial("not an address")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_process_does_not_join_a_generation_that_ends_while_it_asks_the_voters() {
+        let place = Place {
+            store: Arc::new(InMemory::new()),
+            dir: "control".into(),
+            restore_after: Duration::ZERO,
+        };
+        let beacon = r#"{"voters": ["voter:9096"], "nonce": 1}"#;
+        for (object, content) in [(FOUNDER, "9"), (VOTERS, beacon)] {
+            let path = place.path(1, object);
+            place.store.put(&path, content.into()).await.unwrap();
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let mut settings = Settings::new(dir.path().to_owned());
+        std::fs::write(dir.path().join(FILE), "1").unwrap();
+        std::fs::write(settings.file(), "").unwrap();
+
+        let dial = Restoring(place.clone());
+        let entered = place.enter(&mut settings, &dial).await.unwrap();
+        assert!(entered.number > 1);
+    }
 
     #[tokio::test]
     async fn a_copy_of_a_backup_is_no_generation() {

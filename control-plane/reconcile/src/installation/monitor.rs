@@ -216,9 +216,10 @@ impl Monitor {
             Some(Verdict::Owner) => MAX_LATE_BEATS,
             _ => 0,
         };
-        let deployment = match self.is_alone() {
-            true => Deployment::Alone { late_beats },
-            false => Deployment::Shared,
+        let deployment = match (&self.installation.settings.cluster, self.log()) {
+            _ if self.is_alone() => Deployment::Alone { late_beats },
+            (None, Some(_)) => Deployment::Replicated,
+            _ => Deployment::Shared,
         };
         let (installation, heartbeat) = (&mut self.installation, self.heartbeat.as_ref());
         let mut verdict =
@@ -518,6 +519,10 @@ mod tests {
     use prometheus_client::registry::Registry;
     use takt_domain::{CommandId, State};
     use takt_kit::{AccessLevel, SystemClock};
+    use takt_log::Start;
+    use takt_model::NodeId;
+    use tonic::transport::Server;
+    use tonic::transport::server::TcpIncoming;
     use uuid::Uuid;
 
     use super::*;
@@ -577,6 +582,55 @@ mod tests {
         assert_eq!(stored.bytes().await.unwrap(), "newer");
         tasks.stop();
         tasks.drain(SHUTDOWN_TIMEOUT).await;
+    }
+
+    #[tokio::test]
+    async fn a_killed_cluster_is_noticed_while_its_log_lists_another_member() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let open = async |node: u64, start| {
+            let listener = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let address = listener.local_addr().unwrap().to_string();
+            let settings = takt_log::Settings {
+                node: NodeId(node),
+                address: Some(address.clone()),
+                start,
+                ..takt_log::Settings::new(dir.path().join(node.to_string()))
+            };
+            let (parts, mut registry) = (
+                takt_log::Parts::new(Arc::new(SystemClock)),
+                Registry::default(),
+            );
+            let log = Box::pin(takt_log::open(settings, parts, &tasks, &mut registry));
+            let log = log.await.unwrap();
+            let server = Server::builder().add_service(log.peers());
+            tasks.spawn(
+                "server",
+                server.serve_with_incoming_shutdown(listener, tasks.stopped()),
+            );
+            (log, address)
+        };
+        let (log, _) = open(1, Start::Alone).await;
+        let (_, learner) = open(2, Start::Wait { join: Vec::new() }).await;
+        log.add_member(&learner).await.unwrap();
+        log.record_cluster_id().await;
+        let id = log.state().cluster.id.unwrap().to_string();
+        let process = installation(settings(&dir, "blocks"));
+        record_backup(&process.settings.blocks, &id).await;
+        let of_cluster = Heartbeat {
+            installation: id,
+            running: true,
+            layout: Some(layout()),
+            ..Heartbeat::default()
+        };
+        process.settings.blocks.write(&of_cluster).await.unwrap();
+
+        let replica = Control::Replica {
+            log,
+            cluster_backup: None,
+        };
+        let mut monitor = Monitor::new(process, replica);
+        monitor.cycle(true).await.unwrap();
+        assert_eq!(monitor.verdict, Some(Verdict::LeftCluster));
     }
 
     #[tokio::test]

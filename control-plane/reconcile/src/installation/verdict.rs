@@ -37,13 +37,14 @@ pub(super) enum Verdict {
     },
 }
 
-/// Whether other processes write the store's heartbeat too.
+/// Who else may write the store's heartbeat.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Deployment {
-    /// Only this process writes it, so it must not be more than `late_beats` behind the local record.
-    Alone {
-        late_beats: u64,
-    },
+    /// No other process. The heartbeat must not be more than `late_beats` behind the local record.
+    Alone { late_beats: u64 },
+    /// The other members of this process's control log, which is not configured as a cluster.
+    Replicated,
+    /// This process belongs to a cluster, or follows a control plane elsewhere.
     Shared,
 }
 
@@ -71,13 +72,9 @@ impl Installation {
             return Some(Verdict::Moved);
         }
         let beat = heartbeat.map_or(0, |it| it.beat);
-        let (lacks_beats, has_left_cluster) = match deployment {
-            Deployment::Alone { late_beats } => (
-                beat + late_beats < self.local.beat,
-                heartbeat.is_some_and(|it| it.running && it.layout.is_some()),
-            ),
-            Deployment::Shared => (false, false),
-        };
+        let lacks_beats = matches!(deployment, Deployment::Alone { late_beats } if beat + late_beats < self.local.beat);
+        let has_left_cluster = !matches!(deployment, Deployment::Shared)
+            && heartbeat.is_some_and(|it| it.running && it.layout.is_some());
         let is_older = known.is_some_and(|known| owner.takeovers < known.takeovers)
             || known == Some(owner) && lacks_beats;
         if is_older && !has_other_owner {
@@ -162,7 +159,7 @@ impl Installation {
                 "The store was last used by a cluster that did not stop cleanly",
                 format!(
                     "`cluster.enabled` is now off, and the cluster's journals may hold spans that are not in blocks yet. {HELD} \
-                     Start once more with `cluster.enabled: true`, and stop with SIGTERM. To give up those spans, {TAKE_OVER}."
+                     To store them, follow the runbook \"Killed cluster started as a single process\" in the manual. To give up those spans, {TAKE_OVER}."
                 ),
             ),
             Verdict::Damaged { why } => (
