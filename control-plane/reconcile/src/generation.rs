@@ -357,7 +357,9 @@ impl Generation {
 mod tests {
     use futures::FutureExt as _;
     use object_store::memory::InMemory;
-    use takt_log::{DialError, TcpDial};
+    use prometheus_client::registry::Registry;
+    use takt_kit::SystemClock;
+    use takt_log::{DialError, Parts, TcpDial};
     use tonic::transport::Channel;
 
     use super::*;
@@ -395,6 +397,33 @@ mod tests {
         let dial = Restoring(place.clone());
         let entered = place.enter(&mut settings, &dial).await.unwrap();
         assert!(entered.number > 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_waits_to_be_admitted_notices_a_restore_at_once() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let settings = Settings {
+            start: Start::Wait { join: Vec::new() },
+            ..Settings::new(dir.path().to_owned())
+        };
+        let (parts, mut registry) = (Parts::new(Arc::new(SystemClock)), Registry::default());
+        let log = Box::pin(takt_log::open(settings, parts, &tasks, &mut registry)).await;
+        let place = Place {
+            store: Arc::new(InMemory::new()),
+            dir: "control".into(),
+            restore_after: Duration::ZERO,
+        };
+        let (store, founder) = (Arc::clone(&place.store), place.path(2, FOUNDER));
+        let generation = Generation {
+            place,
+            number: 1,
+            restored: None,
+        };
+        let log = log.unwrap();
+        let mut announce = Box::pin(generation.announce(&log, "own"));
+        assert!(timeout(2 * TICK, &mut announce).await.is_err());
+        store.put(&founder, "9".into()).await.unwrap();
+        assert_eq!(timeout(2 * TICK, announce).await, Ok(2));
     }
 
     #[tokio::test]

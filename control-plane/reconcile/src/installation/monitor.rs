@@ -576,6 +576,8 @@ mod tests {
             },
         );
 
+        // Neither before the first check nor after it.
+        monitor.write(false, true).await.unwrap();
         monitor.cycle(true).await.unwrap();
         assert_eq!(monitor.verdict, Some(Verdict::StaleLog { backup: 100 }));
         let stored = cluster.store.get(&path).await.unwrap();
