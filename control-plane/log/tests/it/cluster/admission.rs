@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use prost::Message as _;
+use redb::{Database, ReadableDatabase as _, TableDefinition};
 use takt_model::NodeId;
 use takt_wire::takt::control::log::v1 as stored;
 use takt_wire::takt::control::raft::v1 as wire;
@@ -9,6 +11,7 @@ use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 
 use super::nodes::{Node, Place, cluster, eventually, leader, voters, write};
 
+const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 const LEADER: u64 = 2;
 /// Several election timeouts.
 const OBSERVED_FOR: Duration = Duration::from_millis(1500);
@@ -58,6 +61,17 @@ async fn a_founder_that_replays_its_own_past_does_not_elect_itself() {
 
     let restarted = node.stop().await.start(&[]).await;
     stays_a_follower(&restarted).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_admits_a_node_at_an_index_after_the_first_entry() {
+    let mut nodes = cluster(2).await;
+    let admitted = nodes.remove(1).stop().await;
+    let database = Database::open(admitted.dir.path().join("control.redb")).unwrap();
+    let values = database.begin_read().unwrap().open_table(VALUES).unwrap();
+    let identity = values.get("identity").unwrap().unwrap();
+    let identity = stored::Identity::decode(identity.value()).unwrap();
+    assert!(identity.admitted_at > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
