@@ -96,20 +96,32 @@ impl Search<'_> {
         Ok(rows)
     }
 
+    /// Returns the rows where an attribute of any key and any scope passes the test.
+    fn any_attribute(&self, test: &Test) -> Rows {
+        let columns = self.columns;
+        let of = |table: &AttrTable, rows: usize| -> Rows {
+            let mut passing = Bitmap::none(rows);
+            for column in &table.columns {
+                add_passing(column, test, &mut passing, &self.guard)?;
+            }
+            Ok(passing)
+        };
+        let mut rows = of(&columns.attrs, columns.len())?;
+        let resources = of(&columns.resources.attrs, columns.resources.service.len())?;
+        rows.or(&self.gather(&columns.resource, &resources)?);
+        let scopes = of(&columns.scopes.attrs, columns.scopes.name.len())?;
+        rows.or(&self.gather(&columns.scope, &scopes)?);
+        let events = of(&columns.events.attrs, columns.events.span.len())?;
+        rows.or(&self.spans_of(&columns.events.span, &events)?);
+        let links = of(&columns.links.attrs, columns.links.span.len())?;
+        rows.or(&self.spans_of(&columns.links.span, &links)?);
+        Ok(rows)
+    }
+
     fn intrinsic(&self, intrinsic: Intrinsic, leaf: &Leaf, candidates: &Bitmap) -> Rows {
         let (columns, test) = (self.columns, &leaf.test);
         match intrinsic {
-            Intrinsic::Duration => {
-                let durations = &columns.duration;
-                match Ints::passing(test, Val::Duration) {
-                    Some(ints) => self
-                        .guard
-                        .select(candidates, durations, |nanos| ints.has(nanos.cast_signed())),
-                    None => self.guard.select(candidates, durations, |nanos| {
-                        test.holds(Val::Duration(nanos.cast_signed()))
-                    }),
-                }
-            }
+            Intrinsic::Duration => self.duration(test, candidates),
             Intrinsic::Name => {
                 let names = on_texts(&columns.names, test, &self.guard)?;
                 by_code(candidates, &columns.name, &names, &self.guard)
@@ -125,6 +137,7 @@ impl Search<'_> {
                 self.guard.select(candidates, &columns.kind, passes)
             }
             Intrinsic::StatusMessage => self.status_message(test, candidates),
+            Intrinsic::AnyAttribute => self.any_attribute(test),
             Intrinsic::SpanId => self.filter(candidates, |row| {
                 test.holds(Val::Str(&hex_of_span(columns.span_id[row as usize])))
             }),
@@ -176,6 +189,18 @@ impl Search<'_> {
             Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => {
                 self.spans_of(&columns.links.span, &self.children(Child::Link, leaf)?)
             }
+        }
+    }
+
+    fn duration(&self, test: &Test, candidates: &Bitmap) -> Rows {
+        let durations = &self.columns.duration;
+        match Ints::passing(test, Val::Duration) {
+            Some(ints) => self
+                .guard
+                .select(candidates, durations, |nanos| ints.has(nanos.cast_signed())),
+            None => self.guard.select(candidates, durations, |nanos| {
+                test.holds(Val::Duration(nanos.cast_signed()))
+            }),
         }
     }
 
@@ -267,24 +292,29 @@ pub(crate) fn indexes(len: usize) -> std::ops::Range<u32> {
 /// The rows of one attribute whose value passes the test.
 fn passing(column: &KeyColumn, test: &Test, rows: usize, guard: &Guard<'_>) -> Rows {
     let mut passing = Bitmap::none(rows);
+    add_passing(column, test, &mut passing, guard)?;
+    Ok(passing)
+}
+
+/// Adds the rows of one attribute whose value passes the test.
+fn add_passing(
+    column: &KeyColumn,
+    test: &Test,
+    passing: &mut Bitmap,
+    guard: &Guard<'_>,
+) -> Result<(), Stopped> {
     let texts = on_texts(&column.strings, test, guard)?;
     let others = on_entries(&column.others, guard, |bytes| test.holds(Val::Other(bytes)))?;
     let bools = [false, true].map(|flag| test.holds(Val::Bool(flag)));
-    coded(&column.string, &texts, &mut passing, guard)?;
-    coded(&column.other, &others, &mut passing, guard)?;
+    coded(&column.string, &texts, passing, guard)?;
+    coded(&column.other, &others, passing, guard)?;
     match Ints::passing(test, Val::Int) {
-        Some(ints) => valued(&column.int, |v| ints.has(v), &mut passing, guard)?,
-        None => valued(
-            &column.int,
-            |v| test.holds(Val::Int(v)),
-            &mut passing,
-            guard,
-        )?,
+        Some(ints) => valued(&column.int, |v| ints.has(v), passing, guard)?,
+        None => valued(&column.int, |v| test.holds(Val::Int(v)), passing, guard)?,
     }
-    valued(&column.bool, |v| bools[usize::from(v)], &mut passing, guard)?;
+    valued(&column.bool, |v| bools[usize::from(v)], passing, guard)?;
     let floats = |v| test.holds(Val::Float(v));
-    valued(&column.float, floats, &mut passing, guard)?;
-    Ok(passing)
+    valued(&column.float, floats, passing, guard)
 }
 
 /// The rows among `rows` whose code is one of `codes`; every row has a code.

@@ -330,7 +330,8 @@ fn leaf_cost(field: &Field) -> u8 {
             | Intrinsic::EventTimeSinceStart
             | Intrinsic::LinkTraceId
             | Intrinsic::LinkSpanId => 5,
-            Intrinsic::ChildCount
+            Intrinsic::AnyAttribute
+            | Intrinsic::ChildCount
             | Intrinsic::NestedSetLeft
             | Intrinsic::NestedSetRight
             | Intrinsic::NestedSetParent => 7,

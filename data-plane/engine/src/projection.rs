@@ -175,5 +175,14 @@ fn of_intrinsic(intrinsic: Intrinsic) -> &'static [Column] {
         Intrinsic::EventTimeSinceStart => &[Column::Events, Column::Start],
         Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => &[Column::Links],
         Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion => &[Column::Scope],
+        Intrinsic::AnyAttribute => &[
+            Column::Attrs,
+            Column::Resource,
+            Column::Scope,
+            Column::Events,
+            Column::EventAttrs,
+            Column::Links,
+            Column::LinkAttrs,
+        ],
     }
 }

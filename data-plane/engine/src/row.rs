@@ -117,6 +117,29 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Calls `visit` with the key and value of every attribute of the span, its resource, its
+    /// events, its links and its instrumentation scope, in this order.
+    pub(crate) fn for_each_attribute(&self, span: u32, visit: &mut dyn FnMut(&str, Val<'_>)) {
+        let columns = self.columns;
+        let one = |row: u32| row..row + 1;
+        for (table, rows) in [
+            (&columns.attrs, one(span)),
+            (
+                &columns.resources.attrs,
+                one(columns.resource[span as usize]),
+            ),
+            (&columns.events.attrs, columns.events_of(span)),
+            (&columns.links.attrs, columns.links_of(span)),
+            (&columns.scopes.attrs, one(columns.scope[span as usize])),
+        ] {
+            for (key, column) in table.iter() {
+                for value in rows.clone().filter_map(|row| column.get(row)) {
+                    visit(key, value.into());
+                }
+            }
+        }
+    }
+
     fn events(&self, at: Spot) -> std::ops::Range<u32> {
         at.event
             .map_or_else(|| self.columns.events_of(at.span), |event| event..event + 1)
@@ -177,6 +200,9 @@ impl<'a> Reader<'a> {
             }
             Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion => {
                 emit(of_scope(columns, intrinsic, columns.scope[row]));
+            }
+            Intrinsic::AnyAttribute => {
+                self.for_each_attribute(at.span, &mut |_, value| emit(value));
             }
         }
     }

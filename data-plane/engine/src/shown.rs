@@ -1,5 +1,7 @@
 //! What of a found span an answer shows: the values that the query touched.
 
+use std::collections::BTreeMap;
+
 use takt_trace::Value;
 use takt_traceql::{
     Expr, Field, Filter, Intrinsic, Pipeline, Scalar, Spansets, Stage, Static, UnaryOp, What,
@@ -131,6 +133,10 @@ impl Shown {
 
     /// Adds a field with whatever value it has.
     fn add_whole(&mut self, field: &Field) {
+        // This would show every attribute of the span, as for `!(anyAttribute = 1)`.
+        if field.is_any_attribute() {
+            return;
+        }
         self.leaf(Leaf {
             field: field.clone(),
             test: Test::Exists,
@@ -164,7 +170,18 @@ impl Shown {
             attributes: Vec::new(),
         };
         let at = search.in_question(&self.same, row);
+        let mut add = |attribute: (String, Value)| {
+            if !hit.attributes.contains(&attribute) {
+                hit.attributes.push(attribute);
+            }
+        };
         for shown in &self.fields {
+            if shown.field.is_any_attribute() {
+                for attribute in shown.matching_attributes(search, row) {
+                    add(attribute);
+                }
+                continue;
+            }
             let Some(value) = shown.value(search, at) else {
                 continue;
             };
@@ -172,12 +189,7 @@ impl Shown {
                 (name, Value::String(text)) if *name == Field::intrinsic(Intrinsic::Name) => {
                     hit.name = Some(text);
                 }
-                (field, value) => {
-                    let attribute = (key(field), value);
-                    if !hit.attributes.contains(&attribute) {
-                        hit.attributes.push(attribute);
-                    }
-                }
+                (field, value) => add((key(field), value)),
             }
         }
         hit
@@ -196,6 +208,18 @@ impl ShownField {
         if missing && self.nil {
             return Some(Value::String(Static::Nil.to_string()));
         }
+        found
+    }
+
+    /// Returns the first matching value of each key, for `anyAttribute`. The keys are sorted, because
+    /// the order of the columns depends on where the span is stored.
+    fn matching_attributes(&self, search: &Search<'_>, row: u32) -> BTreeMap<String, Value> {
+        let mut found = BTreeMap::new();
+        search.reader.for_each_attribute(row, &mut |key, value| {
+            if let Some(value) = self.asked_for(value) {
+                found.entry(key.to_owned()).or_insert(value);
+            }
+        });
         found
     }
 

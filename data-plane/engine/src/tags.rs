@@ -371,7 +371,8 @@ impl<'a> Search<'a> {
             | Intrinsic::LinkSpanId
             | Intrinsic::NestedSetLeft
             | Intrinsic::NestedSetRight
-            | Intrinsic::NestedSetParent => Ok(()),
+            | Intrinsic::NestedSetParent
+            | Intrinsic::AnyAttribute => Ok(()),
         }
     }
 

@@ -174,7 +174,8 @@ fn refusal(field: &Field) -> Option<Unfit> {
             | Intrinsic::LinkTraceId
             | Intrinsic::LinkSpanId
             | Intrinsic::InstrumentationName
-            | Intrinsic::InstrumentationVersion => None,
+            | Intrinsic::InstrumentationVersion
+            | Intrinsic::AnyAttribute => None,
         },
     }
 }

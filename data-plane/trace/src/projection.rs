@@ -30,9 +30,13 @@ pub enum Column {
     /// Events with span, time and name.
     Events,
     EventAttr(String),
+    /// Every [`Column::EventAttr`].
+    EventAttrs,
     /// Links with span, trace id and span id.
     Links,
     LinkAttr(String),
+    /// Every [`Column::LinkAttr`].
+    LinkAttrs,
     /// What only a whole trace needs: trace state, flags, dropped counts, ends before starts.
     Rest,
 }
@@ -56,7 +60,12 @@ impl Projection {
             Self::All => true,
             Self::Only(columns) => {
                 columns.contains(column)
-                    || matches!(column, Column::Attr(_)) && columns.contains(&Column::Attrs)
+                    || match column {
+                        Column::Attr(_) => columns.contains(&Column::Attrs),
+                        Column::EventAttr(_) => columns.contains(&Column::EventAttrs),
+                        Column::LinkAttr(_) => columns.contains(&Column::LinkAttrs),
+                        _ => false,
+                    }
             }
         }
     }

@@ -14,9 +14,11 @@ const SCOPES: [(&str, Scope); 6] = [
 ];
 
 /// The field that the name of a tag in the API stands for: `span.foo`, `.foo`, `name`, `event:name`.
+///
+/// `anyAttribute` is not a tag, because its values cannot be listed.
 #[must_use]
 pub fn parse_tag(name: &str) -> Option<Field> {
-    parse_operand_alone(name)
+    parse_operand_alone(name).filter(|field| !field.is_any_attribute())
 }
 
 /// The field of an attribute token, scope and all.

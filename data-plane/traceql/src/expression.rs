@@ -10,7 +10,7 @@ use crate::names::{intrinsic, is_keyword, scoped_intrinsics};
 use crate::parser::Parser;
 use crate::static_math;
 use crate::token::{Lexeme, Token, lex};
-use crate::tree::{BinaryOp, Expr, Field, Static, UnaryOp};
+use crate::tree::{BinaryOp, Expr, Field, Intrinsic, Static, UnaryOp};
 use crate::warning::Logic;
 
 const OPERAND: &str = "an attribute (`span.…`, `resource.…`, `.…`), an intrinsic or a literal";
@@ -158,6 +158,11 @@ impl Parser<'_> {
             }
             Token::Word if lexeme.text == "parent" => {
                 return Err(ParseError::Unsupported("intrinsic (parent)".to_owned()));
+            }
+            // Not in `names::intrinsic`, so that `parent.anyAttribute` names an attribute, as it
+            // does in released versions.
+            Token::Word if lexeme.text == Intrinsic::AnyAttribute.name() => {
+                Expr::Field(Field::intrinsic(Intrinsic::AnyAttribute))
             }
             Token::Word => match (intrinsic(lexeme.text), constant(lexeme.text)) {
                 (Some(intrinsic), _) => Expr::Field(Field::intrinsic(intrinsic)),

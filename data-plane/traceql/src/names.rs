@@ -123,7 +123,7 @@ pub(crate) fn nearest(word: &str) -> Option<&'static str> {
         .chain(SECOND_STAGES)
         .chain(OTHERS)
         .chain(SCOPES)
-        .chain(["order", "minInt", "maxInt"])
+        .chain(["order", "minInt", "maxInt", Intrinsic::AnyAttribute.name()])
         .chain(statuses)
         .chain(kinds);
     nearest_of(word, known)
@@ -182,6 +182,7 @@ mod tests {
             ("resourcee", Some("resource")),
             ("sevrer", Some("server")),
             ("topK", Some("topk")),
+            ("anyattribute", Some("anyAttribute")),
             ("x", None),
             ("in", None),
             ("and", None),

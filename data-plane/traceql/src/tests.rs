@@ -1,5 +1,6 @@
 //! Beside the rules, the promise of the whole crate: whatever is printed parses back to the same tree.
 
+mod any_attribute;
 mod arbitrary;
 mod whole;
 

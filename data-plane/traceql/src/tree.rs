@@ -154,6 +154,9 @@ named! {
         LinkSpanId => "link:spanID",
         InstrumentationName => "instrumentation:name",
         InstrumentationVersion => "instrumentation:version",
+        /// All attribute values of a span, its resource, events, links and instrumentation scope.
+        /// Valid only in a span filter, with `=` or `=~`.
+        AnyAttribute => "anyAttribute",
     }
 }
 
@@ -212,6 +215,11 @@ impl Field {
             parent: false,
             what: What::Attribute(scope, key.into()),
         }
+    }
+
+    #[must_use]
+    pub const fn is_any_attribute(&self) -> bool {
+        matches!(self.what, What::Intrinsic(Intrinsic::AnyAttribute))
     }
 }
 

@@ -42,6 +42,11 @@ fn pipeline(pipeline: &Pipeline) -> Verdict {
         }
         Stage::By(key) => {
             types::type_of(key)?;
+            let mut fields = Vec::new();
+            key.for_each_field(&mut |field| fields.push(field));
+            fields
+                .into_iter()
+                .try_for_each(types::reject_any_attribute)?;
             if names_a_field(key) {
                 return Ok(());
             }
@@ -49,7 +54,8 @@ fn pipeline(pipeline: &Pipeline) -> Verdict {
                 "grouping field expressions must reference the span: by({key})"
             ))
         }
-        Stage::Coalesce | Stage::Select(_) => Ok(()),
+        Stage::Select(fields) => fields.iter().try_for_each(types::reject_any_attribute),
+        Stage::Coalesce => Ok(()),
     })
 }
 
@@ -117,15 +123,22 @@ fn metrics(expr: &MetricsExpr) -> Verdict {
 
 fn metrics_query(query: &MetricsQuery) -> Verdict {
     pipeline(&query.pipeline)?;
+    query.by.iter().try_for_each(types::reject_any_attribute)?;
     let most = match &query.function {
-        Function::Rate
-        | Function::CountOverTime
-        | Function::MinOverTime(_)
-        | Function::MaxOverTime(_)
-        | Function::AvgOverTime(_)
-        | Function::SumOverTime(_) => MAX_GROUPS,
-        Function::HistogramOverTime(_) => MAX_GROUPS - 1,
-        Function::QuantileOverTime(_, quantiles) => {
+        Function::Rate | Function::CountOverTime => MAX_GROUPS,
+        Function::MinOverTime(field)
+        | Function::MaxOverTime(field)
+        | Function::AvgOverTime(field)
+        | Function::SumOverTime(field) => {
+            types::reject_any_attribute(field)?;
+            MAX_GROUPS
+        }
+        Function::HistogramOverTime(field) => {
+            types::reject_any_attribute(field)?;
+            MAX_GROUPS - 1
+        }
+        Function::QuantileOverTime(field, quantiles) => {
+            types::reject_any_attribute(field)?;
             if quantiles.len() > MAX_QUANTILES {
                 return invalid(format!(
                     "quantile_over_time() takes at most {MAX_QUANTILES} quantiles"

@@ -5,8 +5,8 @@ use takt_traceql::{
     BinaryOp, Expr, Field, Filter, Intrinsic, Kind, Scope, Static, Status, UnaryOp, What,
 };
 
-use crate::Trace;
 use crate::value::{Value, arithmetic, compare, over_elements};
+use crate::{Item, Trace};
 
 /// The event and the link that conditions on those must hold for, if one alone counts.
 #[derive(Debug, Clone, Copy, Default)]
@@ -205,6 +205,21 @@ fn attribute(trace: &Trace<'_>, at: usize, scope: Scope, key: &str, only: Only) 
     }
 }
 
+/// Returns the values of all attributes of a span, its resource, scope, events and links.
+fn any_attribute(item: Item<'_>) -> Vec<Value> {
+    let span = item.span;
+    let mut lists: Vec<&[KeyValue]> = vec![span.attributes.as_slice(), item.resource];
+    lists.extend(item.scope.map(|scope| scope.attributes.as_slice()));
+    lists.extend(span.events.iter().map(|event| event.attributes.as_slice()));
+    lists.extend(span.links.iter().map(|link| link.attributes.as_slice()));
+    let mut values = Vec::new();
+    for list in lists {
+        // If a key is repeated, only its first value counts.
+        values.extend(list.iter().filter_map(|pair| get(list, &pair.key)));
+    }
+    values
+}
+
 fn get(attributes: &[KeyValue], key: &str) -> Option<Value> {
     let found = attributes.iter().find(|attribute| attribute.key == key)?;
     Some(Value::of_any(&found.value.clone().unwrap_or_default()))
@@ -262,6 +277,7 @@ fn intrinsic(trace: &Trace<'_>, at: usize, of: Intrinsic, only: Only) -> Vec<Val
         Intrinsic::TraceDuration => nanos(trace.start, trace.end),
         Intrinsic::InstrumentationName => text(item.scope.map_or("", |scope| &scope.name)),
         Intrinsic::InstrumentationVersion => text(item.scope.map_or("", |scope| &scope.version)),
+        Intrinsic::AnyAttribute => return any_attribute(item),
         Intrinsic::EventName => {
             return chosen(&span.events, only.event)
                 .map(|event| text(&event.name))

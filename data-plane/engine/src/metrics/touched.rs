@@ -49,7 +49,8 @@ fn of_scalar<'a>(scalar: &'a Scalar, visit: &mut impl FnMut(&'a Field)) {
 }
 
 /// Whether an example shows it: not the numbers of a tree's shape, which say nothing on their own and
-/// cost a walk through the trace, and not the trace's id, which it has anyway.
+/// cost a walk through the trace, and not the trace's id, which it has anyway. It also omits
+/// `anyAttribute`, which has no single value.
 pub(super) fn is_shown(field: &Field) -> bool {
     !matches!(
         field.what,
@@ -59,6 +60,7 @@ pub(super) fn is_shown(field: &Field) -> bool {
                 | Intrinsic::NestedSetRight
                 | Intrinsic::NestedSetParent
                 | Intrinsic::ChildCount
+                | Intrinsic::AnyAttribute
         )
     )
 }

@@ -34,6 +34,10 @@ fn every_metrics_function_reads_what_it_needs_of_every_intrinsic() {
             .map(|one| [(one, false), (one, true)])
             .concat()
         {
+            // It is valid only in span filters.
+            if intrinsic == Intrinsic::AnyAttribute {
+                continue;
+            }
             let field = Field {
                 parent,
                 ..Field::intrinsic(intrinsic)

@@ -1,6 +1,7 @@
 //! The engine against the slow evaluator: random queries about random traces, and every query that ever
 //! made a difference.
 
+mod any_attribute;
 mod beyond;
 mod cases;
 mod check;

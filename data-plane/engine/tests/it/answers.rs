@@ -176,6 +176,29 @@ fn a_span_shows_what_the_query_touched_and_nothing_else() {
 }
 
 #[test]
+fn any_attribute_shows_the_matching_attributes_under_their_keys() {
+    assert_eq!(
+        shown("{ anyAttribute = `dark-mode` }"),
+        ["flags=dark-mode", "flags=dark-mode"],
+        "an array element and a string"
+    );
+    assert_eq!(
+        shown("{ anyAttribute = `payment` }"),
+        ["service.name=payment"]
+    );
+    assert_eq!(
+        shown("{ anyAttribute = 2 || anyAttribute = 5 }"),
+        ["amount=5.0 attempt=2"]
+    );
+    assert_eq!(
+        shown("{ anyAttribute =~ `fast-.*` && span.flags = `fast-search` }"),
+        ["flags=fast-search"]
+    );
+    assert_eq!(shown("{ !(anyAttribute = `shop`) }"), [""]);
+    assert!(shown("{ anyAttribute = `charge` }").is_empty());
+}
+
+#[test]
 fn of_an_or_only_what_holds_is_shown() {
     assert_eq!(
         shown("{ name = `charge` || status = error }"),

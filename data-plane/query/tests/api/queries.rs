@@ -174,6 +174,36 @@ async fn spans_are_counted_once_wherever_they_are() {
     }
 }
 
+#[tokio::test]
+async fn any_attribute_finds_values_in_memory_and_in_blocks() {
+    // Only one span has `order.id`, so a block stores it in the overflow column.
+    let order = vec![
+        span("4", 1).at(310, 5).with("order.id", "A-1042"),
+        span("4", 2).at(310, 5).event("paid").saying("ref", "P-7"),
+    ];
+    let mut requests = shop();
+    requests.insert(0, order);
+    for place in PLACES {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&requests, place).await;
+        for (condition, traces, key) in [
+            (r#"= "A-1042""#, &["4"][..], "order.id"),
+            (r#"=~ "P-.*""#, &["4"][..], "ref"),
+            ("= 500", &["2"][..], "http.status_code"),
+            (r#"= "redis""#, &["2", "1"][..], "db.system"),
+            (r#"= "gateway""#, &["3", "2", "1"][..], "service.name"),
+        ] {
+            let asked = search(&fixture, &format!("{{ anyAttribute {condition} }}")).await;
+            let ids: Vec<String> = found(&asked).into_iter().map(|(id, _)| id).collect();
+            assert_eq!(ids, traces, "{place:?} {condition}");
+            let body = asked.json();
+            let shown = &body["traces"][0]["spanSets"][0]["spans"][0]["attributes"];
+            assert_eq!(shown[0]["key"], json!(key), "{place:?} {condition}");
+        }
+        fixture.close().await;
+    }
+}
+
 /// Every intrinsic measured and grouped by, in every metrics function that takes a field.
 fn queries_about_intrinsics() -> Vec<String> {
     let functions = [
@@ -193,7 +223,10 @@ fn queries_about_intrinsics() -> Vec<String> {
         };
         functions.map(query)
     };
-    Intrinsic::ALL.into_iter().flat_map(of).collect()
+    // `anyAttribute` is valid only in span filters.
+    let intrinsics = Intrinsic::ALL.into_iter();
+    let intrinsics = intrinsics.filter(|intrinsic| *intrinsic != Intrinsic::AnyAttribute);
+    intrinsics.flat_map(of).collect()
 }
 
 #[tokio::test]

@@ -58,8 +58,9 @@ pub(crate) fn condition(expr: &Expr) -> Result<(), ParseError> {
 /// Calls itself for every operand of a long chain, so what each of them is judged by stands elsewhere.
 pub(super) fn type_of(expr: &Expr) -> Result<Type, ParseError> {
     match expr {
+        _ if is_any_attribute_condition(expr) => Ok(Type::Bool),
         Expr::Static(literal) => Ok(type_of_static(literal)),
-        Expr::Field(field) => Ok(type_of_field(field)),
+        Expr::Field(field) => reject_any_attribute(field).map(|()| type_of_field(field)),
         Expr::Unary { op, operand } => {
             let operand = type_of(operand)?;
             of_unary(*op, operand).ok_or_else(|| illegal(expr))
@@ -85,6 +86,41 @@ pub(super) fn type_of(expr: &Expr) -> Result<Type, ParseError> {
             Ok(Type::Bool)
         }
     }
+}
+
+/// Returns whether `expr` is one of the two conditions that may contain `anyAttribute`.
+fn is_any_attribute_condition(expr: &Expr) -> bool {
+    let is_field = |side: &Expr| matches!(side, Expr::Field(field) if field.is_any_attribute());
+    let is_value = |side: &Expr| {
+        matches!(
+            side,
+            Expr::Static(Static::String(_) | Static::Int(_) | Static::Float(_))
+        )
+    };
+    match expr {
+        Expr::Binary {
+            op: BinaryOp::Eq,
+            left,
+            right,
+        } => (is_field(left) && is_value(right)) || (is_value(left) && is_field(right)),
+        Expr::Match {
+            negated: false,
+            operand,
+            ..
+        } => is_field(operand),
+        _ => false,
+    }
+}
+
+/// Checks a field in a position where `anyAttribute` is not allowed.
+pub(super) fn reject_any_attribute(field: &Field) -> Result<(), ParseError> {
+    if field.is_any_attribute() {
+        return Err(ParseError::Invalid(
+            "anyAttribute can only be used in a span filter, with = and a string or number, or with =~ and a regular expression, as in { anyAttribute = \"A-1042\" }"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 fn of_unary(op: UnaryOp, operand: Type) -> Option<Type> {
@@ -164,6 +200,7 @@ fn type_of_field(field: &Field) -> Type {
         Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart => {
             Type::Duration
         }
+        Intrinsic::AnyAttribute => Type::Any,
         Intrinsic::Status => Type::Status,
         Intrinsic::Kind => Type::Kind,
         Intrinsic::ChildCount

@@ -50,17 +50,36 @@ const STRUCTURAL: [&str; 15] = [
     ">", "<", ">>", "<<", "~", "!>", "!<", "!>>", "!<<", "!~", "&>", "&<", "&>>", "&<<", "&~",
 ];
 
+/// Literals for value lookups: common values, rare values and values that no trace has.
+const LOOKUP_VALUES: [&str; 14] = [
+    "`a`", "`ab`", "`B`", "``", "`c`", "1", "1.0", "2", "2.5", "-3", "7", "7.0", "-0.0", "maxInt",
+];
+
 /// Makes queries about the traces it was given.
 #[derive(Debug)]
 pub struct Queries<'c, 'a> {
     corpus: &'c Corpus<'a>,
     rng: Rng,
+    lookups: bool,
 }
 
 impl<'c, 'a> Queries<'c, 'a> {
     #[must_use]
     pub fn new(corpus: &'c Corpus<'a>, rng: Rng) -> Self {
-        Self { corpus, rng }
+        Self {
+            corpus,
+            rng,
+            lookups: false,
+        }
+    }
+
+    /// Makes half of the conditions value lookups: by `anyAttribute`, by attribute or by linked trace.
+    #[must_use]
+    pub fn with_lookups(self) -> Self {
+        Self {
+            lookups: true,
+            ..self
+        }
     }
 
     /// A query for traces. Not all of them have sound types.
@@ -322,7 +341,29 @@ impl<'c, 'a> Queries<'c, 'a> {
         condition
     }
 
+    fn lookup(&mut self) -> String {
+        let value = self.rng.pick(&LOOKUP_VALUES);
+        match self.rng.below(12) {
+            0..3 => format!("anyAttribute = {value}"),
+            3 => format!("{value} = anyAttribute"),
+            4 => format!("anyAttribute =~ `{}`", self.rng.pick(&["a.+", "B", "c"])),
+            5 => format!(
+                "(anyAttribute = {value}) = {}",
+                self.rng.pick(&["true", "false"])
+            ),
+            6 => format!("link:traceID = {}", self.literal("link:traceID")),
+            _ => format!(
+                "{}{} = {value}",
+                self.rng.pick(&SCOPES),
+                self.rng.pick(&ATTRIBUTES)
+            ),
+        }
+    }
+
     fn any_condition(&mut self) -> String {
+        if self.lookups && self.rng.chance(50) {
+            return self.lookup();
+        }
         let field = self.field();
         let op = self.rng.pick(&COMPARISONS);
         match self.rng.below(20) {

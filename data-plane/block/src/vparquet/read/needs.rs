@@ -79,6 +79,12 @@ impl<'a> Needs<'a> {
         if projection.has(&Column::Attrs) {
             of_spans = Keys::All;
         }
+        if projection.has(&Column::EventAttrs) {
+            of_events = Keys::All;
+        }
+        if projection.has(&Column::LinkAttrs) {
+            of_links = Keys::All;
+        }
         Self {
             projection,
             of_spans,
@@ -142,5 +148,24 @@ impl<'a> Needs<'a> {
         leaves.sort_unstable();
         leaves.dedup();
         leaves
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_projection_can_select_all_keys_of_one_scope() {
+        for (column, expected) in [
+            (Column::Attrs, [true, false, false]),
+            (Column::EventAttrs, [false, true, false]),
+            (Column::LinkAttrs, [false, false, true]),
+        ] {
+            let projection = Projection::only([column]);
+            let needs = Needs::of(&projection);
+            let keys = [&needs.of_spans, &needs.of_events, &needs.of_links];
+            assert_eq!(keys.map(|keys| keys.has(b"order.id")), expected);
+        }
     }
 }
