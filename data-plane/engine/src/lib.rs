@@ -34,6 +34,7 @@ mod spansets;
 mod structure;
 mod tag_search;
 mod tags;
+pub mod terms;
 mod value;
 
 pub use best::Best;

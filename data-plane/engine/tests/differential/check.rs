@@ -84,7 +84,7 @@ fn depends_on_order(query: &str) -> bool {
     rest.contains("nestedSet")
 }
 
-fn columns(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
+pub(crate) fn columns(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::default();
     let limits = DecodeLimits {

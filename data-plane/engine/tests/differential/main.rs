@@ -9,6 +9,7 @@ mod intrinsics;
 mod metrics;
 mod random;
 mod search;
+mod terms;
 
 use random::{Tally, run};
 
