@@ -14,6 +14,7 @@ pub mod catalogue;
 mod metrics;
 mod objects;
 mod open;
+mod ranged;
 mod read;
 pub mod shared;
 mod tempo;
@@ -32,7 +33,7 @@ use takt_model::{BlockId, TenantId, UnixNano};
 
 pub use catalogue::{Blocks, Catalogue, Disposal, News, Unreadable};
 pub use metrics::Metrics;
-pub use open::{Azure, Backend, Gcs, S3, Settings, open as client};
+pub use open::{Azure, Backend, DiskCacheSettings, Gcs, S3, Settings, open as client};
 pub use read::{Decode, Decoded};
 
 use cache::Caches;
@@ -102,6 +103,8 @@ impl Error {
 #[derive(Debug, Clone)]
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
+    /// The client for [`Store::uncached`].
+    uncached_objects: Arc<dyn ObjectStore>,
     prefix: Path,
     /// Where the objects are, if they are files.
     files: Option<open::Files>,
@@ -129,14 +132,16 @@ pub(crate) enum StoredMeta {
 
 impl Store {
     /// Opens the configured backend; a local directory is made if it is not there.
+    /// With a disk cache, this must be called inside a Tokio runtime.
     ///
     /// # Errors
     /// When the settings do not make a client, or the directory cannot be used.
     pub fn open(settings: &Settings, metrics: Metrics) -> Result<Self, Error> {
         let (objects, prefix) = open::open(settings)?;
         let mut store = Self::over(objects, prefix, settings.cache_bytes, metrics);
-        if let Backend::Local { path } = &settings.backend {
-            store.files = Some(open::Files::new(path)?);
+        match &settings.backend {
+            Backend::Local { path } => store.files = Some(open::Files::new(path)?),
+            _ => store = store.with_ranged_reads(settings),
         }
         let class = settings.merged_class.iter();
         let class = class.map(|class| (Attribute::StorageClass, class.clone()));
@@ -157,6 +162,7 @@ impl Store {
         metrics: Metrics,
     ) -> Self {
         Self {
+            uncached_objects: Arc::clone(&objects),
             objects,
             prefix,
             files: None,

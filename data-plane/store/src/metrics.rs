@@ -16,6 +16,47 @@ pub struct Metrics {
     pub(crate) poll_failures: Counter,
     unreadable: Gauge,
     blocks: Gauge,
+    pub(crate) hedges: Counter,
+    pub(crate) disk_cache: DiskCacheMetrics,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DiskCacheMetrics {
+    pub(crate) hits: Counter,
+    pub(crate) misses: Counter,
+    pub(crate) errors: Counter,
+    pub(crate) dropped_writes: Counter,
+    pub(crate) bytes: Gauge,
+}
+
+impl DiskCacheMetrics {
+    fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "takt_store_disk_cache_hits",
+            "Ranges read from the disk cache",
+            self.hits.clone(),
+        );
+        registry.register(
+            "takt_store_disk_cache_misses",
+            "Ranges requested from the bucket because the disk cache could not return them",
+            self.misses.clone(),
+        );
+        registry.register(
+            "takt_store_disk_cache_errors",
+            "Disk cache operations that failed, timed out or found a damaged entry",
+            self.errors.clone(),
+        );
+        registry.register(
+            "takt_store_disk_cache_dropped_writes",
+            "Ranges not cached because they were too large or the write queue was full",
+            self.dropped_writes.clone(),
+        );
+        registry.register(
+            "takt_store_disk_cache_bytes",
+            "Size of the entries in the disk cache",
+            self.bytes.clone(),
+        );
+    }
 }
 
 impl Metrics {
@@ -57,6 +98,12 @@ impl Metrics {
             "Number of blocks that belong to recently accessed tenants",
             metrics.blocks.clone(),
         );
+        registry.register(
+            "takt_store_hedges",
+            "Ranged reads sent a second time (hedged) because the bucket was slow",
+            metrics.hedges.clone(),
+        );
+        metrics.disk_cache.register(registry);
         metrics
     }
 

@@ -31,6 +31,21 @@ pub struct Settings {
     pub adopt: bool,
     /// Whether every write is rejected.
     pub read_only: bool,
+    /// Time after which a ranged read from a bucket is sent a second time. Zero disables hedging.
+    pub hedge_requests_at: Duration,
+    /// Cache for ranged reads from a bucket. A local directory has none.
+    pub disk_cache: Option<DiskCacheSettings>,
+}
+
+/// Location and limits of the disk cache.
+#[derive(Debug, Clone)]
+pub struct DiskCacheSettings {
+    /// Directory in which the cache creates its file.
+    pub dir: PathBuf,
+    /// Maximum size of the file.
+    pub bytes: u64,
+    /// Memory for the cache's index, which limits the number of entries.
+    pub index_bytes: u64,
 }
 
 impl Settings {
@@ -45,6 +60,8 @@ impl Settings {
             merged_class: None,
             adopt: false,
             read_only: false,
+            hedge_requests_at: Duration::ZERO,
+            disk_cache: None,
         }
     }
 }

@@ -1,0 +1,204 @@
+//! Ranged reads from a bucket: first from the disk cache, then with a hedged request (ADR 88).
+
+mod disk;
+mod hedge;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload,
+    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use takt_model::BlockId;
+
+use self::disk::DiskCache;
+use self::hedge::Hedger;
+use crate::{Settings, Store};
+
+impl Store {
+    /// Adds hedged reads and the disk cache, if `settings` enable them.
+    pub(crate) fn with_ranged_reads(self, settings: &Settings) -> Self {
+        let cache = settings.disk_cache.as_ref();
+        let cache = cache.and_then(|cache| DiskCache::open(cache, &self.metrics));
+        if cache.is_none() && settings.hedge_requests_at.is_zero() {
+            return self;
+        }
+        let hedger = Hedger::new(settings.hedge_requests_at, self.metrics.hedges.clone());
+        let cached = RangedReads {
+            inner: Arc::clone(&self.objects),
+            hedger: Arc::new(hedger),
+            cache,
+            bypass_cache: false,
+        };
+        let uncached = RangedReads {
+            bypass_cache: true,
+            ..cached.clone()
+        };
+        Self {
+            objects: Arc::new(cached),
+            uncached_objects: Arc::new(uncached),
+            ..self
+        }
+    }
+
+    /// Returns a handle whose reads neither use nor fill the disk cache. Other caches are not affected.
+    ///
+    /// Use it to see what the bucket really contains, and for data that is read only once.
+    #[must_use]
+    pub fn uncached(&self) -> Self {
+        Self {
+            objects: Arc::clone(&self.uncached_objects),
+            ..self.clone()
+        }
+    }
+}
+
+/// A client that caches and hedges unconditional GETs of a bounded range, and forwards all other requests.
+#[derive(Debug, Clone)]
+struct RangedReads {
+    inner: Arc<dyn ObjectStore>,
+    hedger: Arc<Hedger>,
+    cache: Option<DiskCache>,
+    /// Applies only to reads. Writes and deletions always invalidate the cache.
+    bypass_cache: bool,
+}
+
+/// A response whose body has been read to the end.
+struct RangeResponse {
+    /// After a cache hit, only the location and the size are set.
+    meta: ObjectMeta,
+    range: Range<u64>,
+    bytes: Bytes,
+}
+
+impl RangedReads {
+    /// Reads the body too, because a response can stall after its headers.
+    async fn fetch(&self, path: &Path, options: &GetOptions) -> Result<RangeResponse> {
+        let found = self.inner.get_opts(path, options.clone()).await?;
+        let (meta, range) = (found.meta.clone(), found.range.clone());
+        let bytes = found.bytes().await?;
+        Ok(RangeResponse { meta, range, bytes })
+    }
+
+    fn invalidate(&self, path: &Path) {
+        if let Some(cache) = &self.cache {
+            cache.invalidate(path);
+        }
+    }
+}
+
+/// Returns the range of a request that asks for a bounded range and has no conditions.
+fn plain_range(options: &GetOptions) -> Option<Range<u64>> {
+    match options {
+        GetOptions {
+            range: Some(GetRange::Bounded(range)),
+            if_match: None,
+            if_none_match: None,
+            if_modified_since: None,
+            if_unmodified_since: None,
+            version: None,
+            head: false,
+            ..
+        } => Some(range.clone()),
+        _ => None,
+    }
+}
+
+/// Returns whether an object belongs to one of Tempo's blocks, which Tempo can rewrite.
+fn is_foreign(path: &Path) -> bool {
+    let directory = path.as_ref().rsplit('/').nth(1);
+    directory.is_some_and(|name| name.parse::<BlockId>().is_ok_and(BlockId::is_foreign))
+}
+
+impl fmt::Display for RangedReads {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.inner)
+    }
+}
+
+#[async_trait]
+impl ObjectStore for RangedReads {
+    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        let Some(range) = plain_range(&options) else {
+            return self.inner.get_opts(path, options).await;
+        };
+        let fetch = self.hedger.run(|| self.fetch(path, &options));
+        let RangeResponse { meta, range, bytes } = match &self.cache {
+            Some(cache) if !self.bypass_cache && !is_foreign(path) => {
+                cache.get_or_fetch(path, range, fetch).await?
+            }
+            _ => fetch.await?,
+        };
+        Ok(GetResult {
+            payload: GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed()),
+            meta,
+            range,
+            attributes: Default::default(),
+            extensions: Default::default(),
+        })
+    }
+
+    async fn put_opts(
+        &self,
+        path: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let stored = self.inner.put_opts(path, payload, options).await;
+        self.invalidate(path);
+        stored
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        path: &Path,
+        options: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        self.invalidate(path);
+        self.inner.put_multipart_opts(path, options).await
+    }
+
+    /// Invalidates each object twice: before the deletion, because an error such as `NotFound` does
+    /// not return the path, and after it, because a read may have cached the object in between.
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let (before, after) = (self.clone(), self.clone());
+        let paths = paths.inspect_ok(move |path| before.invalidate(path));
+        let deleted = self.inner.delete_stream(paths.boxed());
+        deleted
+            .inspect_ok(move |path| after.invalidate(path))
+            .boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.inner.list(prefix)
+    }
+
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.inner.list_with_offset(prefix, offset)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.inner.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        let copied = self.inner.copy_opts(from, to, options).await;
+        self.invalidate(to);
+        copied
+    }
+}
