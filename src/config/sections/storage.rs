@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use takt_model::ByteSize;
+use takt_store::DiskCacheSettings;
 
 use super::Server;
 use crate::config::Secret;
@@ -15,6 +16,8 @@ pub(crate) struct Storage {
     pub(crate) backend: Backend,
     pub(crate) blocklist_poll: Duration,
     pub(crate) cache_bytes: ByteSize,
+    pub(crate) disk_cache: Option<DiskCacheSettings>,
+    pub(crate) hedge_requests_at: Duration,
     pub(crate) merged_class: Option<String>,
     pub(crate) adopt_tempo_blocks: bool,
     pub(crate) read_only: bool,
@@ -99,6 +102,12 @@ impl Storage {
                 "an eighth of `server.max_memory`",
                 "Memory for caching the indexes and columns of blocks.",
             );
+            let disk_cache = disk_cache(fields, server, data);
+            let hedge_requests_at = fields.value(
+                "hedge_requests_at",
+                "1s",
+                "A read of block data that takes longer than this is sent to the bucket a second time (hedging). At most one read in ten is hedged. 0 disables hedging. Ignored if `backend` is `local`.",
+            );
             let merged_class = fields.optional(
                 "merged_class",
                 "the bucket's default",
@@ -131,6 +140,8 @@ impl Storage {
                 backend,
                 blocklist_poll,
                 cache_bytes,
+                disk_cache,
+                hedge_requests_at,
                 merged_class,
                 adopt_tempo_blocks,
                 read_only,
@@ -148,6 +159,29 @@ impl Storage {
             fields.refuse("storage.adopt_tempo_blocks", message);
         }
     }
+}
+
+fn disk_cache(
+    fields: &mut Fields<'_, '_, '_>,
+    server: &Server,
+    data: &Path,
+) -> Option<DiskCacheSettings> {
+    let ByteSize(bytes) = fields.value(
+        "disk_cache_bytes",
+        "0B",
+        "Disk space for caching data that queries read from the bucket. 0 disables the disk cache. Ignored if `backend` is `local`. See docs/caches.md.",
+    );
+    let dir = fields.value_or(
+        "disk_cache_dir",
+        data.to_owned(),
+        "`data_dir`",
+        "Directory for the disk cache. If it is on the journal's disk, leave enough free space for the journal.",
+    );
+    (bytes > 0).then_some(DiskCacheSettings {
+        dir,
+        bytes,
+        index_bytes: server.share(64).0,
+    })
 }
 
 fn local(fields: &mut Fields<'_, '_, '_>, data: &Path) -> PathBuf {

@@ -78,6 +78,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
 fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a>) {
     let to = format!("storage.{}.", section.key);
     draft.carry(section, ("", &to), VERBATIM, fields);
+    draft.carry(section, ("", "storage."), TIME, "hedge_requests_at");
     match section.key.as_str() {
         "s3" => s3(section, draft),
         "gcs" => gcs(draft),
