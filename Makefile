@@ -9,6 +9,7 @@ NODE := $(TOOLS)/node_modules/$(call installed,package.json package-lock.json)
 COLLECTOR := $(TOOLS)/collector/$(call installed,collector/*)
 TAIL_SAMPLING := $(TOOLS)/bin/tail-sampling
 VERSITYGW := $(TOOLS)/bin/versitygw
+BENCH_PYTHON := $(TOOLS)/bench-python/$(call installed,python.py ../bench-growth/requirements.txt)
 KAFKA := $(TOOLS)/kafka/$(call installed,pom.xml)
 BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64/x64/)/bin/buf
 # The console is part of the binary. Without npm it is left out, and `/console/` says so.
@@ -35,7 +36,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -76,7 +77,7 @@ budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's 
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
+verify: $(PYTHON) $(BENCH_PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
@@ -93,6 +94,8 @@ verify: $(PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need 
 	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache . ../chaos/guards
 	cd tests/compat && $(TOOLS)/python/bin/ruff check --quiet --no-cache . ../chaos/guards
 	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat . ../chaos/guards
+	cd tests/bench-growth && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
+	cd tests/bench-growth && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/bench-python/mypy --python-executable $(TOOLS)/bench-python/bin/python .
 	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
 	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
 	cargo fetch --quiet --locked
@@ -134,6 +137,10 @@ bench-roles: $(KAFKA) ## measures separate roles over Kafka: CPU per role, time 
 bench-control: ## measures the control plane with long histories, large logs and a cluster that syncs to disk
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
+
+bench-growth: $(BENCH_PYTHON) ## measures what first queries read from 100 million traces, and scans against DuckDB; BEFORE=BINARY compares costs; BINARY=FILE uses an existing binary; BENCH_ARGS=--help lists the steps
+	$(if $(BINARY),,cargo build --locked --release --workspace --bin takt)
+	$(TOOLS)/bench-python/bin/python tests/bench-growth --takt $(or $(BINARY),$(CARGO_TARGET_DIR)/release/takt) --dir $(CARGO_TARGET_DIR)/bench-growth $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
 
 bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## measures sampling decisions and explanations; NEZHA=DIR also measures which faults of that data set are kept
 	cargo build --locked --release --workspace --bin takt --example sampling
@@ -305,6 +312,12 @@ $(PYTHON):
 	$(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python
 	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement tests/services/requirements.txt
 	rm -rf $(TOOLS)/installer
+	touch $@
+
+# A separate environment, because the test tools need older versions of NumPy and DuckDB.
+$(BENCH_PYTHON): | $(PYTHON)
+	$(TOOLS)/python/bin/python -m venv --clear $(@D)
+	$(@D)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --requirement tests/bench-growth/requirements.txt
 	touch $@
 
 $(NODE):

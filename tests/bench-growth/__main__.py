@@ -1,0 +1,167 @@
+"""Measures whether the cost of a query depends on what it touches or on what is stored. Runs on Linux.
+
+steps:
+  fill    sends the data set to a new store; reports CPU time, peak memory and stored bytes
+  query   runs each query in a new process, over an S3 server with 20 ms of latency; checks results and limits
+  growth  compares the queries on a tenth of the traces with the queries on all of them
+  price   compares stored bytes, CPU time and repeated queries with the binary in --before
+  scans   compares first scans of 1.8 million shop spans with DuckDB
+  all     runs query, growth for both data sets, scans, and price if --before is set
+
+Stores are kept in --dir, and a step fills the stores that are missing. `all` also replaces the stores that a
+different build has filled. The exit status is 1 if a result is wrong or a limit is exceeded.
+"""
+
+import argparse
+import io
+import json
+import signal
+import sys
+from pathlib import Path
+
+from compare import print_growth, print_price
+from fill import DATASETS, FillOptions, Store, fill, print_fill
+from measure import Measurement, QueryOptions, measure_all, print_queries
+from report import Report
+from scans import SCAN_TRACES, compare_scans
+from takt import BenchmarkError, Binary
+
+DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
+
+
+def count(text: str) -> int:
+    """Parses a positive number such as `3000`, `100k` or `2.5M`."""
+    value = round(float(text.replace("k", "e3").replace("M", "e6")))
+    if value < 1:
+        raise ValueError(text)
+    return value
+
+
+def setting(text: str) -> tuple[str, object]:
+    key, value = text.split("=", 1)
+    try:
+        return key, json.loads(value)
+    except json.JSONDecodeError:
+        return key, value
+
+
+def executable(text: str) -> Path:
+    if not Path(text).is_file():
+        raise argparse.ArgumentTypeError(f"{text} is not a file")
+    return Path(text).resolve()
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser("bench-growth", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    add = parser.add_argument
+    add("step", nargs="?", default="all", choices=["fill", "query", "growth", "price", "scans", "all"])
+    add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
+    add("--before", type=executable, metavar="BINARY", help="earlier binary, for `price`")
+    add("--dir", type=Path, required=True, help="directory for the stores")
+    add("--data", choices=DATASETS, default="two-span", help="data set of a single step (default: two-span)")
+    add("--traces", type=count, metavar="N", help="traces of that data set (default: 100M two-span, 1020k shop)")
+    add("--set", type=setting, action="append", default=[], metavar="KEY=VALUE", help="configures --takt; repeatable")
+    add = parser.add_argument_group("filling").add_argument
+    add("--refill", action="store_true", help="replaces the stores that the step uses")
+    add("--max-backlog", type=int, metavar="BLOCKS", help="pauses sending while more blocks wait for compaction")
+    add("--cycle", type=count, default=5, metavar="SECONDS", help="`compaction.cycle` (default: 5)")
+    add("--quiet-cycles", type=count, default=4, metavar="N", help="idle cycles that end maintenance (default: 4)")
+    add("--age", type=int, default=0, metavar="MINUTES", help="age of the newest spans (default: under a minute)")
+    add = parser.add_argument_group("querying").add_argument
+    add("--only", default="", metavar="REGEX", help="selects queries by name, except in `scans`")
+    add("--repeats", type=int, default=5, metavar="N", help="runs for each median (default: 5)")
+    add("--verbose", action="store_true", help="prints every S3 request with its range and chain depth")
+    arguments = parser.parse_args()
+    if arguments.step == "price" and not arguments.before:
+        parser.error("`price` needs --before")
+    return arguments
+
+
+class Benchmark:
+    """Fills and measures each store at most once."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        self.arguments, self.report = arguments, Report()
+        self.binary = Binary(arguments.takt, dict(arguments.set))
+        self.fill_options = FillOptions(arguments.cycle, arguments.quiet_cycles, arguments.age, arguments.max_backlog)
+        self.query_options = QueryOptions(arguments.only, arguments.repeats, arguments.verbose)
+        self.stores: dict[Path, Store] = {}
+        self.measurements: dict[Store, list[Measurement]] = {}
+
+    def store(self, binary: Binary, data: str, traces: int) -> Store:
+        is_current = binary is self.binary
+        directory = self.arguments.dir.resolve() / f"{data}-{traces}{'' if is_current else '-before'}"
+        if directory not in self.stores:
+            store = self.kept_store(binary, directory) or fill(binary, directory, data, traces, self.fill_options)
+            print_fill(store, self.report if is_current else Report())
+            self.stores[directory] = store
+        return self.stores[directory]
+
+    def kept_store(self, binary: Binary, directory: Path) -> Store | None:
+        if self.arguments.refill or self.arguments.step == "fill" or not (directory / "fill.json").exists():
+            return None
+        store = Store(directory)
+        if store.record.binary_digest != binary.digest:
+            if self.arguments.step == "all":
+                return None
+            print(f"\nNote: a different build filled {directory}. Use --refill to replace it.")
+        return store
+
+    def query(self, binary: Binary, store: Store, check_limits: bool = False) -> list[Measurement]:
+        if store not in self.measurements:
+            self.measurements[store] = measure_all(binary, store, self.query_options)
+            # The failures of an earlier binary are shown, but do not fail the benchmark.
+            report = self.report if binary is self.binary else Report()
+            print_queries(store, self.measurements[store], report, check_limits)
+        return self.measurements[store]
+
+    def growth(self, data: str, traces: int) -> None:
+        small, large = (self.query(self.binary, self.store(self.binary, data, size)) for size in (traces // 10, traces))
+        print_growth(data, small, large, self.report)
+
+    def price(self, data: str, traces: int) -> None:
+        before = Binary(self.arguments.before, {})
+        old, new = self.store(before, data, traces), self.store(self.binary, data, traces)
+        print_price(old, self.query(before, old), new, self.query(self.binary, new), self.report)
+
+    def run(self) -> None:
+        step, data = self.arguments.step, self.arguments.data
+        sizes = DEFAULT_TRACES | ({data: self.arguments.traces} if self.arguments.traces else {})
+        if step == "fill":
+            self.store(self.binary, data, sizes[data])
+        if step in ("query", "all"):
+            self.query(self.binary, self.store(self.binary, data, sizes[data]), check_limits=True)
+        if step in ("growth", "all"):
+            for name in DATASETS if step == "all" else [data]:
+                self.growth(name, sizes[name])
+        if step in ("scans", "all"):
+            traces = self.arguments.traces if step == "scans" and self.arguments.traces else SCAN_TRACES
+            store = self.store(self.binary, "shop", traces)
+            compare_scans(self.binary, store, max(1, self.arguments.repeats), self.report)
+        if step in ("price", "all") and self.arguments.before:
+            self.price(data, sizes[data])
+
+
+def main() -> int:
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
+    # Like Ctrl-C, these signals raise an exception, which stops the child processes on its way out.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    benchmark = Benchmark(parse_arguments())
+    try:
+        benchmark.run()
+    except BenchmarkError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 2
+    except KeyboardInterrupt:
+        return 130
+    failures = benchmark.report.failures
+    print(f"\nFailed checks: {len(failures)}" if failures else "\nAll checks passed.")
+    for failure in failures:
+        print(f"- {failure}")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

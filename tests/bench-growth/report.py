@@ -1,0 +1,52 @@
+"""Prints tables and collects the checks that failed."""
+
+from collections.abc import Callable
+
+MB = 10**6
+
+
+def megabytes(count: float) -> str:
+    return f"{count / MB:,.2f} MB"
+
+
+def mebibytes(count: float) -> str:
+    return f"{count / (1 << 20):,.0f} MiB"
+
+
+def milliseconds(seconds: float) -> str:
+    return f"{seconds * 1e3:,.1f} ms"
+
+
+def ratio(value: float) -> str:
+    return f"{value:.2f}"
+
+
+def print_table(header: list[str], rows: list[list[str]]) -> None:
+    """Prints Markdown. Short rows are padded with empty cells."""
+    rows = [row + [""] * (len(header) - len(row)) for row in [header, *rows]]
+    first, *others = (max(3, *map(len, column)) for column in zip(*rows, strict=True))
+    rows.insert(1, ["-" * first, *("-" * (width - 1) + ":" for width in others)])
+    print()
+    for name, *cells in rows:
+        print("|", " | ".join([name.ljust(first), *map(str.rjust, cells, others)]), "|")
+    print()
+
+
+class Report:
+    def __init__(self) -> None:
+        self.failures: list[str] = []
+        self.title = ""
+
+    def section(self, title: str) -> None:
+        self.title = title
+        print(f"\n## {title}")
+
+    def fail(self, message: str) -> None:
+        self.failures.append(f"{self.title}: {message}")
+
+    def at_most(self, what: str, value: float, limit: float, show: Callable[[float], str] = str) -> str:
+        """Checks a value against its limit, and returns a table cell with both."""
+        if value <= limit:
+            return f"{show(value)} ≤ {show(limit)}"
+        self.fail(f"{what}: {show(value)} exceeds the limit of {show(limit)}")
+        return f"{show(value)} > {show(limit)} FAIL"
