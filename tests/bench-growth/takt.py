@@ -10,7 +10,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -70,7 +70,9 @@ def call(port: int, path: str, protobuf: bytes | None = None) -> Response:
         if protobuf is None:
             connection.request("GET", path)
         else:
-            connection.request("POST", path, protobuf, {"Content-Type": "application/x-protobuf"})
+            # Takt can reject a request and close the connection before it has read the body.
+            with suppress(BrokenPipeError, ConnectionResetError):
+                connection.request("POST", path, protobuf, {"Content-Type": "application/x-protobuf"})
         response = connection.getresponse()
         body = response.read()
         return Response(response.status, response.headers, body, started, time.monotonic())
@@ -125,17 +127,16 @@ class Takt:
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
     def failure(self, what: str) -> BenchmarkError:
-        last_lines = self.log.read_text().splitlines()[-15:]
+        # The greeting at the first start contains the admin token.
+        last_lines = re.sub(r"takt_[\w-]{40,}", "…", self.log.read_text()).splitlines()[-15:]
         return BenchmarkError("\n".join([f"Takt {what}. The end of {self.log}:", *last_lines]))
 
     def wait_until_ready(self) -> None:
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while not self.has_exited() and time.monotonic() < deadline:
-            try:
+            with suppress(ConnectionError):
                 if self.get("/ready").status == 200:
                     return
-            except ConnectionError:
-                pass
             time.sleep(0.05)
         raise self.failure("did not become ready")
 
