@@ -45,9 +45,9 @@ pub struct Cell {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Example {
-    /// Its ordinal in the columns that were counted.
-    pub trace: u32,
+pub struct Example<T = u32> {
+    /// The trace's ordinal in the columns that were counted, or its ID in a [rollup](crate::rollup).
+    pub trace: T,
     pub span: SpanId,
     pub start: u64,
     pub duration: u64,
@@ -61,21 +61,8 @@ impl Aggregates {
         let ranks: Vec<u64> = columns.traces.id.iter().copied().map(rank).collect();
         let (mut cells, mut names) = (HashMap::<Key, Cell>::new(), Dict::default());
         for row in 0..columns.len() {
-            let start = columns.start[row];
-            let key = Key {
-                service: of_resources[columns.resource[row] as usize],
-                name: columns.name[row],
-                kind: columns.kind[row],
-                status: columns.status[row],
-                is_root: columns.parent_id[row].is_zero(),
-                minute: u32::try_from(start.checked_next_multiple_of(MINUTE)? / MINUTE).ok()?,
-            };
-            let span = Example {
-                trace: columns.trace[row],
-                span: columns.span_id[row],
-                start,
-                duration: columns.duration[row],
-            };
+            let key = Key::of(columns, row, &of_resources)?;
+            let span = Example::of(columns, row);
             let order = |trace: u32| (ranks[trace as usize], columns.traces.id[trace as usize]);
             cells.entry(key).or_default().add(span, order);
             if cells.len() > most {
@@ -98,17 +85,11 @@ impl Aggregates {
     /// A row for each cell and power of two, and how many spans it stands for.
     #[must_use]
     pub fn counts(&self) -> (SpanColumns, Vec<u32>) {
-        let (mut columns, mut counts) = (self.tables(), Vec::new());
+        let (mut columns, mut counts) = (tables(&self.services, &self.names), Vec::new());
         let trace = columns.traces.find_or_insert(TraceId::default());
         for (key, cell) in &self.cells {
             for (power, count) in cell.durations.iter().copied() {
-                let like_them = Example {
-                    trace,
-                    span: SpanId::default(),
-                    start: u64::from(key.minute).saturating_mul(MINUTE),
-                    duration: power.checked_sub(1).map_or(0, |half| (1 << half) + 1),
-                };
-                push(&mut columns, key, like_them);
+                push(&mut columns, key, Example::placeholder(trace, key, power));
                 counts.push(count);
             }
         }
@@ -118,61 +99,131 @@ impl Aggregates {
     /// A row for each example. `ids` are those of the traces that were counted.
     #[must_use]
     pub fn examples(&self, ids: &[TraceId]) -> SpanColumns {
-        let mut columns = self.tables();
+        let mut columns = tables(&self.services, &self.names);
         for (key, cell) in &self.cells {
             for example in &cell.examples {
                 let trace = columns.traces.find_or_insert(ids[example.trace as usize]);
-                push(&mut columns, key, Example { trace, ..*example });
+                push(&mut columns, key, example.with_trace(trace));
             }
         }
         columns
     }
+}
 
-    /// Without rows, and with a resource for each number that a key may have.
-    fn tables(&self) -> SpanColumns {
-        let mut columns = SpanColumns {
-            names: self.names.clone(),
-            ..SpanColumns::default()
-        };
-        let resources = &mut columns.resources;
-        resources.service.push(resources.services.intern(b""));
-        for code in (0..).take(self.services.len()) {
-            let name = self.services.text(code);
-            resources
-                .service
-                .push(resources.services.intern(name.as_bytes()));
-            let column = resources.attrs.column_mut(SERVICE);
-            column.push(code + 1, ValueRef::String(name));
+impl Key {
+    /// Returns the key of a row, with the name code of `columns`. `services` has [`Key::service`] for each resource.
+    #[inline]
+    pub(crate) fn of(columns: &SpanColumns, row: usize, services: &[u32]) -> Option<Self> {
+        let end = columns.start[row].checked_next_multiple_of(MINUTE)?;
+        Some(Self {
+            service: services[columns.resource[row] as usize],
+            name: columns.name[row],
+            kind: columns.kind[row],
+            status: columns.status[row],
+            is_root: columns.parent_id[row].is_zero(),
+            minute: u32::try_from(end / MINUTE).ok()?,
+        })
+    }
+
+    /// Returns the last nanosecond of the key's minute.
+    #[must_use]
+    pub fn end(&self) -> u64 {
+        u64::from(self.minute).saturating_mul(MINUTE)
+    }
+}
+
+impl Example {
+    #[inline]
+    pub(crate) fn of(columns: &SpanColumns, row: usize) -> Self {
+        Self {
+            trace: columns.trace[row],
+            span: columns.span_id[row],
+            start: columns.start[row],
+            duration: columns.duration[row],
         }
-        columns
+    }
+
+    /// Returns a span that falls into the minute of `key` and into the duration bucket `power`.
+    pub(crate) fn placeholder(trace: u32, key: &Key, power: u8) -> Self {
+        Self {
+            trace,
+            span: SpanId::default(),
+            start: key.end(),
+            duration: power.checked_sub(1).map_or(0, |half| (1 << half) + 1),
+        }
+    }
+}
+
+impl<T: Copy> Example<T> {
+    /// Returns the same span with another reference to its trace.
+    #[must_use]
+    pub fn with_trace<U>(self, trace: U) -> Example<U> {
+        Example {
+            trace,
+            span: self.span,
+            start: self.start,
+            duration: self.duration,
+        }
     }
 }
 
 impl Cell {
     fn add<O: Ord>(&mut self, span: Example, order: impl Fn(u32) -> O) {
-        let power = u64::BITS - span.duration.saturating_sub(1).leading_zeros();
-        let power = u8::try_from(power).expect("at most 64");
+        let power = power_of_two(span.duration);
         match self.durations.binary_search_by_key(&power, |it| it.0) {
             Ok(at) => self.durations[at].1 += 1,
             Err(at) => self.durations.insert(at, (power, 1)),
         }
-        let within = |it: &Example| (rank_of_span(it.span), it.start, it.duration);
-        match self
-            .examples
-            .binary_search_by_key(&order(span.trace), |it| order(it.trace))
-        {
-            Ok(at) if within(&span) < within(&self.examples[at]) => self.examples[at] = span,
-            Ok(_) | Err(EXAMPLES..) => {}
-            Err(at) => {
-                self.examples.truncate(EXAMPLES - 1);
-                self.examples.insert(at, span);
-            }
+        offer(&mut self.examples, span, order);
+    }
+}
+
+/// Returns the smallest n for which `duration` is at most 2^n.
+#[inline]
+pub(crate) fn power_of_two(duration: u64) -> u8 {
+    let power = u64::BITS - duration.saturating_sub(1).leading_zeros();
+    u8::try_from(power).expect("at most 64")
+}
+
+/// Adds `span` to a cell's examples if its trace is among the first [`EXAMPLES`] by `order`. Keeps one span of each trace.
+#[inline]
+pub(crate) fn offer<T: Copy, O: Ord>(
+    examples: &mut Vec<Example<T>>,
+    span: Example<T>,
+    order: impl Fn(T) -> O,
+) {
+    let within = |it: &Example<T>| (rank_of_span(it.span), it.start, it.duration);
+    match examples.binary_search_by_key(&order(span.trace), |it| order(it.trace)) {
+        Ok(at) if within(&span) < within(&examples[at]) => examples[at] = span,
+        Ok(_) | Err(EXAMPLES..) => {}
+        Err(at) => {
+            examples.truncate(EXAMPLES - 1);
+            examples.insert(at, span);
         }
     }
 }
 
-/// Their names, and [`Key::service`] of each resource.
-fn services(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
+/// Returns columns without rows that have one resource for each value of [`Key::service`].
+pub(crate) fn tables(services: &Dict, names: &Dict) -> SpanColumns {
+    let mut columns = SpanColumns {
+        names: names.clone(),
+        ..SpanColumns::default()
+    };
+    let resources = &mut columns.resources;
+    resources.service.push(resources.services.intern(b""));
+    for code in (0..).take(services.len()) {
+        let name = services.text(code);
+        resources
+            .service
+            .push(resources.services.intern(name.as_bytes()));
+        let column = resources.attrs.column_mut(SERVICE);
+        column.push(code + 1, ValueRef::String(name));
+    }
+    columns
+}
+
+/// Returns the service names, and [`Key::service`] for each resource.
+pub(crate) fn services(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
     let (resources, mut names) = (&columns.resources, Dict::default());
     let rows = (0..).take(resources.service.len());
     let numbers = rows.map(|row| match resources.attrs.get(row, SERVICE) {
@@ -184,7 +235,8 @@ fn services(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
     Some((names, numbers))
 }
 
-fn push(columns: &mut SpanColumns, key: &Key, span: Example) {
+/// Appends a row to columns that were made by [`tables`].
+pub(crate) fn push(columns: &mut SpanColumns, key: &Key, span: Example) {
     let (traces, at) = (&mut columns.traces, span.trace as usize);
     traces.start[at] = traces.start[at].min(span.start);
     traces.end[at] = traces.end[at].max(span.start.saturating_add(span.duration));

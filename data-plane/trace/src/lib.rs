@@ -21,6 +21,7 @@ pub mod encode;
 pub mod pick;
 pub mod projection;
 pub mod reorder;
+pub mod rollup;
 pub mod scan;
 pub mod split;
 pub mod stamp;

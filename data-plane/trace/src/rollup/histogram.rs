@@ -1,0 +1,189 @@
+//! Sparse histograms of span durations, with plain and sample-weighted counts.
+
+use crate::aggregates::power_of_two;
+
+/// Fine buckets in each power of two.
+pub const FINE_PER_POWER: u16 = 16;
+/// Highest bucket index of a histogram by powers of two. Durations are below 2^63 nanoseconds.
+pub const MAX_POWER: u16 = 63;
+/// Highest bucket index of a fine histogram.
+pub const MAX_FINE: u16 = MAX_POWER * FINE_PER_POWER;
+
+/// The values 2^(62 + k/16), rounded down, for k from 1 to 15. Integers give the same buckets on every machine.
+const BOUNDARIES: [u64; 15] = [
+    0x42d5_61b3_e624_3d8a,
+    0x45ca_e0f1_f545_eb73,
+    0x48e1_e9b9_d588_e19b,
+    0x4c1b_f828_c6dc_54b7,
+    0x4f7a_9930_48d0_88d6,
+    0x52ff_6b54_d8a8_9c75,
+    0x56ac_1f75_2150_a563,
+    0x5a82_7999_fcef_3242,
+    0x5e84_51cf_ac06_1b5f,
+    0x62b3_9508_aa83_6d6e,
+    0x6712_460a_8fc2_4071,
+    0x6ba2_7e65_6b4e_b57a,
+    0x7066_6f76_154a_7088,
+    0x7560_6373_ee92_1c97,
+    0x7a92_be8a_9243_6616,
+];
+
+/// The spans of one duration range.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct DurationBucket {
+    pub index: u16,
+    /// Number of stored spans. It saturates instead of overflowing.
+    pub count: u32,
+    /// Sum of the spans' sample weights.
+    pub weight: f64,
+}
+
+/// Span counts by duration, in fine buckets or by powers of two.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct DurationHistogram {
+    /// The buckets that have spans, by ascending index.
+    pub buckets: Vec<DurationBucket>,
+}
+
+impl DurationHistogram {
+    /// Returns the number of stored spans.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.buckets.iter().map(|it| u64::from(it.count)).sum()
+    }
+
+    /// Returns the estimated number of spans before sampling.
+    #[must_use]
+    pub fn weight(&self) -> f64 {
+        self.buckets.iter().fold(0.0, |sum, it| sum + it.weight)
+    }
+
+    /// Adds the spans of a histogram that has the same resolution.
+    pub fn merge(&mut self, other: &Self) {
+        for bucket in &other.buckets {
+            self.add(*bucket);
+        }
+    }
+
+    /// Converts a fine histogram to a histogram by powers of two. Each fine bucket lies within one power of two.
+    #[must_use]
+    pub fn folded(&self) -> Self {
+        let mut powers = Self::default();
+        for bucket in &self.buckets {
+            let index = bucket.index.div_ceil(FINE_PER_POWER);
+            powers.add(DurationBucket { index, ..*bucket });
+        }
+        powers.buckets.shrink_to_fit();
+        powers
+    }
+
+    /// Adds one span to a fine histogram.
+    #[inline]
+    pub(super) fn record(&mut self, duration: u64, weight: f64) {
+        self.add(DurationBucket {
+            index: fine_bucket(duration),
+            count: 1,
+            weight,
+        });
+    }
+
+    #[inline]
+    fn add(&mut self, bucket: DurationBucket) {
+        let buckets = &mut self.buckets;
+        match buckets.binary_search_by_key(&bucket.index, |it| it.index) {
+            Ok(at) => {
+                let known = &mut buckets[at];
+                known.count = known.count.saturating_add(bucket.count);
+                known.weight += bucket.weight;
+            }
+            Err(at) => buckets.insert(at, bucket),
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.buckets.capacity() * size_of::<DurationBucket>()
+    }
+}
+
+/// Returns the fine bucket of a duration in nanoseconds.
+///
+/// Bucket i has the durations above 2^((i − 1)/16) and up to 2^(i/16). Bucket 0 has the durations 0 and 1.
+#[must_use]
+#[inline]
+pub fn fine_bucket(duration: u64) -> u16 {
+    if duration < 2 {
+        return 0;
+    }
+    let duration = duration.min(1 << MAX_POWER);
+    let power = u16::from(power_of_two(duration));
+    // Above 2^62, and at most 2^63.
+    let scaled = duration << (MAX_POWER - power);
+    let below = BOUNDARIES.partition_point(|boundary| *boundary < scaled);
+    (power - 1) * FINE_PER_POWER + 1 + u16::try_from(below).expect("at most 15")
+}
+
+/// Returns the duration in nanoseconds that represents a fine bucket, or 0 for bucket 0.
+///
+/// The value is the harmonic mean of the bucket's boundaries. It differs from each duration in the bucket by less than 2.2 %.
+#[must_use]
+pub fn fine_duration(index: u16) -> f64 {
+    if index == 0 {
+        return 0.0;
+    }
+    let boundary = |index: u16| (f64::from(index) / f64::from(FINE_PER_POWER)).exp2();
+    2.0 * boundary(index) / (1.0 + boundary(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::aggregates::mix;
+
+    /// Small durations, the neighbours of every bucket boundary, and random durations of every magnitude.
+    fn durations() -> Vec<u64> {
+        let mut all: Vec<u64> = (0..300).collect();
+        for shift in 0..63 {
+            for boundary in BOUNDARIES.into_iter().chain([1 << 62]) {
+                let near = boundary >> shift;
+                all.extend([near - 1, near, near + 1]);
+            }
+            all.extend((0..100).map(|n: u64| mix(n * 64 + shift) >> 1 >> shift));
+        }
+        all.push(u64::MAX >> 1);
+        all
+    }
+
+    #[test]
+    fn boundaries_are_the_sixteenth_roots_of_two() {
+        for (k, boundary) in (1_u8..).zip(BOUNDARIES) {
+            let expected = (62.0 + f64::from(k) / 16.0).exp2();
+            assert!((boundary as f64 / expected - 1.0).abs() < 1e-12, "{k}");
+        }
+        let buckets = [0, 1, 2, 3, 4, 1024, 1025, u64::MAX].map(fine_bucket);
+        assert_eq!(buckets, [0, 0, 16, 26, 32, 160, 161, MAX_FINE]);
+    }
+
+    #[test]
+    fn fine_buckets_fold_exactly_into_powers_of_two() {
+        let (mut fine, mut expected) = (DurationHistogram::default(), DurationHistogram::default());
+        for duration in durations() {
+            let index = u16::from(power_of_two(duration));
+            assert_eq!(fine_bucket(duration).div_ceil(FINE_PER_POWER), index);
+            fine.record(duration, 1.5);
+            expected.add(DurationBucket {
+                index,
+                count: 1,
+                weight: 1.5,
+            });
+        }
+        assert_eq!(fine.folded(), expected);
+    }
+
+    #[test]
+    fn a_fine_bucket_is_within_the_stated_error_of_its_durations() {
+        for duration in durations().into_iter().filter(|duration| *duration > 1) {
+            let error = fine_duration(fine_bucket(duration)) / duration as f64 - 1.0;
+            assert!(error.abs() < 0.022, "{duration} is off by {error}");
+        }
+    }
+}
