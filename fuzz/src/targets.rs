@@ -6,6 +6,7 @@ mod generator;
 mod journal;
 mod otlp;
 mod otlp_json;
+mod rollup;
 mod traceql;
 
 use std::fmt;
@@ -42,6 +43,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<Target>> {
         journal::target()?,
         block::stored(golden)?,
         block::index(golden)?,
+        rollup::target(golden)?,
     ])
 }
 

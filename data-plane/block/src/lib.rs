@@ -23,6 +23,7 @@ mod meta;
 mod pages;
 mod read;
 mod reader;
+pub mod rollup;
 mod text;
 pub mod vparquet;
 mod write;

@@ -1,0 +1,130 @@
+//! The frame around each part of a rollup: a signature, the compressed payload and a checksum.
+
+use crate::Error;
+use crate::codec::{In, Out};
+
+const VERSION: u32 = 1;
+/// The zstd compression level.
+const LEVEL: i32 = 6;
+/// A payload of up to this many bytes is accepted in a frame of any size.
+const SMALL_PAYLOAD: usize = 1 << 20;
+/// A larger payload may be at most this many times as large as its frame.
+const MAX_RATIO: usize = 64;
+/// Larger payloads are always rejected.
+const MAX_PAYLOAD: usize = 1 << 30;
+
+pub(super) const COUNTS: RollupPart = RollupPart {
+    name: "rollup",
+    magic: *b"TAKTRUP\n",
+};
+pub(super) const DETAIL: RollupPart = RollupPart {
+    name: "rollup detail",
+    magic: *b"TAKTRUD\n",
+};
+
+/// One of the two stored parts of a rollup.
+pub(super) struct RollupPart {
+    /// The part's name in error messages.
+    pub(super) name: &'static str,
+    magic: [u8; 8],
+}
+
+impl RollupPart {
+    /// Compresses a payload and returns its frame.
+    pub(super) fn seal(&self, payload: &[u8]) -> Vec<u8> {
+        let compressed = zstd::bulk::compress(payload, LEVEL)
+            .expect("the level is valid, and zstd sizes the output buffer");
+        let mut out = Out::default();
+        out.raw(&self.magic);
+        out.raw(&VERSION.to_le_bytes());
+        out.raw(&(payload.len() as u64).to_le_bytes());
+        out.raw(&(compressed.len() as u64).to_le_bytes());
+        out.raw(&compressed);
+        if payload.len() > max_payload(out.0.len()) {
+            // Pad a payload that compresses better than readers allow.
+            let padded = payload.len().div_ceil(MAX_RATIO).max(out.0.len());
+            out.0.resize(padded, 0);
+        }
+        let crc = crc32fast::hash(&out.0);
+        out.raw(&crc.to_le_bytes());
+        out.0
+    }
+
+    /// Checks a frame and returns its payload.
+    pub(super) fn open(&self, frame: &[u8]) -> Result<Vec<u8>, Error> {
+        let damaged = |why: &'static str| Error::index(self.name, why);
+        let (body, crc) = frame
+            .split_last_chunk::<4>()
+            .ok_or_else(|| damaged("the data ends too early"))?;
+        let mut input = In::new(self.name, body);
+        if input.array::<8>()? != self.magic {
+            return Err(damaged("the data starts with the wrong signature"));
+        }
+        if u32::from_le_bytes(*crc) != crc32fast::hash(body) {
+            return Err(damaged("its checksum does not match"));
+        }
+        if u32::from_le_bytes(input.array()?) != VERSION {
+            return Err(damaged("this build does not support its format version"));
+        }
+        let (size, compressed) = (take_size(&mut input)?, take_size(&mut input)?);
+        if size > max_payload(body.len()) {
+            return Err(damaged("the declared uncompressed size is too large"));
+        }
+        zstd::bulk::decompress(input.raw(compressed)?, size)
+            .ok()
+            .filter(|payload| payload.len() == size)
+            .ok_or_else(|| damaged("the data does not decompress to its declared size"))
+    }
+}
+
+fn take_size(input: &mut In<'_>) -> Result<usize, Error> {
+    let size = u64::from_le_bytes(input.array()?);
+    Ok(usize::try_from(size).unwrap_or(usize::MAX))
+}
+
+/// Returns the largest payload that readers accept in a frame that has `body` bytes before its checksum.
+fn max_payload(body: usize) -> usize {
+    body.saturating_mul(MAX_RATIO)
+        .clamp(SMALL_PAYLOAD, MAX_PAYLOAD)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Changes the bytes at `at` and repairs the checksum.
+    fn patched(mut frame: Vec<u8>, at: usize, bytes: &[u8]) -> Vec<u8> {
+        frame[at..at + bytes.len()].copy_from_slice(bytes);
+        frame.truncate(frame.len() - 4);
+        let crc = crc32fast::hash(&frame);
+        frame.extend(crc.to_le_bytes());
+        frame
+    }
+
+    #[test]
+    fn a_payload_that_compresses_very_well_is_padded_and_can_be_read() {
+        for size in [0, SMALL_PAYLOAD, SMALL_PAYLOAD + 1, 4 << 20] {
+            let payload = vec![7; size];
+            let read = COUNTS.open(&COUNTS.seal(&payload)).unwrap();
+            assert!(read == payload, "{size}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_header_is_rejected_even_if_the_checksum_matches() {
+        let frame = COUNTS.seal(&[7; 100]);
+        for (at, value, message) in [
+            (0, 1_u32, "wrong signature"),
+            (8, 2, "format version"),
+            (12, 99, "does not decompress"),
+            (12, 101, "does not decompress"),
+            (12, 2 << 20, "too large"),
+            (16, u32::MAX, "too large"),
+            (20, 1000, "ends too early"),
+        ] {
+            let frame = patched(frame.clone(), at, &value.to_le_bytes());
+            let error = COUNTS.open(&frame).unwrap_err().to_string();
+            assert!(error.contains(message), "{error}");
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Rollups: any payload is rejected, or can be merged, expanded into rows and encoded again.
+//!
+//! An input has the length of the counts' payload, that payload, and the detail's payload without its first field. The target adds
+//! the frames and checksums of `docs/rollup-format.md`, so that mutations reach the parser.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use takt_block::rollup::{decode_with_detail, encode, encode_detail};
+use takt_testkit::{Corpus, Replay};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::rollup::Rollup;
+
+use super::otlp::first_spans;
+use super::{Effect, Target, effect};
+
+/// Size of a frame's signature, version and two lengths.
+const HEADER: usize = 8 + 4 + 8 + 8;
+const CHECKSUM: usize = 4;
+
+pub(super) fn target(golden: &Path) -> anyhow::Result<Target> {
+    let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
+    let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
+    let limits = DecodeLimits {
+        max_attribute_bytes: 0,
+    };
+    let mut seeds = Vec::new();
+    for request in 0..3 {
+        let request = first_spans(&corpus.request(request, Replay::default()));
+        decoder.append(&mut columns, &request, &limits)?;
+        seeds.push(seed(&columns)?);
+    }
+    let sampled = columns.trace_states.intern(b"ot=th:5");
+    columns.trace_state.rows = vec![0];
+    columns.trace_state.values = vec![sampled];
+    seeds.push(seed(&columns)?);
+    Ok(Target {
+        name: "rollup",
+        seeds,
+        words: &[
+            b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+            b"\xff\xff\xff\xff\x0f",
+            b"\x00",
+        ],
+        run,
+    })
+}
+
+fn seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
+    let rollup = Rollup::of(columns, usize::MAX).context("the corpus has no rollup")?;
+    let payload = |frame: &[u8]| zstd::decode_all(&frame[HEADER..frame.len() - CHECKSUM]);
+    let counts = payload(&encode(&rollup))?;
+    let detail = payload(&encode_detail(&rollup))?;
+    let mut seed = u32::try_from(counts.len())?.to_le_bytes().to_vec();
+    seed.extend_from_slice(&counts);
+    seed.extend_from_slice(&detail[CHECKSUM..]);
+    Ok(seed)
+}
+
+fn run(input: &[u8]) -> Effect {
+    let parts = input
+        .split_first_chunk::<4>()
+        .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+    let Some((counts, rest)) = parts else {
+        return 0;
+    };
+    let mut detail = crc32fast::hash(counts).to_le_bytes().to_vec();
+    detail.extend_from_slice(rest);
+    let (counts, detail) = (frame(b"TAKTRUP\n", counts), frame(b"TAKTRUD\n", &detail));
+    let rollup = match decode_with_detail(&counts, &detail) {
+        Ok(rollup) => rollup,
+        Err(error) => return effect(&error.to_string()),
+    };
+    let mut twice = rollup.clone();
+    twice.merge(&rollup);
+    let cells: Vec<_> = twice.cells.iter().collect();
+    std::hint::black_box((twice.bucket_rows(&cells), twice.example_rows(&cells)));
+    std::hint::black_box(encode_detail(&twice));
+    effect(&format!("{} {}", rollup.cells(), rollup.edges.len()))
+}
+
+fn frame(magic: &[u8], payload: &[u8]) -> Vec<u8> {
+    let compressed = zstd::bulk::compress(payload, 1).unwrap_or_default();
+    let mut out = magic.to_vec();
+    out.extend_from_slice(&1_u32.to_le_bytes());
+    out.extend_from_slice(&(payload.len() as u64).to_le_bytes());
+    out.extend_from_slice(&(compressed.len() as u64).to_le_bytes());
+    out.extend_from_slice(&compressed);
+    out.extend_from_slice(&crc32fast::hash(&out).to_le_bytes());
+    out
+}
