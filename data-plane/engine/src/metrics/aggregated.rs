@@ -1,8 +1,8 @@
 //! Metrics from what a block has counted beforehand, wherever that gives the partial that its spans give (ADR 74).
 
 use takt_model::{TimeRange, TraceId};
-use takt_trace::Column;
 use takt_trace::aggregates::{Aggregates, EXAMPLES, MINUTE, SERVICE};
+use takt_trace::{Column, SpanColumns};
 use takt_traceql::{Field, Function, Intrinsic, Spansets, Stage};
 
 use super::accumulate::{Run, accumulate};
@@ -41,6 +41,12 @@ impl MetricsPlan {
     /// Whether [`accumulate_aggregates`] will do for spans that start within `starts`.
     #[must_use]
     pub fn fits_aggregates(&self, starts: TimeRange) -> bool {
+        // Aggregates store neither weights nor the variances that bounds need.
+        !self.weighs() && self.fits_cells(starts)
+    }
+
+    /// Whether counts by minute give the result of a scan, apart from sample weights, for spans that start within `starts`.
+    pub(super) fn fits_cells(&self, starts: TimeRange) -> bool {
         let Interval { start, end, step } = self.interval;
         let is_whole = |time: u64| time.is_multiple_of(MINUTE);
         let begins = match self.interval.is_instant() {
@@ -49,9 +55,8 @@ impl MetricsPlan {
             false => is_whole(start) && is_whole(step),
         };
         let ends = is_whole(end) || end / MINUTE >= starts.end.0.div_ceil(MINUTE);
-        // Bounds of weighed counts go by how many spans of each trace match.
-        let is_plain = !self.weighs() && self.sample().is_none();
-        begins && ends && is_plain && self.slots().1 <= EXAMPLES && self.reads_aggregated_fields()
+        let has_examples = self.slots().1 <= EXAMPLES;
+        begins && ends && has_examples && self.sample().is_none() && self.reads_aggregated_fields()
     }
 }
 
@@ -78,8 +83,21 @@ pub fn accumulate_aggregates(
         partial.exemplars = accumulate(&aggregates.examples(ids), plan, scope)?.exemplars;
     }
     let (columns, counts) = aggregates.counts();
-    let (search, mut weights) = (matching::search(&columns, scope), Weights::new(&columns));
-    weights.counts = &counts;
+    let counts: Vec<f64> = counts.into_iter().map(f64::from).collect();
+    fill_groups(&columns, &counts, plan, scope, &mut partial)?;
+    Ok(partial)
+}
+
+/// Fills the groups of `partial` from rows that each stand for `counts[row]` spans.
+pub(super) fn fill_groups(
+    columns: &SpanColumns,
+    counts: &[f64],
+    plan: &MetricsPlan,
+    scope: &Scope<'_>,
+    partial: &mut Partial,
+) -> Result<(), Stopped> {
+    let (search, mut weights) = (matching::search(columns, scope), Weights::new(columns));
+    weights.counts = counts;
     let run = Run {
         search: &search,
         plan,
@@ -87,6 +105,5 @@ pub fn accumulate_aggregates(
         rows: matching::rows(&search, &plan.query.pipeline, &Bitmap::all(columns.len()))?,
         weights: Some(weights),
     };
-    run.fill(&mut |_| {}, &mut partial)?;
-    Ok(partial)
+    run.fill(&mut |_| {}, partial)
 }

@@ -2,6 +2,7 @@
 
 use takt_policy::trace_state::weight;
 use takt_trace::SpanColumns;
+pub(super) use takt_trace::rollup::variance;
 
 /// The weight of every row: `1 / p`, with `p` from the consistent probability sampling field of the
 /// W3C trace state (`ot=th:…`); 1 where there is none.
@@ -12,7 +13,7 @@ pub(super) struct Weights<'a> {
     /// The matching spans of each trace, where [variances](super::confidence) are counted instead of spans.
     pub(super) clusters: Option<Vec<u32>>,
     /// Of rows that are [aggregates](super::aggregated), how many spans each stands for.
-    pub(super) counts: &'a [u32],
+    pub(super) counts: &'a [f64],
 }
 
 impl<'a> Weights<'a> {
@@ -31,7 +32,7 @@ impl<'a> Weights<'a> {
 
     pub(super) fn of(&self, row: u32) -> f64 {
         if let Some(count) = self.counts.get(row as usize) {
-            return f64::from(*count);
+            return *count;
         }
         let state = self.columns.trace_state.get(row);
         let weight = state.map_or(1.0, |code| self.by_state[code as usize]);
@@ -40,11 +41,6 @@ impl<'a> Weights<'a> {
             Some(clusters) => variance(weight, clusters[self.columns.trace[row as usize] as usize]),
         }
     }
-}
-
-/// What a span adds to the variance of a count.
-pub(super) fn variance(weight: f64, of_its_trace: u32) -> f64 {
-    (weight * weight - weight) * f64::from(of_its_trace)
 }
 
 #[cfg(test)]

@@ -1,17 +1,55 @@
-//! Aggregates give what their spans give, examples included, or are not asked.
+//! Aggregates and rollups give the same series and exemplars as a scan of their spans, for every plan that fits them.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
-use takt_engine::metrics::{MetricsOptions, MetricsPlan, accumulate_aggregates};
-use takt_engine::{Interval, Scope, accumulate};
+use std::collections::BTreeMap;
+
+use takt_block::rollup::{decode, decode_with_detail, encode, encode_detail};
+use takt_engine::metrics::{
+    MetricsOptions, MetricsPlan, Partial, accumulate_aggregates, accumulate_rollup,
+};
+use takt_engine::{Interval, Scope, Stopped, accumulate};
 use takt_model::{TimeRange, UnixNano};
-use takt_trace::aggregates::{Aggregates, MINUTE, SERVICE};
-use takt_trace::{SpanColumns, Sparse};
+use takt_policy::trace_state::weight;
+use takt_trace::aggregates::{Aggregates, Key, MINUTE, SERVICE, mix};
+use takt_trace::reorder::{cluster, select};
+use takt_trace::rollup::{Rollup, RollupCell, fine_bucket};
+use takt_trace::{Kind, NO_ROW, SpanColumns, Sparse, Status, ValueRef};
 use takt_traceql::{Body, parse};
 
 /// Some minutes into the corpus.
 const WITHIN: u64 = 29_833_336 * MINUTE;
 const HOUR: u64 = 60 * MINUTE;
+/// Start, end and step of an interval that contains the whole corpus.
+const WHOLE: (u64, u64, u64) = (WITHIN - HOUR, WITHIN + HOUR, MINUTE);
+
+/// Queries that fit aggregates and rollups.
+const QUERIES: [&str; 8] = [
+    "{ } | rate()",
+    "{ } | count_over_time() by (resource.service.name, name, kind, status)",
+    "{ status = error } | { kind != client } | rate() by (name)",
+    r#"{ resource.service.name =~ "a.*|orders" || name > "P" } | rate() by (kind)"#,
+    r#"{ !(resource.service.name = "orders") } | rate() by (resource.service.name)"#,
+    "{ nestedSetParent < 0 && true } | rate() by (resource.service.name)",
+    "{ !(nestedSetParent = -1) } | histogram_over_time(duration) by (status)",
+    "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
+];
+/// Intervals that fit aggregates and rollups, each with a limit on groups.
+const INTERVALS: [((u64, u64, u64), usize); 4] = [
+    ((WITHIN - HOUR, WITHIN + HOUR, MINUTE), 10_000),
+    ((WITHIN, WITHIN + 3 * HOUR + 1, 3 * MINUTE), 3),
+    ((WITHIN - 2 * HOUR - MINUTE, WITHIN, 2 * MINUTE), 10_000),
+    ((WITHIN - HOUR - 1, WITHIN, HOUR + 1), 10_000),
+];
+
+/// Trace states with the weights 1, 2, 1.45, about 100, and 0.
+const STATES: [&str; 5] = [
+    "vendor=1",
+    "ot=th:8",
+    "ot=th:5",
+    "ot=th:fd70a4",
+    "takt=at:1;back:1",
+];
 
 /// The corpus with what it lacks: spans on the edges of minutes and of buckets, an id twice, and resources without a service.
 fn spans() -> SpanColumns {
@@ -66,22 +104,8 @@ fn aggregates_contribute_what_their_spans_do() {
     let (spans, scope) = (spans(), Scope::new(TimeRange::ALL, &|| true));
     let aggregates = Aggregates::of(&spans, usize::MAX).unwrap();
     assert!(Aggregates::of(&spans, aggregates.cells.len() - 1).is_none());
-    for query in [
-        "{ } | rate()",
-        "{ } | count_over_time() by (resource.service.name, name, kind, status)",
-        "{ status = error } | { kind != client } | rate() by (name)",
-        r#"{ resource.service.name =~ "a.*|orders" || name > "P" } | rate() by (kind)"#,
-        r#"{ !(resource.service.name = "orders") } | rate() by (resource.service.name)"#,
-        "{ nestedSetParent < 0 && true } | rate() by (resource.service.name)",
-        "{ !(nestedSetParent = -1) } | histogram_over_time(duration) by (status)",
-        "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
-    ] {
-        for (interval, max_groups) in [
-            ((WITHIN - HOUR, WITHIN + HOUR, MINUTE), 10_000),
-            ((WITHIN, WITHIN + 3 * HOUR + 1, 3 * MINUTE), 3),
-            ((WITHIN - 2 * HOUR - MINUTE, WITHIN, 2 * MINUTE), 10_000),
-            ((WITHIN - HOUR - 1, WITHIN, HOUR + 1), 10_000),
-        ] {
+    for query in QUERIES {
+        for (interval, max_groups) in INTERVALS {
             let plan = plan(query, interval, max_groups);
             assert!(plan.fits_aggregates(starts(&spans)), "{query} {interval:?}");
             let scanned = accumulate(&spans, &plan, &scope).unwrap();
@@ -112,7 +136,13 @@ fn what_they_cannot_tell_is_not_asked_of_them() {
         "{ } | rate() with (sample=true)",
         "{ } | rate() with (extrapolate=true)",
     ] {
-        assert!(!plan(query, whole, 10).fits_aggregates(starts), "{query}");
+        let plan = plan(query, whole, 10);
+        assert!(!plan.fits_aggregates(starts), "{query}");
+        assert_eq!(
+            plan.fits_rollups(starts),
+            query.contains("extrapolate"),
+            "{query}"
+        );
     }
     for interval in [
         (WITHIN - HOUR + 1, WITHIN + HOUR, MINUTE),
@@ -122,9 +152,271 @@ fn what_they_cannot_tell_is_not_asked_of_them() {
         (WITHIN, WITHIN + 10 * MINUTE, MINUTE),
         (WITHIN, WITHIN + HOUR, HOUR),
     ] {
+        let plan = plan("{ } | rate()", interval, 10);
+        assert!(!plan.fits_aggregates(starts), "{interval:?}");
+        assert!(!plan.fits_rollups(starts), "{interval:?}");
+    }
+    let bound = r#"{ } | rate() with (extrapolate=true, bound="upper")"#;
+    assert!(!plan(bound, whole, 10).fits_rollups(starts));
+}
+
+/// Returns a pseudo-random number below `limit` for the item `n`.
+fn random(seed: u64, n: u32, limit: usize) -> usize {
+    usize::try_from(mix(mix(seed) ^ u64::from(n)) % limit as u64).unwrap()
+}
+
+/// Returns a few thousand spans of the corpus, with random trace states and additional errors.
+fn sampled(all: &SpanColumns, seed: u64) -> SpanColumns {
+    let traces: Vec<u32> = (0..)
+        .take(all.traces.len())
+        .filter(|trace| random(seed, *trace, all.len()) < 3000)
+        .collect();
+    let mut spans = select(all, &traces);
+    spans.trace_state = Sparse::default();
+    let codes = STATES.map(|state| spans.trace_states.intern(state.as_bytes()));
+    for row in (0_u32..).take(spans.len()) {
+        let at = row as usize;
+        // Most spans have the state of their trace. One choice is no state at all.
+        let is_own = random(seed + 100, row, 10) == 0;
+        let owner = if is_own { row } else { spans.trace[at] };
+        if let Some(code) = codes.get(random(seed + 200, owner, STATES.len() + 1)) {
+            spans.trace_state.push(row, *code);
+        }
+        if random(seed + 300, row, 8) == 0 {
+            spans.status[at] = Status::ERROR.0;
+        }
+    }
+    spans
+}
+
+/// Splits the traces into parts, stores the rollup of each part, merges the decoded rollups, and stores the result.
+fn merged(spans: &SpanColumns, seed: u64) -> Rollup {
+    const PARTS: usize = 4;
+    let stored =
+        |rollup: &Rollup| decode_with_detail(&encode(rollup), &encode_detail(rollup)).unwrap();
+    let mut sum = Rollup::default();
+    for part in 0..PARTS {
+        let traces: Vec<u32> = (0..)
+            .take(spans.traces.len())
+            .filter(|trace| random(seed + 400, *trace, PARTS) == part)
+            .collect();
+        let columns = select(spans, &traces);
+        let columns = if part < 2 { cluster(&columns) } else { columns };
+        sum.merge(&stored(&Rollup::of(&columns, usize::MAX).unwrap()));
+    }
+    stored(&sum)
+}
+
+/// Asserts that the rollup gives the scan's result, apart from a higher variance. Returns the rollup's and the scan's result.
+fn compare(spans: &SpanColumns, rollup: &Rollup, plan: &MetricsPlan) -> [Partial; 2] {
+    let scope = Scope::new(TimeRange::ALL, &|| true);
+    assert!(plan.fits_rollups(starts(spans)), "{plan:?}");
+    let scanned = accumulate(spans, plan, &scope).unwrap();
+    let counted = accumulate_rollup(rollup, plan, &scope).unwrap();
+    assert!(
+        counted.sampling.variance >= scanned.sampling.variance,
+        "{plan:?}"
+    );
+    let mut adjusted = counted.clone();
+    adjusted.sampling.variance = scanned.sampling.variance;
+    adjusted.sampling.squares = scanned.sampling.squares;
+    // The value of an exemplar can be NaN, so the results are compared as text.
+    let texts = [&adjusted, &scanned].map(|it| format!("{it:?}"));
+    assert!(texts[0] == texts[1], "{plan:?}");
+    [counted, scanned]
+}
+
+#[test]
+fn merged_rollups_give_the_result_of_a_scan() {
+    let all = spans();
+    for seed in 1..=3 {
+        let mut spans = sampled(&all, seed);
+        if seed == 3 {
+            spans.trace_state = Sparse::default();
+        }
+        let rollup = decode(&encode(&merged(&spans, seed))).unwrap();
+        let mut groups = 0;
+        for query in QUERIES {
+            for (interval, max_groups) in INTERVALS {
+                for hint in ["", " with (extrapolate=true)"] {
+                    let plan = plan(&format!("{query}{hint}"), interval, max_groups);
+                    groups += compare(&spans, &rollup, &plan)[1].groups.len();
+                }
+            }
+        }
+        assert!(groups > 100, "only {groups} groups with seed {seed}");
+    }
+}
+
+#[test]
+fn spans_of_weight_zero_have_exemplars_and_count_towards_the_group_limit() {
+    let mut spans = sampled(&spans(), 4);
+    let weightless = spans.trace_states.intern(b"takt=at:1;back:1");
+    spans.trace_state = Sparse {
+        rows: (0..).take(spans.len()).collect(),
+        values: vec![weightless; spans.len()],
+    };
+    let plan = plan("{ } | rate() by (name) with (extrapolate=true)", WHOLE, 2);
+    let [counted, _] = compare(&spans, &merged(&spans, 4), &plan);
+    assert!(counted.groups.is_empty() && counted.groups_cut);
+    assert!(!counted.exemplars.is_empty());
+}
+
+#[test]
+fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
+    let spans = sampled(&spans(), 5);
+    let rollup = merged(&spans, 5);
+    let is_sampled_server = |(key, cell): &&(Key, RollupCell)| {
+        key.service > 0 && key.kind == Kind::SERVER.0 && cell.variances[0] > 0.0
+    };
+    let (key, _) = rollup.cells.iter().find(is_sampled_server).unwrap();
+    let service = format!(
+        "resource.service.name = {:?}",
+        rollup.service(key.service).unwrap()
+    );
+    for filter in [
+        "",
+        "nestedSetParent < 0",
+        "status = error",
+        "kind = server",
+        service.as_str(),
+        format!("{service} && kind = server").as_str(),
+        format!("{service} && name = {:?}", rollup.names.text(key.name)).as_str(),
+    ] {
+        let query = format!("{{ {filter} }} | rate() by (name) with (extrapolate=true)");
+        let results = compare(&spans, &rollup, &plan(&query, WHOLE, 10_000));
+        let [bound, exact] = results.map(|partial| partial.sampling.variance);
+        // Each of the two rounds of encoding can add a millionth, and the total is rounded up.
         assert!(
-            !plan("{ } | rate()", interval, 10).fits_aggregates(starts),
-            "{interval:?}"
+            exact > 0.0 && bound <= exact * 1.000_002 + 1.0,
+            "{query}: {bound} for {exact}"
         );
     }
+}
+
+/// The number and the total weight of spans or calls, by their minute, their labels and their fine bucket.
+type Totals = BTreeMap<(u64, String, Option<u16>), (u32, f64)>;
+
+fn add(totals: &mut Totals, key: (u64, String, Option<u16>), count: u32, weight: f64) {
+    let total = totals.entry(key).or_default();
+    total.0 += count;
+    total.1 += weight;
+}
+
+/// Counts spans, calls and failed calls one by one. Failed calls have no bucket.
+fn detail_of_spans(spans: &SpanColumns) -> Totals {
+    let spans = cluster(spans);
+    let service = |row: usize| match spans.resources.attrs.get(spans.resource[row], SERVICE) {
+        Some(ValueRef::String(name)) => Some(name),
+        _ => None,
+    };
+    let failed = |row: usize| spans.status[row] == Status::ERROR.0;
+    let mut totals = Totals::new();
+    for (row, parent) in spans.parent.iter().copied().enumerate() {
+        let state = spans.trace_state.get(u32::try_from(row).unwrap());
+        let weight = state.map_or(1.0, |code| weight(spans.trace_states.text(code)));
+        let minute = spans.start[row].div_ceil(MINUTE);
+        let bucket = Some(fine_bucket(spans.duration[row]));
+        let label = format!("{:?} {}", service(row), spans.names.text(spans.name[row]));
+        add(&mut totals, (minute, label, bucket), 1, weight);
+        if parent == NO_ROW || service(parent as usize) == service(row) {
+            continue;
+        }
+        let parent = parent as usize;
+        let label = format!("{:?} calls {:?}", service(parent), service(row));
+        add(&mut totals, (minute, label.clone(), bucket), 1, weight);
+        if failed(row) || (failed(parent) && spans.kind[parent] == Kind::CLIENT.0) {
+            add(&mut totals, (minute, label, None), 1, weight);
+        }
+    }
+    totals
+}
+
+fn detail_of_rollup(rollup: &Rollup) -> Totals {
+    let mut totals = Totals::new();
+    for (key, cell) in &rollup.cells {
+        assert_eq!(cell.fine.folded(), cell.powers);
+        let label = format!(
+            "{:?} {}",
+            rollup.service(key.service),
+            rollup.names.text(key.name)
+        );
+        for bucket in &cell.fine.buckets {
+            let key = (u64::from(key.minute), label.clone(), Some(bucket.index));
+            add(&mut totals, key, bucket.count, bucket.weight);
+        }
+    }
+    for (key, edge) in &rollup.edges {
+        let (caller, callee) = (rollup.service(key.caller), rollup.service(key.callee));
+        let (minute, label) = (
+            u64::from(key.minute),
+            format!("{caller:?} calls {callee:?}"),
+        );
+        for bucket in &edge.calls.buckets {
+            let key = (minute, label.clone(), Some(bucket.index));
+            add(&mut totals, key, bucket.count, bucket.weight);
+        }
+        if edge.errors > 0 {
+            add(
+                &mut totals,
+                (minute, label, None),
+                edge.errors,
+                edge.error_weight,
+            );
+        }
+    }
+    totals
+}
+
+#[test]
+fn fine_histograms_and_edges_match_the_spans() {
+    let spans = sampled(&spans(), 6);
+    let expected = detail_of_spans(&spans);
+    assert!(expected.keys().any(|(_, _, bucket)| bucket.is_none()));
+    let direct = Rollup::of(&spans, usize::MAX).unwrap();
+    let merged = merged(&spans, 6);
+    assert_eq!(detail_of_rollup(&direct), expected);
+    assert_eq!(detail_of_rollup(&merged), expected);
+    assert_eq!(merged.cells(), direct.cells());
+    assert_eq!(merged.edges.len(), direct.edges.len());
+
+    // Incomplete detail would look like less traffic, so none is kept.
+    let mut mixed = direct.clone();
+    mixed.merge(&decode(&encode(&direct)).unwrap());
+    assert!(mixed.lacks_detail && mixed.edges.is_empty());
+    assert!(mixed.cells.iter().all(|(_, cell)| cell.fine.count() == 0));
+    assert!(mixed.memory() > 0);
+}
+
+#[test]
+fn spans_have_a_rollup_exactly_if_they_have_aggregates() {
+    let mut spans = sampled(&spans(), 7);
+    let cells = Aggregates::of(&spans, usize::MAX).unwrap().cells.len();
+    assert_eq!(Rollup::of(&spans, cells).unwrap().cells(), cells);
+    assert!(Rollup::of(&spans, cells - 1).is_none());
+    assert_eq!(Rollup::of(&SpanColumns::default(), 0).unwrap().cells(), 0);
+
+    let mut numbered = spans.clone();
+    let column = numbered.resources.attrs.column_mut(SERVICE);
+    column.string = Sparse::default();
+    column.int.push(0, 7);
+    assert!(Rollup::of(&numbered, usize::MAX).is_none());
+    spans.start[0] = u64::MAX;
+    assert!(Rollup::of(&spans, usize::MAX).is_none());
+}
+
+#[test]
+fn a_query_on_a_rollup_obeys_cancellation_and_the_memory_limit() {
+    let rollup = Rollup::of(&sampled(&spans(), 8), usize::MAX).unwrap();
+    let plan = plan("{ } | rate()", WHOLE, 10);
+    let run = |scope: &Scope<'_>| accumulate_rollup(&rollup, &plan, scope).unwrap_err();
+    assert_eq!(
+        run(&Scope::new(TimeRange::ALL, &|| false)),
+        Stopped::Cancelled
+    );
+    let small = Scope {
+        may_hold: &|bytes| bytes < 100,
+        ..Scope::new(TimeRange::ALL, &|| true)
+    };
+    assert_eq!(run(&small), Stopped::OverBudget);
 }

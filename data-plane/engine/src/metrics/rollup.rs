@@ -1,0 +1,141 @@
+//! Evaluates metrics queries on a rollup instead of on spans. `docs/rollup-format.md` states how exact the result is.
+
+use takt_model::TimeRange;
+use takt_trace::aggregates::{EXAMPLES, Key};
+use takt_trace::rollup::{PEER_GROUPINGS, Rollup, RollupCell, peer_groups};
+
+use super::accumulate::accumulate;
+use super::aggregated::fill_groups;
+use super::partial::Partial;
+use super::sampling::Sampling;
+use super::{MetricsPlan, matching, measured};
+use crate::guard::Guard;
+use crate::{Bitmap, Scope, Stopped};
+
+/// Approximate memory for one row that stands for a cell or a bucket, including its count and spare capacity.
+const ROW_BYTES: usize = 96;
+
+type KeyedCell = (Key, RollupCell);
+
+impl MetricsPlan {
+    /// Whether [`accumulate_rollup`] can replace a scan of spans that start within `starts`.
+    #[must_use]
+    pub fn fits_rollups(&self, starts: TimeRange) -> bool {
+        // A bound needs the exact variance of every step.
+        self.options.bound.is_none() && self.fits_cells(starts)
+    }
+}
+
+/// Returns the groups and exemplars that [`accumulate`] returns for the spans of a rollup.
+///
+/// The plan must [fit](MetricsPlan::fits_rollups), and the scope must not skip traces. If the plan weighs spans,
+/// [`Sampling::variance`] is an upper bound of the scan's value. [`Sampling::squares`] stays 0, because only plans that do not fit
+/// use it.
+///
+/// # Errors
+/// When the caller cancels the evaluation or denies it memory.
+pub fn accumulate_rollup(
+    rollup: &Rollup,
+    plan: &MetricsPlan,
+    scope: &Scope<'_>,
+) -> Result<Partial, Stopped> {
+    debug_assert!(scope.skip.is_none());
+    let mut partial = plan.empty();
+    let cells = matching_cells(rollup, plan, scope)?;
+    if cells.is_empty() {
+        return Ok(partial);
+    }
+    if plan.exemplars() > 0 {
+        // Each example can also add a trace, which takes about as much memory as a row.
+        partial.exemplars = with_rows(scope, cells.len() * EXAMPLES * 2, |scope| {
+            Ok(accumulate(&rollup.example_rows(&cells), plan, scope)?.exemplars)
+        })?;
+    }
+    // Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.
+    let pick = |count: u64, weight: f64| if plan.weighs() { weight } else { count as f64 };
+    let histograms = cells.iter().map(|entry| &entry.1.powers);
+    let by_duration = measured(&plan.query.function).is_some();
+    let counts: Vec<f64> = if by_duration {
+        let buckets = histograms.flat_map(|it| &it.buckets);
+        buckets.map(|it| pick(it.count.into(), it.weight)).collect()
+    } else {
+        histograms.map(|it| pick(it.count(), it.weight())).collect()
+    };
+    with_rows(scope, counts.len(), |scope| {
+        let columns = if by_duration {
+            rollup.bucket_rows(&cells)
+        } else {
+            rollup.cell_rows(&cells)
+        };
+        fill_groups(&columns, &counts, plan, scope, &mut partial)
+    })?;
+    if plan.weighs() {
+        partial.sampling = sampling_of(&cells);
+    }
+    Ok(partial)
+}
+
+/// Returns the cells that lie in the plan's interval and pass its filters.
+fn matching_cells<'a>(
+    rollup: &'a Rollup,
+    plan: &MetricsPlan,
+    scope: &Scope<'_>,
+) -> Result<Vec<&'a KeyedCell>, Stopped> {
+    let clock = plan.interval.clock();
+    let cells: Vec<&KeyedCell> = rollup
+        .cells
+        .iter()
+        .filter(|entry| clock.step(entry.0.end()) < clock.steps())
+        .collect();
+    if cells.is_empty() {
+        return Ok(cells);
+    }
+    let rows = with_rows(scope, cells.len(), |scope| {
+        let columns = rollup.cell_rows(&cells);
+        let search = matching::search(&columns, scope);
+        matching::rows(&search, &plan.query.pipeline, &Bitmap::all(columns.len()))
+    })?;
+    Ok(rows.iter().map(|row| cells[row as usize]).collect())
+}
+
+/// Requests memory for `rows` rows, and runs `evaluate` in a scope that adds this memory to every further request.
+fn with_rows<T>(
+    scope: &Scope<'_>,
+    rows: usize,
+    evaluate: impl FnOnce(&Scope<'_>) -> Result<T, Stopped>,
+) -> Result<T, Stopped> {
+    let (guard, bytes) = (Guard::new(scope), rows.saturating_mul(ROW_BYTES));
+    guard.check()?;
+    guard.hold(bytes)?;
+    let may_hold = |more: usize| (scope.may_hold)(bytes.saturating_add(more));
+    evaluate(&Scope {
+        may_hold: &may_hold,
+        ..*scope
+    })
+}
+
+/// Sums the counts, weights and variances of the matching cells.
+///
+/// If all matching cells belong to one peer group, then so do the matching spans of each trace. The variance that a cell stores
+/// for that grouping is therefore an upper bound. Each cell contributes the lowest of these bounds.
+fn sampling_of(cells: &[&KeyedCell]) -> Sampling {
+    let mut is_shared = [true; PEER_GROUPINGS];
+    for pair in cells.windows(2) {
+        let (one, next) = (peer_groups(&pair[0].0), peer_groups(&pair[1].0));
+        for ((is_shared, one), next) in is_shared.iter_mut().zip(one).zip(next) {
+            *is_shared &= one == next;
+        }
+    }
+    let mut sampling = Sampling::default();
+    for (_, cell) in cells.iter().copied() {
+        sampling.matched += cell.powers.count() as f64;
+        sampling.weight += cell.powers.weight();
+        // The first grouping has only one group, so there is always a bound.
+        let variances = cell.variances.iter().zip(is_shared);
+        let bounds = variances.filter(|(_, is_shared)| *is_shared);
+        sampling.variance += bounds.fold(f64::INFINITY, |min, (bound, _)| min.min(*bound));
+    }
+    // A scan also rounds up, so that partials add up to the same value in any order.
+    sampling.variance = sampling.variance.ceil();
+    sampling
+}
