@@ -120,19 +120,18 @@ fn create(path: &Path) -> Result<BufWriter<File>> {
 
 async fn write(
     store: &Store,
-    meta: &Meta,
+    meta: &Arc<Meta>,
     format: Format,
     out: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
-    let opened = store.opened_whole(meta).await?;
-    for group in 0..opened.groups() {
-        let columns = store.group(&opened, group).await?;
-        let rows: Vec<u32> = (0..).take(columns.len()).collect();
+    let mut groups = store.groups(meta).await?;
+    while let Some(group) = groups.next().await? {
+        let rows: Vec<u32> = (0..).take(group.spans.len()).collect();
         for rows in rows.chunks(BATCH) {
-            out.write_all(&format.encode(meta, &columns, rows)?)?;
+            out.write_all(&format.encode(meta, &group.spans, rows)?)?;
         }
-        bar.inc(meta.size / opened.groups() as u64);
+        bar.inc(group.bytes);
     }
     Ok(())
 }

@@ -91,11 +91,20 @@ pub(super) async fn inspect(catalogue: &Catalogue, args: Inspect) -> Result<()> 
             args.block
         );
     };
-    let opened = catalogue.store().opened(meta).await?;
-    let mut columns = opened.column_bytes();
+    let (store, mut spans) = (catalogue.store(), 0);
+    let mut columns: Vec<(String, u64)> = Vec::new();
+    for stripe in &*store.stripes(meta).await? {
+        let opened = store.opened(stripe).await?;
+        spans += opened.spans();
+        // All stripes have the same columns.
+        let before = std::mem::replace(&mut columns, opened.column_bytes());
+        for (column, (_, bytes)) in columns.iter_mut().zip(before) {
+            column.1 += bytes;
+        }
+    }
     columns.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
     let mut facts = described(meta);
-    facts["spans"] = opened.spans().into();
+    facts["spans"] = spans.into();
     facts["rowGroups"] = meta.groups.into();
     facts["compactionLevel"] = meta.compaction_level.into();
     let dedicated = meta.dedicated_columns.iter();

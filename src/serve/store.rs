@@ -36,7 +36,12 @@ impl Stores {
         let metrics = takt_store::Metrics::register(registry);
         let of_caches = shared::Metrics::register(registry);
         let caches = SharedCaches::start(settings.caches.clone(), &of_caches, tasks);
-        let mut store = Store::open(&wire::store(settings), metrics.clone())?.sharing(caches);
+        // Only the server has a disk cache. Commands run beside it, with the same configuration.
+        let with_cache = takt_store::Settings {
+            disk_cache: settings.storage.disk_cache.clone(),
+            ..wire::store(settings)
+        };
+        let mut store = Store::open(&with_cache, metrics.clone())?.sharing(caches);
         let mut installation = None;
         if !settings.storage.read_only {
             let own = installation_settings(settings)?;

@@ -124,6 +124,7 @@ pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
         merged_class: storage.merged_class.clone(),
         adopt: storage.adopt_tempo_blocks,
         read_only: storage.read_only,
+        hedge_requests_at: storage.hedge_requests_at,
         ..takt_store::Settings::local("".into())
     }
 }

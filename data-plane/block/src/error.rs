@@ -79,6 +79,8 @@ pub enum Error {
     /// Somewhere that no page and no index covers.
     #[error("`{0}` does not match its checksum")]
     Checksum(&'static str),
+    #[error("the index is damaged: the part at byte {0} does not match its checksum")]
+    Extent(u64),
     #[error("`{0}` is missing")]
     Missing(&'static str),
     #[error("row group {0} does not exist")]

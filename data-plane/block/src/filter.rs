@@ -66,7 +66,19 @@ impl TraceFilter {
     /// The number of a trace.
     #[must_use]
     pub fn number(id: TraceId) -> u64 {
-        hash(id) >> 24
+        Self::number_of_hash(hash(id))
+    }
+
+    /// The hash of a trace id, whose first 40 bits are its [number](Self::number).
+    #[must_use]
+    pub fn hash(id: TraceId) -> u64 {
+        hash(id)
+    }
+
+    /// The [number](Self::number) of the trace with a [hash](Self::hash).
+    #[must_use]
+    pub fn number_of_hash(hash: u64) -> u64 {
+        hash >> 24
     }
 
     pub(crate) fn memory(&self) -> usize {

@@ -10,6 +10,7 @@ use takt_trace::{Column, Dict, SpanColumns, Sparse};
 
 use crate::Error;
 use crate::index::catalogue::{Catalogue, Coding, Place, Scope, Type};
+use crate::meta::STRIPED_VERSION;
 
 /// A column that every block has: what reading, writing and the schema know of it.
 #[derive(Debug)]
@@ -206,7 +207,9 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    pub(crate) fn new(catalogue: &Catalogue) -> Self {
+    pub(crate) fn new(catalogue: &Catalogue, version: u32) -> Self {
+        // All stripes of a block have the same columns, whether or not they have rare keys.
+        let has_overflow = version >= STRIPED_VERSION;
         let mut leaves = Vec::new();
         let mut names = fixed_leaves(&mut leaves, Scope::Span, SPAN);
         names.extend(["events".to_owned(), "links".to_owned()]);
@@ -215,11 +218,25 @@ impl Layout {
             (Scope::Resource, "resource."),
             (Scope::Instrumentation, "scope."),
         ] {
-            attrs(&mut leaves, &mut names, catalogue, scope, prefix);
+            attrs(
+                &mut leaves,
+                &mut names,
+                catalogue,
+                scope,
+                prefix,
+                has_overflow,
+            );
         }
         for (scope, fixed) in [(Scope::Event, EVENT), (Scope::Link, LINK)] {
             let mut names = fixed_leaves(&mut leaves, scope, fixed);
-            attrs(&mut leaves, &mut names, catalogue, scope, "attribute.");
+            attrs(
+                &mut leaves,
+                &mut names,
+                catalogue,
+                scope,
+                "attribute.",
+                has_overflow,
+            );
         }
         Self { leaves }
     }
@@ -276,14 +293,14 @@ fn attrs(
     catalogue: &Catalogue,
     scope: Scope,
     prefix: &str,
+    mut has_overflow: bool,
 ) {
     // The overflow's name is taken first, so that no key of the same name can move it.
     let overflow = unique(names, format!("{prefix}overflow"));
-    let mut any = false;
     for (at, key) in catalogue.of(scope).iter().enumerate() {
         for (rank, typed) in key.types.iter().enumerate() {
             if typed.place == Place::Overflow {
-                any = true;
+                has_overflow = true;
                 continue;
             }
             let name = match rank {
@@ -298,7 +315,7 @@ fn attrs(
             });
         }
     }
-    if any {
+    if has_overflow {
         leaves.push(Leaf {
             name: overflow,
             what: What::Overflow(scope),

@@ -11,29 +11,36 @@
 //! - A reader fetches what the query names: [`Opened::ranges`] says which bytes, [`Opened::decode`] takes them.
 //! - A block of any released version can be read for ever; `tests/corpus` holds one of each.
 //!
+//! Large blocks consist of [stripes](Stripe), and a [`partition`] indexes several blocks.
+//!
 //! Start reading at [`write`](write()), then [`Opened`] and [`Reader`].
 
 mod codec;
 mod decisions;
 mod error;
+mod extent;
 mod filter;
 mod index;
 mod layout;
 mod meta;
 mod pages;
+pub mod partition;
 mod read;
 mod reader;
 pub mod rollup;
+mod stripe;
 mod text;
 pub mod vparquet;
 mod write;
 
 pub use decisions::{Completeness, Decision, Decisions, Verdict};
 pub use error::Error;
+pub use extent::Extent;
 pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};
-pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, VERSION};
+pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, StripeKey, VERSION};
 pub use read::{Fetched, Located, Opened};
 pub use reader::{Reader, Rows};
-pub use write::{Encoded, write, write_groups};
+pub use stripe::Stripe;
+pub use write::{Appended, Encoded, KeyCounts, StripedWriter, write, write_groups};

@@ -8,13 +8,18 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId, UnixNano};
 use uuid::Uuid;
 
+use crate::partition::StripeId;
 use crate::vparquet::Dedicated;
-use crate::{Decision, Decisions, Error, TraceFilter};
+use crate::{Decision, Decisions, Error, Extent, Stripe, TraceFilter};
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
-/// The version of the native format this crate writes; it reads all versions up to it.
-pub const VERSION: u32 = 2;
+/// The newest version of the native format. This crate reads all versions up to it.
+pub const VERSION: u32 = STRIPED_VERSION;
+/// The version of blocks that consist of [stripes](Stripe).
+pub(crate) const STRIPED_VERSION: u32 = 3;
+/// The version of other blocks that compaction writes.
+pub(crate) const MERGED_VERSION: u32 = 2;
 
 /// A group of a block in one of Tempo's formats has about so many bytes, or spans where those are known, at most.
 const GROUP_BYTES: u64 = 16 << 20;
@@ -37,7 +42,11 @@ fn format_of(name: &str) -> Option<BlockFormat> {
 
 /// The version of a block that was rewritten so often: fresh ones can still be read by builds that know version 1 alone.
 pub(crate) const fn version(compaction_level: u32) -> u32 {
-    if compaction_level == 0 { 1 } else { VERSION }
+    if compaction_level == 0 {
+        1
+    } else {
+        MERGED_VERSION
+    }
 }
 
 /// What the caller knows of the block to be written.
@@ -87,8 +96,10 @@ pub struct JournalRange {
 
 /// See [`Meta::key`].
 pub type BlockKey = (TenantId, BlockId);
+/// See [`Meta::stripe_key`].
+pub type StripeKey = (TenantId, StripeId);
 
-/// The meta of one block. Unknown keys are ignored when read.
+/// The metadata of one block, or of one [stripe](Stripe) of a block. Unknown keys are ignored when read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
     pub format: String,
@@ -199,6 +210,15 @@ pub struct Native {
     /// Absent where no sampler has seen a span, and in early blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
+    /// Whether `filter` and `decisions` were left out to save memory, and can be read from the store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filter_omitted: bool,
+    /// For a striped block: the part of `index` that lists its stripes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub head: Option<Extent>,
+    /// Set if this is the metadata of one stripe. All sizes, counts and times are then those of the stripe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stripe: Option<Box<Stripe>>,
 }
 
 impl Meta {
@@ -206,6 +226,33 @@ impl Meta {
     #[must_use]
     pub fn key(&self) -> BlockKey {
         (self.tenant.clone(), self.block)
+    }
+
+    /// Identifies a stripe among all of its tenant. A block without stripes counts as its stripe 0.
+    #[must_use]
+    pub fn stripe_id(&self) -> StripeId {
+        StripeId {
+            block: self.block,
+            number: self.takt.stripe.as_ref().map_or(0, |stripe| stripe.number),
+        }
+    }
+
+    /// Identifies a stripe among those of all tenants.
+    #[must_use]
+    pub fn stripe_key(&self) -> StripeKey {
+        (self.tenant.clone(), self.stripe_id())
+    }
+
+    /// Whether this is a block that can only be opened stripe by stripe.
+    #[must_use]
+    pub fn is_striped(&self) -> bool {
+        self.takt.head.is_some()
+    }
+
+    /// Whether it has a trace filter, in memory or in the store. Early blocks and Tempo's have none.
+    #[must_use]
+    pub fn has_filter(&self) -> bool {
+        self.takt.filter.is_some() || self.takt.is_filter_omitted
     }
 
     /// Orders blocks by when their first spans came in.
@@ -290,6 +337,18 @@ impl Meta {
             || strays.is_some_and(|strays| time.overlaps(strays.start, strays.end))
     }
 
+    /// Whether all of its traces lie within a time range.
+    #[must_use]
+    pub fn is_within(&self, time: TimeRange) -> bool {
+        let (start, end) = (self.start, self.end);
+        let mut times = self
+            .takt
+            .strays
+            .into_iter()
+            .chain([TimeRange { start, end }]);
+        times.all(|it| time.contains(it.start) && time.contains(it.end))
+    }
+
     /// Whether it may hold a trace; false is certain.
     #[must_use]
     pub fn may_hold(&self, trace: TraceId) -> bool {
@@ -322,11 +381,12 @@ impl Meta {
             + self.takt.decisions.as_ref().map_or(0, Decisions::memory)
     }
 
-    /// The same without what is only of use before the block is opened.
+    /// Returns a copy without the data that grows with the number of traces.
     #[must_use]
     pub fn without_filter(&self) -> Self {
         let mut meta = self.clone();
         (meta.takt.filter, meta.takt.decisions) = (None, None);
+        meta.takt.is_filter_omitted = self.has_filter();
         meta
     }
 
@@ -405,14 +465,14 @@ mod range {
     }
 }
 
-mod by_text {
+pub(crate) mod by_text {
     use super::*;
 
-    pub(super) fn serialize<S: Serializer>(id: &BlockId, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(id: &BlockId, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(id)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<BlockId, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<BlockId, D::Error> {
         let text = String::deserialize(from)?;
         text.parse().map_err(serde::de::Error::custom)
     }

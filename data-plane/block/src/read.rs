@@ -87,7 +87,7 @@ impl Opened {
             Sparse::default()
         };
         let catalogue = Catalogue::take(&unpack(Section::Catalogue)?)?;
-        let layout = Layout::new(&catalogue);
+        let layout = Layout::new(&catalogue, sealed.header.version);
         let parquet = pages::footer(footer, meta.size)?;
         check::groups(&groups, &traces, &parquet, &layout, &meta)?;
         check::footer(&parquet, &layout, &meta)?;

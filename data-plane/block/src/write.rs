@@ -4,6 +4,8 @@ mod arrays;
 mod chunks;
 mod coding;
 mod overflow;
+mod schema;
+mod striped;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,10 +22,12 @@ use crate::index::catalogue::{Catalogue, Coding, Scope, keys_of};
 use crate::index::groups::{self, Group, Seal};
 use crate::index::{self, Header, aggregates, tables, traces, values};
 use crate::layout::Layout;
-use crate::meta::{Meta, Native, Spec, format_name, version};
+use crate::meta::{Meta, Native, STRIPED_VERSION, Spec, format_name, version};
 use crate::{Decisions, Error, TraceFilter, pages};
 use arrays::{Column, Present, Source, table};
 use chunks::Chunks;
+pub use schema::KeyCounts;
+pub use striped::{Appended, StripedWriter};
 
 /// A row group ends with the first trace that brings it to so many spans.
 const GROUP_ROWS: u32 = 128 << 10;
@@ -63,39 +67,56 @@ pub fn write_groups(columns: &SpanColumns, spec: &Spec, group_rows: u32) -> Resu
     let cuts = cut(&columns, group_rows);
     let ends: Vec<u32> = cuts.iter().map(|cut| cut.rows.end).collect();
     let rows = values::rows(&columns, &ends);
-    let mut catalogue = catalogue(&columns, &rows);
-    let layout = Layout::new(&catalogue);
-    let texts = overflow::texts(&columns, &catalogue, &layout);
-    catalogue.codings = coding::choose(&columns, &layout, &texts);
+    let (catalogue, version) = (catalogue(&columns, &rows), version(spec.compaction_level));
+    assemble(&columns, catalogue, &rows, &cuts, spec, version)
+}
 
-    let (data, present) = encode(&columns, &layout, &catalogue, &texts, &cuts, spec)?;
+/// Encodes clustered spans as a native block, or as a stripe of one.
+fn assemble(
+    columns: &SpanColumns,
+    mut catalogue: Catalogue,
+    rows: &[values::Rows; 5],
+    cuts: &[Cut],
+    spec: &Spec,
+    version: u32,
+) -> Result<Encoded, Error> {
+    let layout = Layout::new(&catalogue, version);
+    let texts = overflow::texts(columns, &catalogue, &layout);
+    catalogue.codings = coding::choose(columns, &layout, &texts);
+
+    let (data, present) = encode(columns, &layout, &catalogue, &texts, cuts, spec)?;
     let size = data.len() as u64;
     let footer = pages::footer(&data, size)?;
     let tail =
         pages::tail_start(&footer).ok_or(Error::Footer("the Parquet file has no page index"))?;
     let header = Header {
-        version: version(spec.compaction_level),
+        version,
         block: spec.block,
         data_size: size,
         tail_size: size - tail,
         tail_crc: crc32fast::hash(&data[place(tail)..]),
     };
-    let groups = describe(&columns, &cuts, &footer, tail, &data, &present)?;
-    let counted = Aggregates::of(&columns, columns.len() / aggregates::SPANS_OF_A_CELL);
+    let groups = describe(columns, cuts, &footer, tail, &data, &present)?;
+    let counted = match version {
+        // A stripe has a rollup instead.
+        STRIPED_VERSION => None,
+        _ => Aggregates::of(columns, columns.len() / aggregates::SPANS_OF_A_CELL),
+    };
     let index = index::seal(
         &header,
         [
             groups::put(&groups),
-            traces::put(&columns),
+            traces::put(columns),
             tables::put_resources(&columns.resources),
             tables::put_scopes(&columns.scopes),
             catalogue.put(),
-            values::put(&columns, &catalogue, &rows),
+            values::put(columns, &catalogue, rows),
             tables::put_ends(&columns.ends_before),
             counted.as_ref().map(aggregates::put).unwrap_or_default(),
         ],
     )?;
-    let mut meta = Meta::of(&columns, spec, &data, &index, groups.len())?;
+    let mut meta = Meta::of(columns, spec, &data, &index, groups.len())?;
+    meta.takt.version = version;
     meta.takt.tail_size = header.tail_size;
     meta.takt.is_aggregated = counted.is_some();
     let blooms = Vec::new();
@@ -132,6 +153,12 @@ fn cut(columns: &SpanColumns, group_rows: u32) -> Vec<Cut> {
         cuts.push(Cut { rows, traces });
     }
     cuts
+}
+
+/// The rows of each scope's table, as one row group.
+fn all_rows(columns: &SpanColumns) -> [values::Rows; 5] {
+    let spans = u32::try_from(columns.len()).expect("rows are u32 by construction");
+    values::rows(columns, &[spans])
 }
 
 fn catalogue(columns: &SpanColumns, rows: &[values::Rows; 5]) -> Catalogue {
@@ -274,8 +301,6 @@ impl Meta {
         index: &Bytes,
         groups: usize,
     ) -> Result<Self, Error> {
-        let mut footer_size = [0; 4];
-        footer_size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
         // Tempo knows of no strays, and would not find them.
         let arrived = spec.arrived.filter(|_| spec.format == BlockFormat::Native);
         let (times, strays) = times(columns, arrived);
@@ -294,7 +319,7 @@ impl Meta {
             groups: u32::try_from(groups)
                 .map_err(|_| Error::TooLarge("the block has too many Parquet row groups"))?,
             bloom_shards: None,
-            footer_size: u32::from_le_bytes(footer_size),
+            footer_size: footer_size(data),
             dedicated_columns: Vec::new(),
             replication_factor: 1,
             takt: Native {
@@ -318,9 +343,19 @@ impl Meta {
                 expires: spec.expires,
                 decisions: Decisions::of(columns, &filter),
                 filter: Some(filter),
+                is_filter_omitted: false,
+                head: None,
+                stripe: None,
             },
         })
     }
+}
+
+/// Reads the length of the footer from the end of a Parquet file.
+fn footer_size(data: &[u8]) -> u32 {
+    let mut size = [0; 4];
+    size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
+    u32::from_le_bytes(size)
 }
 
 /// A trace that is older than this when it comes in is a stray.

@@ -4,6 +4,7 @@
 //!   tenant's index current.
 //! - The worker leases jobs and carries them out. A worker that dies loses its lease and nothing else; two on the
 //!   same blocks cannot both commit, since that is decided in the object store ([`takt_store::Catalogue::replace`]).
+//! - Large tenants get [partitions](index), which index their blocks.
 //! - What is replaced stays readable until every reader has moved on.
 //!
 //! Start reading at [`plan`], then `work`.
@@ -13,12 +14,15 @@ mod control;
 mod dropped;
 #[cfg(test)]
 mod fixture;
+pub mod index;
 pub mod metrics;
 pub mod plan;
 mod planner;
 pub mod retention;
 mod rewrite;
 mod select;
+mod sizes;
+mod striped;
 mod work;
 
 use std::sync::Arc;
@@ -28,7 +32,7 @@ use takt_follower::{Source, ViewHandle};
 use takt_ingest::Lanes;
 use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock, Problems, Tasks};
-use takt_model::{BlockId, TenantId};
+use takt_model::{BlockFormat, BlockId, TenantId};
 use takt_peers::Peers;
 use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
@@ -40,12 +44,16 @@ pub use control::Control;
 pub use dropped::Dropped;
 pub use metrics::Metrics;
 pub use rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
+pub use sizes::Sizes;
+pub use striped::Choose;
 
 /// How blocks are looked after.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
     /// What the spans of one job may take in memory, in all the forms they go through.
     pub memory_bytes: usize,
+    /// Native blocks are merged until they have at least this many spans.
+    pub block_spans: u64,
     /// A tenant whose blocks have changed is looked after again after this time.
     pub busy: Duration,
     /// Any other one after this.
@@ -64,6 +72,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             memory_bytes: 512 << 20,
+            block_spans: 8_000_000,
             busy: Duration::from_secs(300),
             idle: Duration::from_secs(3600),
             grace: Duration::from_secs(3600),
@@ -72,6 +81,25 @@ impl Default for Settings {
             verify_within: Duration::from_secs(14 * 24 * 3600),
         }
     }
+}
+
+impl Settings {
+    #[must_use]
+    pub fn sizes(&self) -> Sizes {
+        Sizes {
+            block_spans: self.block_spans,
+            memory_bytes: self.memory_bytes,
+        }
+    }
+}
+
+/// Rewrites or indexes blocks of one tenant.
+#[derive(Debug, Clone, Copy)]
+pub struct Job<'a> {
+    pub catalogue: &'a Catalogue,
+    pub clock: &'a dyn Clock,
+    pub tenant: &'a TenantId,
+    pub sizes: Sizes,
 }
 
 /// What maintenance works with.
@@ -93,6 +121,27 @@ pub struct Parts {
 }
 
 impl Parts {
+    fn job<'a>(&'a self, settings: &Settings, tenant: &'a TenantId) -> Job<'a> {
+        Job {
+            catalogue: &self.catalogue,
+            clock: &*self.clock,
+            tenant,
+            sizes: settings.sizes(),
+        }
+    }
+
+    fn policy(&self, settings: &Settings, tenant: &TenantId) -> plan::Policy {
+        let view = self.view.load();
+        let limits = view.limits(tenant);
+        plan::Policy {
+            now: self.clock.now(),
+            window: (!limits.compaction_disabled).then_some(limits.compaction_window),
+            quiet: settings.busy,
+            sizes: settings.sizes(),
+            is_native: view.block_format(tenant) == BlockFormat::Native,
+        }
+    }
+
     /// Takes a block out of all answers if it is what is damaged: what is done to the others goes on.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Which blocks are worth merging. Pure: metas in, lists of blocks out.
 //!
-//! Each merge reads and writes its spans again, so it has to pay: dozens of small blocks become one at a time, first those of
-//! one window ([`Policy::window`]), and those of a day when that is over. A span is rewritten two or three times in its life.
+//! Each merge reads and writes its spans again, so it has to pay off. Blocks are merged when there are enough for a block of full size,
+//! when their window ([`Policy::window`]) is over, and again when their day is over. A span is rewritten one to three times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,24 +9,55 @@ use std::time::Duration;
 
 use takt_block::Meta;
 use takt_model::{BlockId, Limits, UnixNano};
-use takt_store::Unreadable;
+use takt_store::{Blocks, Store, Unreadable};
 use uuid::Uuid;
+
+use crate::Sizes;
 
 /// What decides whether blocks are merged.
 #[derive(Debug, Clone, Copy)]
 pub struct Policy {
     pub now: UnixNano,
-    /// Blocks whose ends lie in one window are merged.
-    pub window: Duration,
-    /// What the blocks of one merge may [cost].
-    pub memory_bytes: usize,
+    /// Blocks whose ends lie in one window are merged. `None` if the tenant's blocks are not merged at all.
+    pub window: Option<Duration>,
+    /// Blocks that are this old get no more neighbours soon, so they are merged and indexed as they are.
+    pub quiet: Duration,
+    pub sizes: Sizes,
+    /// Merges into the native format are streamed. The others must fit into memory.
+    pub is_native: bool,
 }
 
-/// Blocks of so many spans are large enough.
-const LARGE: u64 = 1_000_000;
+impl Policy {
+    fn target_spans(&self) -> u64 {
+        match self.is_native {
+            true => self.sizes.block_spans,
+            false => IN_MEMORY_SPANS.min(self.sizes.block_spans),
+        }
+    }
+
+    /// Returns what a block uses of the limit of a merge, and that limit.
+    fn load(&self, meta: &Meta) -> (u64, u64) {
+        match self.is_native {
+            true => (meta.traces, self.sizes.merge_traces()),
+            false => (cost(meta) as u64, self.sizes.memory_bytes as u64),
+        }
+    }
+
+    fn is_small(&self, meta: &Meta) -> bool {
+        let (load, limit) = self.load(meta);
+        // Tempo has merged its own blocks. A merge that ran out of memory wrote the parts, and would do so again.
+        !meta.is_foreign()
+            && !(meta.takt.is_part && meta.is_striped())
+            && meta.takt.spans < self.target_spans() / 2
+            && 2 * load <= limit
+    }
+}
+
+/// Target size of a merge that holds all of its spans in memory.
+const IN_MEMORY_SPANS: u64 = 1_000_000;
 /// The control plane takes no longer lists.
 const MOST_BLOCKS: usize = 256;
-/// So many blocks of a window that is not over yet are merged.
+/// This many tiny blocks are merged before their window is over.
 const MANY: usize = 30;
 /// How many windows of [`Policy::window`] the next larger one has.
 const LARGER: u32 = 24;
@@ -51,16 +82,14 @@ pub fn cost(meta: &Meta) -> usize {
 /// Lists of blocks that are worth being one, the newest first.
 #[must_use]
 pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
-    // Tempo has merged its own, and they do not say how many spans they have.
-    let small = |meta: &&Arc<Meta>| {
-        !meta.is_foreign() && meta.takt.spans < LARGE / 2 && 2 * cost(meta) <= policy.memory_bytes
+    let Some(window) = policy.window else {
+        return Vec::new();
     };
-    let mut small: Vec<&Arc<Meta>> = blocks.iter().filter(small).collect();
+    let mut small: Vec<&Arc<Meta>> = blocks.iter().filter(|it| policy.is_small(it)).collect();
+    // The oldest first, so that a new block does not change the merges that are planned already.
+    small.sort_by_key(|meta| (meta.end, meta.block));
     let mut merges = Vec::new();
-    for (is_first, window) in [
-        (true, policy.window),
-        (false, policy.window.saturating_mul(LARGER)),
-    ] {
+    for (is_first, window) in [(true, window), (false, window.saturating_mul(LARGER))] {
         let window = u64::try_from(window.as_nanos()).unwrap_or(u64::MAX).max(1);
         // Blocks that are kept longer than others are not mixed with those.
         let mut groups = BTreeMap::<_, Vec<&Arc<Meta>>>::new();
@@ -75,10 +104,11 @@ pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
         small = Vec::new();
         for ((number, ..), group) in groups.into_iter().rev() {
             // Traces end late, and their last spans come later.
-            let is_over = (number + 1).saturating_mul(window) + window / 4 <= policy.now.0;
-            let is_due = is_over || (is_first && group.len() >= MANY);
-            let batches = match is_due {
-                true => batches(&group, policy.memory_bytes),
+            let is_past = (number + 1).saturating_mul(window) + window / 4 <= policy.now.0;
+            let is_over = is_past && !is_being_loaded(&group, policy);
+            let batches = match is_over {
+                true => batches(&group, policy, true),
+                false if is_first => early_batches(&group, policy),
                 false => Vec::new(),
             };
             if is_over && batches.is_empty() {
@@ -90,25 +120,62 @@ pub fn merges(blocks: &[Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
     merges
 }
 
-/// Cuts a group into merges that fit into memory and pay.
-fn batches(group: &[&Arc<Meta>], memory_bytes: usize) -> Vec<Vec<BlockId>> {
-    let mut batches: Vec<Vec<&Arc<Meta>>> = vec![Vec::new()];
-    let (mut spans, mut bytes) = (0, 0);
+/// Whether a past window is still receiving many spans, as during a bulk load. Merging what is there would rewrite it twice.
+fn is_being_loaded(group: &[&Arc<Meta>], policy: &Policy) -> bool {
+    policy
+        .sizes
+        .needs_stripes(group.iter().map(|meta| &***meta))
+        && (group.iter()).any(|meta| policy.now.since(complete(meta)) < policy.quiet)
+}
+
+/// Returns the merges of a window that is not over: those of full size, or else those of many tiny blocks.
+fn early_batches(group: &[&Arc<Meta>], policy: &Policy) -> Vec<Vec<BlockId>> {
+    let full = batches(group, policy, false);
+    let is_tiny = |meta: &&Arc<Meta>| meta.takt.spans <= policy.target_spans() / MANY as u64 / 4;
+    let tiny: Vec<&Arc<Meta>> = group.iter().copied().filter(is_tiny).collect();
+    match full.is_empty() && tiny.len() >= MANY {
+        true => batches(&tiny, policy, true),
+        false => full,
+    }
+}
+
+/// Divides a group into merges that are full or at their limit. With `has_rest`, the remaining blocks are one more merge.
+fn batches(group: &[&Arc<Meta>], policy: &Policy, has_rest: bool) -> Vec<Vec<BlockId>> {
+    let (mut batches, mut batch) = (Vec::new(), Vec::<&Arc<Meta>>::new());
+    let (mut spans, mut total) = (0, 0);
     for meta in group {
-        let last = batches.last_mut().expect("it begins with one");
-        spans += meta.takt.spans;
-        bytes += cost(meta);
-        if spans > LARGE || bytes > memory_bytes || last.len() == MOST_BLOCKS {
-            (spans, bytes) = (meta.takt.spans, cost(meta));
-            batches.push(vec![meta]);
-        } else {
-            last.push(meta);
+        let (load, limit) = policy.load(meta);
+        if spans >= policy.target_spans() || total + load > limit || batch.len() == MOST_BLOCKS {
+            batches.push(std::mem::take(&mut batch));
+            (spans, total) = (0, 0);
         }
+        spans += meta.takt.spans;
+        total += load;
+        batch.push(meta);
+    }
+    if has_rest || spans >= policy.target_spans() {
+        batches.push(batch);
     }
     batches.iter_mut().for_each(leave_out_large);
     batches.retain(|batch| batch.len() >= 2);
     let ids = |batch: Vec<&Arc<Meta>>| batch.iter().map(|meta| meta.block).collect();
     batches.into_iter().map(ids).collect()
+}
+
+/// Returns the blocks that need a partition, the newest first. Those that are about to be merged are indexed by their merge.
+#[must_use]
+pub fn unindexed(blocks: &Blocks, store: &Store, policy: &Policy) -> Vec<Arc<Meta>> {
+    let merged = merges(&settled(&blocks.metas), policy)
+        .into_iter()
+        .flatten();
+    let merged: BTreeSet<BlockId> = merged.collect();
+    // Tempo may still rewrite or delete the blocks that Takt has not adopted.
+    let is_unindexed = |meta: &&Arc<Meta>| {
+        store.owns(meta)
+            && blocks.partitions.of(meta.block).is_none()
+            && !merged.contains(&meta.block)
+    };
+    blocks.metas.iter().filter(is_unindexed).cloned().collect()
 }
 
 /// A block that has more than all others together is not written again for their sake.
@@ -135,16 +202,16 @@ pub fn turns(
     now: UnixNano,
     within: Duration,
 ) -> Vec<Arc<Meta>> {
+    let is_due = |meta: &&Arc<Meta>| has_turn(meta.block.0, since, now, within);
+    blocks.iter().filter(is_due).cloned().collect()
+}
+
+/// Whether the [turn](turns) of a block or partition came after `since`, until `now`.
+pub(crate) fn has_turn(id: Uuid, since: UnixNano, now: UnixNano, within: Duration) -> bool {
     let within = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
-    let is_due = |meta: &&Arc<Meta>| {
-        let (_, random) = meta.block.0.as_u64_pair();
-        let turns = |until: UnixNano| until.0.saturating_add(random % within) / within;
-        turns(now) > turns(since)
-    };
-    match within {
-        0 => Vec::new(),
-        _ => blocks.iter().filter(is_due).cloned().collect(),
-    }
+    let (_, random) = id.as_u64_pair();
+    let turns = |until: UnixNano| until.0.saturating_add(random % within) / within;
+    within > 0 && turns(now) > turns(since)
 }
 
 /// All but the newest blocks of each journal on a disk: if their process dies before it has noted that they are stored, it looks for them when
@@ -271,8 +338,10 @@ mod tests {
             }
             let policy = Policy {
                 now: UnixNano::from_secs(now),
-                window: Duration::from_secs(HOUR),
-                memory_bytes: 2 << 30,
+                window: Some(Duration::from_secs(HOUR)),
+                quiet: Duration::from_mins(5),
+                sizes: crate::Settings::default().sizes(),
+                is_native: true,
             };
             let newest = blocks.last().map(|meta| meta.block);
             let mut seen = BTreeSet::new();
@@ -300,7 +369,7 @@ mod tests {
 
     #[test]
     fn two_weeks_are_few_blocks_and_each_span_was_merged_a_few_times() {
-        for (spans, most_blocks) in [(10, 80), (1_000, 100), (50_000, 3_000)] {
+        for (spans, most_blocks) in [(10, 80), (1_000, 100), (50_000, 400)] {
             let (blocks, often) = weeks(spans);
             assert!(
                 blocks < most_blocks,

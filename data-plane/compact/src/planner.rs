@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_block::Meta;
+use takt_block::partition::Partition;
 use takt_follower::{Role, Source, TenantState};
 use takt_journal::{LogId, Offset};
 use takt_kit::Tasks;
@@ -19,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::control::HOUR;
+use crate::index::next_step;
 use crate::plan::{self, Policy};
 use crate::rewrite::stored;
 use crate::{Control, Parts, Settings};
@@ -33,6 +35,9 @@ const SWEPT_EVERY: Duration = Duration::from_secs(12 * 3600);
 const UNKNOWN_HOURS: u64 = 90 * 24;
 /// After the store, or the control plane, could not be asked.
 const RETRY: Duration = Duration::from_secs(30);
+
+/// Maximum time between two looks at a tenant that writes more than a stripe in that time.
+const LARGE_TENANT_CYCLE: Duration = Duration::from_secs(30);
 
 /// What is read to find damage, in bytes a second at most.
 const READ_RATE: u64 = 32 << 20;
@@ -63,10 +68,17 @@ pub(crate) struct Planner<S> {
     parts: Parts,
     control: Control<S>,
     tenants: BTreeMap<TenantId, Tenant>,
-    /// Blocks whose turn it is to be read.
-    to_read: VecDeque<Arc<Meta>>,
+    /// Blocks and partitions whose turn it is to be read.
+    to_read: VecDeque<Stored>,
     /// Whether the last check confirmed this machine's clock.
     is_clock_confirmed: bool,
+}
+
+/// An object that is verified from time to time.
+#[derive(Debug)]
+enum Stored {
+    Block(Arc<Meta>),
+    Partition(TenantId, Arc<Partition>),
 }
 
 #[derive(Debug, Clone)]
@@ -155,14 +167,12 @@ impl<S: Source> Planner<S> {
             return;
         }
         if *reads <= now
-            && let Some(meta) = self.to_read.pop_front()
+            && let Some(next) = self.to_read.pop_front()
         {
-            let mut pause = Duration::from_millis(1000 * stored(&meta) / READ_RATE);
-            if let Err(error) = self.verify(&meta).await {
-                tracing::warn!(tenant = %meta.tenant, block = %meta.block, %error, "cannot verify a block; retrying");
-                self.to_read.push_front(meta);
-                pause = RETRY;
-            }
+            let pause = Box::pin(self.read(&next)).await.unwrap_or_else(|| {
+                self.to_read.push_front(next);
+                RETRY
+            });
             // At least half of the time is for tenants.
             *reads = Instant::now() + pause.max(now.elapsed());
             return;
@@ -270,7 +280,6 @@ impl<S: Source> Planner<S> {
             catalogue.store().delete_tenant(tenant).await?;
             return Ok((self.settings.idle, Backlog::default()));
         }
-        let limits = view.limits(tenant);
         let mut blocks = catalogue.refresh(tenant).await?;
         if !blocks.unreadable.is_empty() {
             catalogue.take_mended(tenant).await?;
@@ -280,51 +289,69 @@ impl<S: Source> Planner<S> {
         if self.is_clock_confirmed {
             self.plan_retention(tenant, &blocks, now).await?;
         }
-        // Small tenants first: their blocks cost most for what is in them.
-        let all: u64 = blocks.metas.iter().map(|meta| stored(meta)).sum();
-        let mut backlog = Backlog {
-            stored: all,
-            ..Backlog::default()
-        };
-        let priority = if all < SMALL { 2 } else { 1 };
-        if !limits.compaction_disabled {
-            let policy = Policy {
-                now,
-                window: limits.compaction_window,
-                memory_bytes: self.settings.memory_bytes,
-            };
-            let known = blocks.metas.iter().map(|meta| (meta.block, meta));
-            let known: HashMap<BlockId, &Arc<Meta>> = known.collect();
-            for merge in plan::merges(&self.mergeable(&blocks.metas).await?, &policy) {
-                let metas = || merge.iter().map(|block| known[block]);
-                let bytes = metas().map(|meta| stored(meta)).sum();
-                // It waits since the last of them was there, however old the spans are.
-                let complete = metas().map(|meta| plan::complete(meta)).max();
-                let complete = complete.unwrap_or(now);
-                backlog.blocks += merge.len();
-                backlog.bytes += bytes;
-                backlog.age = backlog.age.max(now.since(complete));
-                let blocks = merge.iter().map(|block| block.0.as_bytes().to_vec());
-                let compaction = Kind::Compaction(log::CompactionJob {
-                    blocks: blocks.collect(),
-                    bytes,
-                    oldest: complete.0,
-                });
-                self.control.plan(name, compaction, priority).await?;
-            }
+        let policy = self.parts.policy(&self.settings, tenant);
+        let backlog = self.plan_merges(tenant, &blocks, &policy).await?;
+        let unindexed = plan::unindexed(&blocks, catalogue.store(), &policy);
+        let is_index_due = next_step(&blocks, &unindexed, &policy).is_some()
+            || !catalogue.suspects(tenant).is_empty();
+        if is_index_due {
+            let index = Kind::Index(log::IndexJob {});
+            self.control.plan(name, index, 3).await?;
         }
         let is_changed = catalogue.is_untidy(tenant);
         if is_changed || is_sweeping {
             let tidied = catalogue.tidy(tenant, self.settings.grace).await?;
             metrics.deleted.inc_by(tidied.deleted);
         }
-        let is_busy = is_changed || backlog.blocks > 0;
-        let again = if is_busy {
+        let waiting: u64 = unindexed.iter().map(|meta| meta.traces).sum();
+        let is_indexed = !blocks.partitions.all().is_empty();
+        let again = if is_index_due && waiting >= policy.sizes.stripe_traces() {
+            // Every first query reads the filters of these blocks, so a large tenant must not collect many.
+            self.settings.busy.min(LARGE_TENANT_CYCLE)
+        } else if is_changed || backlog.blocks > 0 || is_index_due || is_indexed && waiting > 0 {
             self.settings.busy
         } else {
             self.settings.idle
         };
         Ok((again, backlog))
+    }
+
+    async fn plan_merges(
+        &self,
+        tenant: &TenantId,
+        blocks: &Blocks,
+        policy: &Policy,
+    ) -> Result<Backlog, Failure> {
+        let mut backlog = Backlog {
+            stored: blocks.metas.iter().map(|meta| stored(meta)).sum(),
+            ..Backlog::default()
+        };
+        if policy.window.is_none() {
+            return Ok(backlog);
+        }
+        // Small tenants first: their blocks cost most for what is in them.
+        let priority = if backlog.stored < SMALL { 2 } else { 1 };
+        let known = blocks.metas.iter().map(|meta| (meta.block, meta));
+        let known: HashMap<BlockId, &Arc<Meta>> = known.collect();
+        for merge in plan::merges(&self.mergeable(&blocks.metas).await?, policy) {
+            let metas = || merge.iter().map(|block| known[block]);
+            let bytes = metas().map(|meta| stored(meta)).sum();
+            // It waits since the last of them was there, however old the spans are.
+            let complete = metas().map(|meta| plan::complete(meta)).max();
+            let complete = complete.unwrap_or(policy.now);
+            backlog.blocks += merge.len();
+            backlog.bytes += bytes;
+            backlog.age = backlog.age.max(policy.now.since(complete));
+            let blocks = merge.iter().map(|block| block.0.as_bytes().to_vec());
+            let compaction = Kind::Compaction(log::CompactionJob {
+                blocks: blocks.collect(),
+                bytes,
+                oldest: complete.0,
+            });
+            let planned = self.control.plan(tenant.as_str(), compaction, priority);
+            planned.await?;
+        }
+        Ok(backlog)
     }
 
     /// Plans a retention job if a block is past its retention, and purges the expired blocks whose grace period is over.
@@ -366,20 +393,24 @@ impl<S: Source> Planner<S> {
     }
 
     /// Notes the blocks of a tenant whose turn it is to be read.
-    async fn find_turns(&mut self, tenant: &TenantId) {
+    async fn find_turns(&mut self, id: &TenantId) {
         if self.to_read.len() >= MOST_TO_READ {
             return;
         }
-        let Ok(listed) = self.parts.catalogue.blocks(tenant).await else {
+        let Ok(listed) = self.parts.catalogue.blocks(id).await else {
             return;
         };
-        if let Some(tenant) = self.tenants.get_mut(tenant) {
+        if let Some(tenant) = self.tenants.get_mut(id) {
             let now = self.parts.clock.now();
             let since = std::mem::replace(&mut tenant.read_until, now);
             let within = self.settings.verify_within;
             let mut turns = plan::turns(&listed.blocks.metas, since, now, within);
             turns.retain(|meta| self.parts.catalogue.store().owns(meta));
-            self.to_read.extend(turns);
+            self.to_read.extend(turns.into_iter().map(Stored::Block));
+            let partitions = listed.blocks.partitions.all().iter();
+            let partitions = partitions.filter(|it| plan::has_turn(it.id, since, now, within));
+            let partitions = partitions.map(|it| Stored::Partition(id.clone(), Arc::clone(it)));
+            self.to_read.extend(partitions);
         }
     }
 
@@ -423,6 +454,26 @@ impl<S: Source> Planner<S> {
         metrics.backlog_bytes.set(gauge(bytes));
         let age = backlogs().map(|backlog| backlog.age.as_secs()).max();
         metrics.backlog_seconds.set(gauge(age.unwrap_or(0)));
+    }
+
+    /// Verifies an object. Returns the pause that keeps to [`READ_RATE`], or `None` if it must be tried again.
+    async fn read(&self, object: &Stored) -> Option<Duration> {
+        let bytes = match object {
+            Stored::Block(meta) => {
+                let verified = self.verify(meta).await.inspect_err(|error| {
+                    tracing::warn!(tenant = %meta.tenant, block = %meta.block, %error, "cannot verify a block; retrying");
+                });
+                verified.ok().map(|()| stored(meta))
+            }
+            Stored::Partition(tenant, partition) => {
+                let job = self.parts.job(&self.settings, tenant);
+                let verified = job.verify_partition(partition).await.inspect_err(|error| {
+                    tracing::warn!(%tenant, partition = %partition.id, %error, "cannot verify an index partition; retrying");
+                });
+                verified.ok().map(|()| partition.size)
+            }
+        };
+        Some(Duration::from_millis(1000 * bytes? / READ_RATE))
     }
 
     /// Reads a block, and takes it out of all answers if it is damaged.

@@ -26,6 +26,8 @@ pub enum RewriteError {
     Gone(BlockId),
     #[error("{0}; query results omit this block")]
     LeftOut(String),
+    #[error("other jobs keep changing the tenant's blocks")]
+    Contended,
 }
 
 impl From<CommitError> for RewriteError {
@@ -71,7 +73,7 @@ pub async fn replace(
     choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
 ) -> Result<Rewritten, RewriteError> {
     let read = |meta: Arc<Meta>| {
-        let (store, choose) = (catalogue.store().clone(), choose.clone());
+        let (store, choose) = (catalogue.store().uncached(), choose.clone());
         async move {
             let spans = store.spans(&meta).await?;
             Ok::<_, RewriteError>(takt_kit::blocking(move || choose(spans)).await)
@@ -128,20 +130,20 @@ pub async fn replace_in_parts(
     choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
     progress: impl Fn(u64),
 ) -> Result<Rewritten, RewriteError> {
-    let store = catalogue.store();
+    let store = catalogue.store().uncached();
     store.ensure_owns([meta])?;
-    let opened = store.opened_whole(meta).await?;
     let mut done = Rewritten {
         bytes_read: stored(meta),
         ..Rewritten::default()
     };
     let (mut parts, mut adds) = (Vec::new(), Vec::new());
-    for group in 0..opened.groups() {
-        let (spans, choose) = (store.group(&opened, group).await?, choose.clone());
-        let spans = takt_kit::blocking(move || choose(Arc::unwrap_or_clone(spans))).await;
+    let mut groups = store.groups(meta).await?;
+    while let Some(group) = groups.next().await? {
+        let (spans, choose) = (group.spans, choose.clone());
+        let spans = takt_kit::blocking(move || choose(spans)).await;
         parts.extend((!spans.is_empty()).then_some(spans));
         let held: usize = parts.iter().map(SpanColumns::memory).sum();
-        let is_last = group + 1 == opened.groups();
+        let is_last = groups.is_done();
         if !parts.is_empty() && (is_last || held as u64 * TIMES >= memory_bytes as u64 / 2) {
             let spec = spec(clock, &meta.tenant, std::slice::from_ref(meta), wanted);
             let parts = std::mem::take(&mut parts);
@@ -157,7 +159,7 @@ pub async fn replace_in_parts(
             done.add(&encoded.meta);
             adds.push(encoded.meta);
         }
-        progress(meta.size / opened.groups() as u64);
+        progress(group.bytes);
     }
     catalogue
         .commit(&meta.tenant, adds, vec![meta.block], wanted.disposal)
@@ -166,18 +168,23 @@ pub async fn replace_in_parts(
 }
 
 impl Rewritten {
-    fn add(&mut self, written: &Meta) {
+    pub(crate) fn add(&mut self, written: &Meta) {
         self.blocks.push(written.block);
         self.spans += written.takt.spans;
         self.bytes_written += stored(written);
     }
 }
 
-fn spec(clock: &dyn Clock, tenant: &TenantId, blocks: &[Arc<Meta>], wanted: Wanted) -> Spec {
+pub(crate) fn spec(
+    clock: &dyn Clock,
+    tenant: &TenantId,
+    blocks: &[Arc<Meta>],
+    wanted: Wanted,
+) -> Spec {
     let level = blocks.iter().map(|meta| meta.compaction_level).max();
     Spec {
         format: wanted.format,
-        arrived: arrived(blocks),
+        arrived: union(blocks.iter().map(|meta| meta.takt.arrived)),
         compaction_level: level.map_or(1, |level| level.saturating_add(1)),
         replaces: blocks.iter().map(|meta| meta.block).collect(),
         expires: wanted.expires,
@@ -190,9 +197,9 @@ pub(crate) fn stored(meta: &Meta) -> u64 {
     meta.size + meta.takt.index_size
 }
 
-/// When the spans of some blocks came in, if that is known of all.
-fn arrived(blocks: &[Arc<Meta>]) -> Option<TimeRange> {
-    let ranges: Option<Vec<TimeRange>> = blocks.iter().map(|meta| meta.takt.arrived).collect();
+/// Returns the time range that covers all of `ranges`, if all are known.
+pub(crate) fn union(ranges: impl Iterator<Item = Option<TimeRange>>) -> Option<TimeRange> {
+    let ranges: Option<Vec<TimeRange>> = ranges.collect();
     ranges?.into_iter().reduce(|all, range| TimeRange {
         start: all.start.min(range.start),
         end: all.end.max(range.end),

@@ -1,6 +1,7 @@
 //! Carries out jobs, one at a time.
 
 mod expire;
+mod index;
 mod redact;
 
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ use uuid::Uuid;
 use crate::control::TTL;
 use crate::plan::cost;
 use crate::rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
-use crate::{Control, Dropped, Parts, Settings};
+use crate::{Choose, Control, Dropped, Job, Parts, Settings};
 
 /// The kinds of jobs that it takes.
 const KINDS: [&str; 5] = [
@@ -204,13 +205,7 @@ impl<S: Source> Worker<S> {
                 }
                 self.purge(&tenant).await
             }
-            Some(Kind::Index(_)) => {
-                let grace = self.settings.grace;
-                Ok(log::JobResult {
-                    objects_deleted: self.parts.catalogue.tidy(&tenant, grace).await?.deleted,
-                    ..log::JobResult::default()
-                })
-            }
+            Some(Kind::Index(_)) => Box::pin(self.index(&tenant, progress)).await,
             Some(Kind::Conversion(_) | Kind::DecisionRetention(_)) | None => Err(Failure::Wrong(
                 "this worker does not support this kind of job".to_owned(),
             )),
@@ -268,19 +263,23 @@ impl<S: Source> Worker<S> {
         if metas.len() < 2 {
             return Ok(log::JobResult::default());
         }
+        let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
+        let wanted = self.wanted(tenant, expires, Disposal::Delete);
         let needed: usize = metas.iter().map(|meta| cost(meta)).sum();
-        if needed > self.settings.memory_bytes {
+        if wanted.format != BlockFormat::Native && needed > self.settings.memory_bytes {
             let most = self.settings.memory_bytes;
             return Err(Failure::Wrong(format!(
                 "compacting these blocks needs {needed} bytes of memory, but the limit is {most}; raise `compaction.memory_bytes`"
             )));
         }
-        let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
         let mut result = log::JobResult::default();
-        let wanted = self.wanted(tenant, expires, Disposal::Delete);
-        self.replace(tenant, &metas, wanted, |all| all, &mut result)
+        self.replace(tenant, &metas, wanted, None, &mut result)
             .await?;
         Ok(result)
+    }
+
+    fn job<'a>(&'a self, tenant: &'a TenantId) -> Job<'a> {
+        self.parts.job(&self.settings, tenant)
     }
 
     fn wanted(&self, tenant: &TenantId, expires: Option<UnixNano>, disposal: Disposal) -> Wanted {
@@ -300,7 +299,7 @@ impl<S: Source> Worker<S> {
         tenant: &TenantId,
         metas: &[Arc<Meta>],
         wanted: Wanted,
-        choose: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
+        choose: Option<Choose>,
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
         let Parts {
@@ -309,12 +308,29 @@ impl<S: Source> Worker<S> {
             metrics,
             ..
         } = &self.parts;
+        let (job, chosen) = (self.job(tenant), choose.clone());
+        let apply = move |spans: SpanColumns| match &chosen {
+            Some(choose) => choose(spans),
+            None => spans,
+        };
+        // Dropped traces are not indexed, so their blocks keep their filters in their metadata.
+        let is_striped = wanted.format == BlockFormat::Native
+            && !self.is_of_dropped
+            && job.sizes.needs_stripes(metas.iter().map(Arc::as_ref));
         let done = match metas {
-            [large] if large.is_foreign() => {
+            [large] if large.is_foreign() || large.is_striped() && !is_striped => {
                 let within = (wanted, self.settings.memory_bytes);
-                replace_in_parts((catalogue, &**clock), large, within, choose, drop).await
+                Box::pin(replace_in_parts(
+                    (catalogue, &**clock),
+                    large,
+                    within,
+                    apply,
+                    drop,
+                ))
+                .await
             }
-            _ => replace(catalogue, &**clock, tenant, metas, wanted, choose).await,
+            _ if is_striped => Box::pin(job.replace_striped(metas, wanted, choose)).await,
+            _ => Box::pin(replace(catalogue, &**clock, tenant, metas, wanted, apply)).await,
         };
         let done = match done {
             Err(RewriteError::Store(error)) => {

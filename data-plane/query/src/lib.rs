@@ -36,6 +36,7 @@ mod sight;
 mod slowest;
 mod sources;
 mod streaming;
+mod stripes;
 mod tags;
 mod tenancy;
 mod trace_by_id;

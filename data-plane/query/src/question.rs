@@ -221,6 +221,39 @@ impl Question {
             .then_some(plans)
     }
 
+    /// Returns the plans if the rollup of a block or stripe can answer them all.
+    pub(crate) fn on_rollups(&self, block: &Meta) -> Option<&[MetricsPlan]> {
+        let Self::Metrics(Metrics {
+            plans, seen: None, ..
+        }) = self
+        else {
+            return None;
+        };
+        let starts = block.takt.starts?;
+        (plans.iter().all(|plan| plan.fits_rollups(starts))).then_some(plans)
+    }
+
+    /// Returns lists of hashes for the value index. Each trace of the result has a value with at least one hash of each list.
+    pub(crate) fn required_terms(&self) -> Vec<Vec<u64>> {
+        let required = |pipeline| takt_engine::terms::required(pipeline).clauses;
+        match self {
+            Self::Search(search) => required(&search.pipeline),
+            // Under a label policy the query must not decide what is read: the index has values of hidden spans.
+            Self::Metrics(metrics) if metrics.seen.is_none() => match metrics.queries()[..] {
+                [query]
+                    if !metrics
+                        .plans
+                        .iter()
+                        .all(MetricsPlan::reads_aggregated_fields) =>
+                {
+                    required(&query.pipeline)
+                }
+                _ => Vec::new(),
+            },
+            Self::Metrics(_) | Self::Tags(_) | Self::List(_) => Vec::new(),
+        }
+    }
+
     /// Whether it matters that spans belong together. A list is of spans, one by one, however often they came.
     pub(crate) fn is_about_traces(&self) -> bool {
         !matches!(self, Self::List(_))

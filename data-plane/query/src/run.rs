@@ -9,37 +9,43 @@
 //!   the whole trace;
 //! - for metrics over single spans, those of which a span came twice.
 
+mod candidates;
 mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
+mod places;
+mod prefetch;
+mod schedule;
 mod splits;
+mod unindexed;
 pub(crate) mod wire;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt as _};
-use takt_block::{BlockKey, Meta, TraceFilter};
+use takt_block::{Meta, TraceFilter};
 use takt_engine::Best;
 use takt_live::Segment;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
 use self::job::{Done, Found, Job};
-use self::splits::{Splits, Wanted};
+use self::schedule::{Input, Schedule, Task, Work};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::Question;
-use crate::recent::{self, Recent};
+use crate::recent;
 use crate::slowest::Timer;
 use crate::trace_index::Number;
 use crate::work::{Lease, QueryContext, RunningQuery};
 
 pub(crate) use dispatch::Dispatch;
-pub(crate) use splits::{Place, Split};
+pub(crate) use places::{Place, Source};
+pub(crate) use splits::Split;
 
 /// Found traces are there as they were found, as a message, and as its text, which is longer.
 const COPIES: usize = 5;
@@ -57,13 +63,14 @@ pub(crate) struct Run {
     tenants: Vec<TenantId>,
     /// How much it may read; 0 is no bound.
     most_bytes: u64,
-    /// Segments, then blocks by newest end, those outside the window last.
-    places: Arc<Vec<Source>>,
-    /// How many places are asked, in their order. The others only hold parts of traces.
-    asked_places: usize,
-    next: usize,
-    /// Known before anything is asked.
-    splits: Option<Splits>,
+    input: Arc<Input>,
+    /// Made by the first step.
+    schedule: Option<Schedule>,
+    /// Number of live segments that are started. They come before all blocks.
+    started_live: usize,
+    started_jobs: usize,
+    /// The stripes in which a search has found traces.
+    found_in: HashSet<Place>,
     /// Traces that will be put together if a part of them matches.
     parts: BTreeMap<Number, Vec<Place>>,
     /// Memory of both.
@@ -97,16 +104,13 @@ struct Step {
 /// Which piece it was.
 enum Piece {
     Live,
-    /// A part of a block; for its last part, the newest moment that a block after it holds.
-    Stored(Option<UnixNano>),
+    Stored {
+        /// `None` for a rollup.
+        place: Option<Place>,
+        /// For the last job of a stripe: the newest moment that a later job can find.
+        newest_left: Option<UnixNano>,
+    },
     Gathered(Vec<TraceSummary>),
-}
-
-/// A place where spans are.
-#[derive(Debug, Clone)]
-pub(crate) enum Source {
-    Live(Recent),
-    Block(Arc<Meta>),
 }
 
 /// What was found so far.
@@ -154,34 +158,49 @@ impl Run {
         let question = Arc::new(question);
         let timer = frontend.metrics().slowest.time(tenants, &question);
         let window = question.window();
-        let (sources, running) = frontend.sources_for(tenants, &question).await?;
-        let (mut places, mut others) = (Vec::new(), Vec::new());
-        if !question.never_matches() {
-            places.extend(sources.recent.into_iter().map(Source::Live));
-            for meta in sources.blocks {
-                match meta.overlaps(window) {
-                    true => places.push(Source::Block(meta)),
-                    false => others.push(Source::Block(meta)),
-                }
-            }
+        let (mut sources, running) = frontend.sources_for(tenants, &question).await?;
+        if question.never_matches() {
+            sources.recent.clear();
+            sources.blocks.clear();
         }
-        let mut progress = planned(frontend, &question, &places);
-        progress.is_secret = !frontend.sees_all(tenants);
-        progress.warnings = sources.warnings;
-        let asked_places = places.len();
-        places.append(&mut others);
+        let mut progress = Progress {
+            is_secret: !frontend.sees_all(tenants),
+            warnings: sources.warnings,
+            ..Progress::default()
+        };
+        for meta in sources.blocks.iter().filter(|meta| meta.overlaps(window)) {
+            progress.total_blocks += 1;
+            progress.total_block_bytes += meta.size;
+        }
         let context = question.context_of_pieces(running.context());
+        let sum = match &*question {
+            Question::Search(search) => Sum::Search(Best::new(&search.options)),
+            Question::Tags(tags) => Sum::Search(Best::of_newest(tags.limit)),
+            Question::Metrics(_) | Question::List(_) => Sum::All(Found::nothing(&question)),
+        };
+        let input = Input {
+            frontend: frontend.clone(),
+            question: Arc::clone(&question),
+            context: context.clone(),
+            tenants: tenants.to_vec(),
+            live: sources.recent,
+            blocks: sources.blocks,
+            partitions: sources.partitions,
+            may_settle: matches!(&sum, Sum::Search(best) if best.may_settle()),
+        };
         Ok(Self {
             frontend: frontend.clone(),
-            asked_places,
             tenants: tenants.to_vec(),
             // Whoever sees a part of what is read must not learn how much that is.
             most_bytes: match &*question {
                 Question::Metrics(metrics) if metrics.seen.is_some() => 0,
                 _ => frontend.limits(tenants).max_bytes_per_query.0,
             },
-            next: 0,
-            splits: None,
+            input: Arc::new(input),
+            schedule: None,
+            started_live: 0,
+            started_jobs: 0,
+            found_in: HashSet::new(),
             parts: BTreeMap::new(),
             held: context.lease(),
             found: running.context().lease(),
@@ -193,13 +212,8 @@ impl Run {
             newest_left: None,
             under_way: FuturesOrdered::new(),
             gathers: FuturesOrdered::new(),
-            sum: match &*question {
-                Question::Search(search) => Sum::Search(Best::new(&search.options)),
-                Question::Tags(tags) => Sum::Search(Best::of_newest(tags.limit)),
-                Question::Metrics(_) | Question::List(_) => Sum::All(Found::nothing(&question)),
-            },
+            sum,
             question,
-            places: Arc::new(places),
             progress,
             _timer: timer,
         })
@@ -218,9 +232,10 @@ impl Run {
         self.running.missing()
     }
 
-    /// The places of the query, for who has to look at its traces once more.
-    pub(crate) fn places(&self) -> &Arc<Vec<Source>> {
-        &self.places
+    /// Returns the places that may have spans of the traces that a search has found.
+    pub(crate) fn sources_of_hits(&self) -> Vec<Source> {
+        let schedule = self.schedule.as_ref();
+        schedule.map_or_else(Vec::new, |it| it.sources_of(&self.found_in))
     }
 
     /// What is known of a found trace as a whole, if it was put together.
@@ -233,16 +248,22 @@ impl Run {
     /// # Errors
     /// When a piece failed for good.
     pub(crate) async fn advance(&mut self) -> Result<bool, Failure> {
-        if self.splits.is_none() && self.places.len() > 1 && self.question.is_about_traces() {
-            self.find_splits().await?;
-        }
-        self.top_up();
+        let mut schedule = match self.schedule.take() {
+            Some(schedule) => schedule,
+            None => self.plan().await?,
+        };
+        let started = self.start_pieces(&mut schedule).await;
+        self.schedule = Some(schedule);
+        started?;
         let step = tokio::select! {
             biased;
             Some(step) = self.gathers.next() => step?,
             Some(step) = self.under_way.next() => step?,
             else => return Ok(false),
         };
+        if let (Piece::Stored { place, .. }, Found::Search(hits)) = (&step.of, &step.done.found) {
+            self.found_in.extend(place.filter(|_| !hits.is_empty()));
+        }
         self.take(step.done)?;
         match step.of {
             Piece::Gathered(heads) => {
@@ -251,8 +272,10 @@ impl Run {
                     .extend(heads.into_iter().map(|head| (head.id, head)));
             }
             // What comes later is older: results come in the order of their sources.
-            Piece::Stored(Some(newest_left)) => self.newest_left = Some(newest_left),
-            Piece::Stored(None) | Piece::Live => {}
+            Piece::Stored { newest_left, .. } => {
+                self.newest_left = newest_left.or(self.newest_left)
+            }
+            Piece::Live => {}
         }
         // But a trace that is being put together may be of any age.
         if self.gathering == 0 {
@@ -264,13 +287,15 @@ impl Run {
 
     /// Leaves the places unread that cannot change the answer.
     fn end_early(&mut self) {
-        let (Sum::Search(best), Some(newest_left)) = (&self.sum, self.newest_left) else {
+        let (Sum::Search(best), Some(newest_left), Some(schedule)) =
+            (&self.sum, self.newest_left, &mut self.schedule)
+        else {
             return;
         };
-        let is_left = self.next < self.asked_places || !self.under_way.is_empty();
+        let is_left = schedule.newest_left().is_some() || !self.under_way.is_empty();
         if is_left && best.is_settled_before(newest_left) {
             self.progress.ended_early = true;
-            self.next = self.asked_places;
+            schedule.clear();
             self.under_way = FuturesOrdered::new();
         }
     }
@@ -311,27 +336,49 @@ impl Run {
         }
     }
 
-    /// Keeps as many pieces under way as may be.
-    fn top_up(&mut self) {
-        // Every process works for itself, and none of them can be left out.
-        let is_live = |place: &Source| matches!(place, Source::Live(_));
-        while self.frontend.peers().is_some()
-            && self.places[self.next..self.asked_places]
-                .first()
-                .is_some_and(is_live)
-        {
-            self.start_next();
+    async fn plan(&mut self) -> Result<Schedule, Failure> {
+        let schedule = Box::pin(Schedule::new(Arc::clone(&self.input))).await?;
+        self.update(&schedule)?;
+        Ok(schedule)
+    }
+
+    /// Takes note of what the schedule has learned.
+    fn update(&mut self, schedule: &Schedule) -> Result<(), Failure> {
+        if !schedule.is_complete && !self.progress.warnings.iter().any(|it| it == LOOKED_NEAR) {
+            self.progress.warnings.push(LOOKED_NEAR.to_owned());
         }
-        let at_once = self.at_once();
-        while self.under_way.len() + self.gathers.len() < at_once {
+        // A block counts as one job until it is expanded.
+        let (blocks, tasks) = schedule.remaining();
+        let jobs: usize = tasks.iter().map(|task| self.jobs(task).len()).sum();
+        let waiting = self.input.live.len() - self.started_live + self.to_gather.len();
+        let total = self.started_jobs + waiting + blocks + jobs;
+        self.progress.total_jobs = u32::try_from(total).unwrap_or(u32::MAX);
+        self.held.hold(schedule.memory())
+    }
+
+    /// Keeps as many pieces under way as may be.
+    async fn start_pieces(&mut self, schedule: &mut Schedule) -> Result<(), Failure> {
+        self.add_splits(schedule);
+        // Every process works for itself, and none of them can be left out.
+        while self.frontend.peers().is_some() && self.started_live < self.input.live.len() {
+            self.start_live(schedule);
+        }
+        while self.under_way.len() + self.gathers.len() < self.at_once() {
             if let Some(batch) = self.to_gather.pop_front() {
-                self.start_gathering(batch);
-            } else if self.next < self.asked_places {
-                self.start_next();
+                self.start_gathering(batch, schedule);
+            } else if self.started_live < self.input.live.len() {
+                self.start_live(schedule);
+            } else if let Some((task, skip)) = schedule.next() {
+                self.add_splits(schedule);
+                self.start_task(task, skip, schedule.newest_left());
+            } else if schedule.must_expand() {
+                Box::pin(schedule.expand()).await;
+                self.update(schedule)?;
             } else {
-                return;
+                break;
             }
         }
+        Ok(())
     }
 
     /// A search that may end early begins with two pieces and goes on with more each time one was not
@@ -346,93 +393,82 @@ impl Run {
         }
     }
 
-    fn start_next(&mut self) {
-        let at = self.next;
-        self.next += 1;
-        let skip = Arc::new(self.skipped(at));
-        match self.places[at].clone() {
-            Source::Live(recent) => {
-                let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
-                let context = self.context.clone();
-                let live = async move {
-                    let done = match &recent.place {
-                        recent::Place::Here(segment) => {
-                            ask_segment(&frontend, segment, question, skip, &context).await?
-                        }
-                        recent::Place::There(remote) => {
-                            remote.run(&question, &skip, &context).await?
-                        }
-                    };
-                    Ok(Step {
-                        done,
-                        of: Piece::Live,
-                    })
-                };
-                self.under_way.push_back(live.boxed());
-            }
-            Source::Block(meta) => {
-                let after = self.newest_after(at);
-                let jobs = parts(&meta, &self.question, &self.frontend);
-                let last = jobs.len() - 1;
-                for (i, groups) in jobs.into_iter().enumerate() {
-                    let job = Job {
-                        question: Arc::clone(&self.question),
-                        meta: Arc::clone(&meta),
-                        groups,
-                        skip: Arc::clone(&skip),
-                    };
-                    let (frontend, context) = (self.frontend.clone(), self.context.clone());
-                    // Only the last part of a block tells that the block is done.
-                    let after = after.filter(|_| i == last);
-                    let stored = async move {
-                        let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
-                        let done = frontend.dispatch().run(&frontend, job, &context).await;
-                        let done = context.given(block, done)?.unwrap_or(nothing);
-                        Ok(Step {
-                            done,
-                            of: Piece::Stored(after),
-                        })
-                    };
-                    self.under_way.push_back(stored.boxed());
+    fn start_live(&mut self, schedule: &mut Schedule) {
+        let place = Place::try_from(self.started_live).expect("a query has few places");
+        let recent = self.input.live[self.started_live].clone();
+        self.started_live += 1;
+        self.started_jobs += 1;
+        let skip = Arc::new(schedule.skipped_at(place));
+        let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
+        let context = self.context.clone();
+        let live = async move {
+            let done = match &recent.place {
+                recent::Place::Here(segment) => {
+                    ask_segment(&frontend, segment, question, skip, &context).await?
                 }
-            }
-        }
-    }
-
-    /// The newest end among the sources after `at`, as a bound for what they hold: blocks come by their ends.
-    fn newest_after(&self, at: usize) -> Option<UnixNano> {
-        let later = self.places[at + 1..self.asked_places].first();
-        Some(match later {
-            Some(Source::Block(meta)) => meta.end,
-            Some(Source::Live(_)) | None => UnixNano::MIN,
-        })
-    }
-
-    /// The traces that are not asked at a place.
-    fn skipped(&mut self, at: usize) -> Vec<Number> {
-        let Some(splits) = &mut self.splits else {
-            return Vec::new();
+                recent::Place::There(remote) => remote.run(&question, &skip, &context).await?,
+            };
+            Ok(Step {
+                done,
+                of: Piece::Live,
+            })
         };
-        let mut new = Vec::new();
-        if let Source::Block(meta) = &self.places[at] {
-            new = splits.of_block(&meta.key());
-            splits.leave_out(&new);
+        self.under_way.push_back(live.boxed());
+    }
+
+    fn start_task(&mut self, task: Task, skip: Vec<Number>, newest_left: Option<UnixNano>) {
+        let (jobs, skip) = (self.jobs(&task), Arc::new(skip));
+        let (place, rollup) = match task.work {
+            Work::Scan(place) | Work::FindSplits(place) => (Some(place), None),
+            Work::Rollup(rollup) => (None, Some(rollup)),
+        };
+        let count = jobs.len();
+        self.started_jobs += count;
+        for (at, groups) in jobs.into_iter().enumerate() {
+            let job = Job {
+                question: Arc::clone(&self.question),
+                meta: Arc::clone(&task.meta),
+                groups,
+                skip: Arc::clone(&skip),
+                rollup: rollup.clone(),
+            };
+            let (frontend, context) = (self.frontend.clone(), self.context.clone());
+            let newest_left = (at + 1 == count).then(|| newest_left.unwrap_or(UnixNano::MIN));
+            let stored = async move {
+                let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
+                let done = frontend.dispatch().run(&frontend, job, &context).await;
+                Ok(Step {
+                    done: context.given(block, done)?.unwrap_or(nothing),
+                    of: Piece::Stored { place, newest_left },
+                })
+            };
+            self.under_way.push_back(stored.boxed());
         }
-        let left_out = splits.left_out_at(at);
-        self.plan(new);
-        left_out
+    }
+
+    /// Returns the row groups of each job of a task.
+    fn jobs(&self, task: &Task) -> Vec<Range<usize>> {
+        let target = match task.work {
+            Work::FindSplits(_) => return Vec::new(),
+            // Aggregates and rollups are of all row groups.
+            Work::Scan(_) if self.question.on_aggregates(&task.meta).is_none() => {
+                self.frontend.settings().target_bytes_per_job
+            }
+            Work::Scan(_) | Work::Rollup(_) => u64::MAX,
+        };
+        parts(&task.meta, target)
     }
 
     /// Traces that lie in several places are put together: now, or when a part of them matches.
-    fn plan(&mut self, splits: Vec<Split>) {
+    fn add_splits(&mut self, schedule: &mut Schedule) {
+        let splits = schedule.new_splits();
         if !self.question.names_parts() {
             return self.gather(splits);
         }
-        let is_asked = |place: &Place| (*place as usize) < self.asked_places;
-        // A part that lies where nobody asks may be the one that matches.
+        // A part that no job reads may be the one that matches.
         let (parts, whole): (Vec<_>, Vec<_>) = splits
             .into_iter()
-            .partition(|(_, places)| places.iter().all(is_asked));
+            .partition(|(_, places)| places.iter().all(|it| schedule.finds_matches_at(*it)));
         self.parts.extend(parts);
         self.gather(whole);
     }
@@ -445,63 +481,13 @@ impl Run {
         }
     }
 
-    /// Finds out which traces lie in several places.
-    async fn find_splits(&mut self) -> Result<(), Failure> {
-        let (context, others) = self.places.split_at(self.asked_places);
-        let (live, mut needed) = (segments(context), blocks(context));
-        let mut others = blocks(others);
-        let wanted = match &*self.question {
-            Question::Metrics(_) if self.question.is_span_local() => Wanted::Copied,
-            _ => Wanted::All,
-        };
-        let keys: Vec<BlockKey> = needed.iter().map(|meta| meta.key()).collect();
-        if wanted == Wanted::Copied {
-            // A copy starts when its span does, and so lies in the window too.
-            others.clear();
-        } else if matches!(&self.sum, Sum::Search(best) if best.may_settle()) {
-            needed.append(&mut others);
-            others = std::mem::take(&mut needed);
-        }
-        let (frontend, context) = (self.frontend.clone(), self.context.clone());
-        let (index, is_complete) = frontend
-            .trace_index(
-                &self.tenants,
-                needed,
-                others,
-                self.question.window(),
-                &context,
-            )
-            .await?;
-        if !is_complete {
-            self.progress.warnings.push(LOOKED_NEAR.to_owned());
-        }
-        let mut splits = Splits::new(wanted, index, &self.places);
-        let live = splits.of_live(live);
-        let live = frontend
-            .workers()
-            .run(&context, move |_| Ok(live()))
-            .await?;
-        let stored = match wanted {
-            Wanted::All => Vec::new(),
-            Wanted::Copied => {
-                gather::copied(&frontend, &self.places, &splits, &keys, &context).await?
-            }
-        };
-        // Of a trace that is live too, all places are known only there.
-        let found: BTreeMap<Number, Vec<Place>> = stored.into_iter().chain(live).collect();
-        let found: Vec<Split> = found.into_iter().collect();
-        splits.leave_out(&found);
-        self.held.hold(splits.memory())?;
-        self.splits = Some(splits);
-        self.plan(found);
-        Ok(())
-    }
-
-    fn start_gathering(&mut self, batch: Vec<Split>) {
+    fn start_gathering(&mut self, batch: Vec<Split>, schedule: &Schedule) {
+        self.started_jobs += 1;
         let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
-        let (places, context) = (Arc::clone(&self.places), self.context.clone());
+        let (places, context) = (schedule.places.clone(), self.context.clone());
         let gathered = async move {
-            let gathered = gather::ask(&frontend, question, &places, &batch, &context).await?;
+            let gathered = gather::ask(&frontend, question, places.sources(), &batch, &context);
+            let gathered = gathered.await?;
             Ok(Step {
                 done: gathered.done,
                 of: Piece::Gathered(gathered.heads),
@@ -516,44 +502,8 @@ impl Run {
     }
 }
 
-fn segments(places: &[Source]) -> Vec<Recent> {
-    let live = places.iter().filter_map(|place| match place {
-        Source::Live(recent) => Some(recent.clone()),
-        Source::Block(_) => None,
-    });
-    live.collect()
-}
-
-fn blocks(places: &[Source]) -> Vec<Arc<Meta>> {
-    let stored = places.iter().filter_map(|place| match place {
-        Source::Live(_) => None,
-        Source::Block(meta) => Some(Arc::clone(meta)),
-    });
-    stored.collect()
-}
-
-fn planned(frontend: &Frontend, question: &Question, places: &[Source]) -> Progress {
-    let mut progress = Progress::default();
-    for source in places {
-        match source {
-            Source::Live(_) => progress.total_jobs += 1,
-            Source::Block(meta) => {
-                let jobs = parts(meta, question, frontend).len();
-                progress.total_jobs += u32::try_from(jobs).unwrap_or(u32::MAX);
-                progress.total_blocks += 1;
-                progress.total_block_bytes += meta.size;
-            }
-        }
-    }
-    progress
-}
-
-/// A block's row groups in runs of about `target_bytes_per_job`; all at once where its aggregates can answer, which are of all.
-fn parts(meta: &Meta, question: &Question, frontend: &Frontend) -> Vec<Range<usize>> {
-    let target = match question.on_aggregates(meta) {
-        Some(_) => u64::MAX,
-        None => frontend.settings().target_bytes_per_job,
-    };
+/// Divides the row groups of a block into runs of about `target` bytes.
+fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
     let groups = (meta.read_groups() as usize).max(1);
     let per_group = (meta.size / groups as u64).max(1);
     let at_once = usize::try_from(target / per_group)

@@ -4,8 +4,6 @@ pub(crate) mod page;
 pub(crate) mod respond;
 mod whole;
 
-use std::sync::Arc;
-
 use takt_engine::{NEWEST_FIRST, SearchOptions, TagSearch, TraceHit};
 use takt_model::{Route, TenantId};
 use takt_traceql::Order;
@@ -200,7 +198,7 @@ impl SearchRun {
         hits: Vec<TraceHit>,
     ) -> impl Future<Output = Result<SearchResponse, Failure>> + Send + use<> {
         let (frontend, left_pad) = (self.frontend.clone(), self.left_pad);
-        let (places, asked) = (Arc::clone(self.run.places()), self.run.context().clone());
+        let (places, asked) = (self.run.sources_of_hits(), self.run.context().clone());
         let progress = self.run.progress.clone();
         let known = hits.iter().filter_map(|hit| self.run.head(hit.trace));
         let known = known.map(|head| (head.id, head.clone())).collect();

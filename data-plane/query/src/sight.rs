@@ -16,7 +16,7 @@ use moka::sync::Cache;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use prost::Message as _;
-use takt_block::{BlockKey, Meta};
+use takt_block::{Meta, StripeKey};
 use takt_engine::Bitmap;
 use takt_live::Segment;
 use takt_model::{TenantId, TimeRange, TraceId};
@@ -131,8 +131,7 @@ impl Seen {
         }
         let segments = match about {
             Some(id) => {
-                let blocks = sources.blocks.iter().filter(|meta| meta.may_hold(id));
-                let stored = blocks.map(|meta| {
+                let stored = sources.blocks.iter().map(|meta| {
                     let stored = stored_trace(frontend, meta, &rules.asked, id, &all);
                     all.on_block(meta.key(), stored)
                 });
@@ -153,7 +152,9 @@ impl Seen {
                         .await?,
                 ];
                 let mut bytes = segments[0].columns().memory();
-                for meta in sources.blocks.iter().filter(|meta| meta.overlaps(window)) {
+                let is_in_window = |meta: &Meta| meta.overlaps(window);
+                let stripes = Box::pin(frontend.stripes(&sources.blocks, &is_in_window)).await;
+                for meta in &stripes.or_skip(context) {
                     let block = Box::pin(self.of_block(frontend, meta, rules, context)).await;
                     let Some(block) = context.given(meta.key(), block)? else {
                         continue;
@@ -190,7 +191,7 @@ impl Seen {
         context: &QueryContext,
     ) -> Result<Segment, Failure> {
         let key = SeenKey {
-            block: meta.key(),
+            stripe: meta.stripe_key(),
             size: meta.size,
             rules: Arc::clone(&rules.written),
         };
@@ -229,7 +230,7 @@ pub(crate) struct SeenBlocks(Cache<SeenKey, Segment>);
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SeenKey {
-    block: BlockKey,
+    stripe: StripeKey,
     /// Tempo can rewrite a block under the same id.
     size: u64,
     rules: Arc<str>,

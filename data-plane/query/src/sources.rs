@@ -14,6 +14,7 @@ use crate::failure::Failure;
 use crate::frontend::Frontend;
 use crate::question::Question;
 use crate::recent::{Place, Recent, TraceState};
+use crate::stripes::TenantPartitions;
 use crate::trace_index::around;
 use crate::work::{QueryContext, RunningQuery};
 
@@ -21,8 +22,9 @@ use crate::work::{QueryContext, RunningQuery};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sources {
     pub(crate) recent: Vec<Recent>,
-    /// Newest end first.
+    /// Newest end first. For a query about one trace, these are the stripes that may have it.
     pub(crate) blocks: Vec<Arc<Meta>>,
+    pub(crate) partitions: TenantPartitions,
     pub(crate) trace: TraceState,
     /// Warnings for the response that do not make it partial.
     pub(crate) warnings: Vec<String>,
@@ -140,11 +142,15 @@ impl Frontend {
                     near.for_each(|known| running.lacks_unlisted(tenant, known));
                     let at_hand: BTreeSet<BlockId> =
                         sources.recent.iter().filter_map(Recent::block).collect();
-                    let all = &listed.blocks.metas;
                     sources.blocks = match about {
-                        Some(id) => Meta::that_may_hold(all, id).cloned().collect(),
-                        None => all.to_vec(),
+                        Some(id) => {
+                            let stripes = Box::pin(self.locate(tenant, &listed.blocks, id)).await;
+                            stripes.or_skip(running.context())
+                        }
+                        None => listed.blocks.metas.clone(),
                     };
+                    let partitions = Arc::clone(&listed.blocks.partitions);
+                    sources.partitions.0.insert(tenant.clone(), partitions);
                     sources.blocks.retain(|meta| !at_hand.contains(&meta.block));
                 }
                 Err(error) => running.lacks(format!(
@@ -184,6 +190,7 @@ impl Frontend {
             }
             all.recent.append(&mut sources.recent);
             all.blocks.append(&mut sources.blocks);
+            all.partitions.0.append(&mut sources.partitions.0);
         }
         if tenants.len() > 1 {
             all.blocks

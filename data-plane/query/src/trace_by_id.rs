@@ -199,10 +199,11 @@ impl Frontend {
             fragments.extend(in_segment(self, segment, context, live).await?);
         }
         // The metas of early blocks, and of Tempo's, do not say what they hold, so only those of that time are asked.
-        let is_opened =
-            |meta: &&Arc<Meta>| meta.takt.filter.is_some() || meta.overlaps(around(window));
-        let may_hold = sources.blocks.iter().filter(|meta| meta.may_hold(id));
-        let (opened, left): (Vec<_>, Vec<_>) = may_hold.partition(is_opened);
+        let is_opened = |meta: &&Arc<Meta>| {
+            let is_located = meta.has_filter() || sources.partitions.of(meta).is_some();
+            is_located || meta.overlaps(around(window))
+        };
+        let (opened, left): (Vec<_>, Vec<_>) = sources.blocks.iter().partition(is_opened);
         let stored = opened.into_iter().map(|meta| {
             let fragment = self.stored_fragment(meta, id, projection, context);
             context.on_block(meta.key(), fragment)

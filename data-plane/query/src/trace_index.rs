@@ -1,8 +1,7 @@
-//! Which blocks hold which trace. Blocks never change, so each is entered once, when a query first needs to
-//! know, and a trace that lies in several of them is known as such from then on.
+//! An in-memory table of the stripes that each trace is in. It finds the split traces that no partition lists yet.
 //!
-//! Metas say which traces their blocks hold, by numbers that two traces rarely share ([`TraceFilter`]); so no block is
-//! opened for this. Two that do share one are taken for parts of each other, and asked together: each is whole then, too.
+//! Stripes never change, so each is entered once, from its [`TraceFilter`]. Two traces that have the same number there count as one
+//! split trace. They are then read together, and each is still evaluated on its own.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use hashbrown::hash_table::Entry;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use parking_lot::{RwLock, RwLockReadGuard};
-use takt_block::{BlockKey, Meta, TraceFilter};
+use takt_block::{Meta, StripeKey, TraceFilter};
 use takt_model::{BlockFormat, TenantId, TimeRange};
 
 use crate::failure::Failure;
@@ -40,25 +39,27 @@ impl Frontend {
         let index = self
             .trace_indexes()
             .of(tenants, needed.iter().chain(&others));
-        let (to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
+        let (mut to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
+        let mut room = self.trace_indexes().capacity();
+        for meta in needed.iter().chain(&others) {
+            if meta.takt.is_filter_omitted && !index.read().has(&meta.stripe_key()) {
+                is_complete &= room > 0;
+                to_open.extend((room > 0).then(|| Arc::clone(meta)));
+                room = room.saturating_sub(meta.traces);
+            }
+        }
         let lacking: u64 = {
             let (table, all) = (index.read(), needed.iter().chain(&others));
-            let told = all.filter(|meta| meta.takt.filter.is_some() && !table.has(&meta.key()));
+            let told = all.filter(|meta| meta.has_filter() && !table.has(&meta.stripe_key()));
             told.fold(0, |sum, meta| meta.traces.max(1).saturating_add(sum))
         };
         if lacking == 0 && to_open.is_empty() {
             return Ok((index, is_complete));
         }
         let filters = to_open.into_iter().map(|meta| async move {
-            let opened = self.store().opened(&meta).await.map_err(Failure::from);
-            let Some(opened) = context.given(meta.key(), opened)? else {
-                return Ok(None);
-            };
-            let filter = move |_: &QueryContext| Ok(TraceFilter::of(opened.trace_ids()));
-            Ok::<_, Failure>(Some((
-                meta.key(),
-                self.workers().run(context, filter).await?,
-            )))
+            let filter = self.store().filter(&meta).await.map_err(Failure::from);
+            let filter = context.given(meta.key(), filter)?;
+            Ok::<_, Failure>(filter.map(|filter| (meta.stripe_key(), filter)))
         });
         let filters = in_order(
             filters.map(FutureExt::boxed).collect(),
@@ -71,7 +72,7 @@ impl Frontend {
             entered.expect(lacking, most);
             let known = needed.iter().chain(&others).filter_map(|meta| {
                 let filter = meta.takt.filter.as_ref()?;
-                Some((meta.key(), filter))
+                Some((meta.stripe_key(), filter))
             });
             let early = early
                 .iter()
@@ -104,7 +105,7 @@ fn to_open(
 ) -> (Vec<Arc<Meta>>, bool) {
     /// So many are read before a query begins; the next one goes on.
     const MOST_TRACES: u64 = 2_000_000;
-    let is_untold = |meta: &&Arc<Meta>| meta.takt.filter.is_none() && !table.has(&meta.key());
+    let is_untold = |meta: &&Arc<Meta>| !meta.has_filter() && !table.has(&meta.stripe_key());
     let mut open: Vec<_> = needed.iter().filter(is_untold).cloned().collect();
     let mut traces = 0;
     for meta in others
@@ -124,7 +125,7 @@ fn to_open(
 
 /// A native block that does not tell its traces. Answers say when one was not asked; of Tempo's there would always be some.
 pub(crate) fn is_early(meta: &Meta) -> bool {
-    meta.takt.filter.is_none() && meta.block_format() == BlockFormat::Native
+    !meta.has_filter() && meta.block_format() == BlockFormat::Native
 }
 
 /// Where blocks that do not tell their traces are asked for parts of those of a time: an hour to both sides.
@@ -163,6 +164,14 @@ impl TraceIndexes {
         }
     }
 
+    /// Returns the number of traces that one index [has room](has_room) for.
+    pub(crate) fn capacity(&self) -> u64 {
+        /// A hash table has a power of two of slots, and fills seven in eight.
+        const SLOT_BYTES: usize = size_of::<First>() + 1;
+        let slots = (self.most_bytes / 2 / SLOT_BYTES).max(1);
+        (1 << slots.ilog2()) / 8 * 7
+    }
+
     /// The index of `tenants`; a new one if the old one is full and lacks some of `blocks`, or is [outworn](Table::is_outworn).
     fn of<'a>(
         &self,
@@ -172,7 +181,8 @@ impl TraceIndexes {
         let known = self.kept.get(tenants).filter(|index| {
             let table = index.read();
             !table.is_outworn()
-                && (has_room(&table, self.most_bytes) || blocks.all(|meta| table.has(&meta.key())))
+                && (has_room(&table, self.most_bytes)
+                    || blocks.all(|meta| table.has(&meta.stripe_key())))
         });
         known.unwrap_or_else(|| {
             let index = Arc::<TraceIndex>::default();
@@ -210,7 +220,7 @@ impl TraceIndex {
     }
 
     /// Enters the traces of a block.
-    fn enter(&self, block: BlockKey, traces: &TraceFilter) {
+    fn enter(&self, block: StripeKey, traces: &TraceFilter) {
         self.0.write().enter(block, traces.numbers());
     }
 
@@ -226,7 +236,7 @@ impl TraceIndex {
 
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    numbers: HashMap<BlockKey, u32>,
+    numbers: HashMap<StripeKey, u32>,
     blocks: Vec<Entered>,
     /// Every trace with the block in which it was seen first.
     first: HashTable<First>,
@@ -240,7 +250,7 @@ pub(crate) struct Table {
 
 #[derive(Debug)]
 struct Entered {
-    key: BlockKey,
+    key: StripeKey,
     shared: Vec<Number>,
     /// Those of `shared` that were not compared since this block came.
     unclear: Vec<Number>,
@@ -272,7 +282,7 @@ impl First {
 }
 
 impl Table {
-    pub(crate) fn has(&self, block: &BlockKey) -> bool {
+    pub(crate) fn has(&self, block: &StripeKey) -> bool {
         self.numbers.contains_key(block)
     }
 
@@ -293,7 +303,7 @@ impl Table {
         self.first.allocation_size() + 160 * self.shared.len() + 150 * self.blocks.len()
     }
 
-    fn enter(&mut self, key: BlockKey, traces: impl Iterator<Item = Number>) {
+    fn enter(&mut self, key: StripeKey, traces: impl Iterator<Item = Number>) {
         let block = u32::try_from(self.blocks.len()).unwrap_or(u32::MAX);
         if self.has(&key) || block >> First::BLOCK_BITS > 0 {
             return;
@@ -330,7 +340,7 @@ impl Table {
     }
 
     /// The blocks that may hold a trace, as far as they were entered.
-    pub(crate) fn blocks_of(&self, trace: Number) -> impl Iterator<Item = &BlockKey> {
+    pub(crate) fn blocks_of(&self, trace: Number) -> impl Iterator<Item = &StripeKey> {
         let hash = First::hash(trace);
         let first = self.first.find(hash, |known| known.trace() == trace);
         let shared = first.and_then(|_| self.shared.get(&trace));
@@ -345,13 +355,13 @@ impl Table {
     }
 
     /// The traces of a block that lie in others too.
-    pub(crate) fn shared_in(&self, block: &BlockKey) -> &[Number] {
+    pub(crate) fn shared_in(&self, block: &StripeKey) -> &[Number] {
         let number = self.numbers.get(block);
         number.map_or(&[], |number| &self.blocks[*number as usize].shared)
     }
 
     /// Traces of which a span may lie in this block and in others.
-    pub(crate) fn unclear_in(&self, block: &BlockKey) -> &[Number] {
+    pub(crate) fn unclear_in(&self, block: &StripeKey) -> &[Number] {
         let number = self.numbers.get(block);
         number.map_or(&[], |number| &self.blocks[*number as usize].unclear)
     }
@@ -364,6 +374,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
+    use takt_block::partition::StripeId;
     use takt_model::{BlockId, TraceId};
 
     use super::*;
@@ -372,11 +383,12 @@ mod tests {
         TraceFilter::number(TraceId([n; 16]))
     }
 
-    fn block(n: u128) -> BlockKey {
-        (TenantId::single(), BlockId(uuid::Uuid::from_u128(n)))
+    fn block(n: u128) -> StripeKey {
+        let block = BlockId(uuid::Uuid::from_u128(n));
+        (TenantId::single(), StripeId { block, number: 0 })
     }
 
-    fn blocks_of(table: &Table, n: u8) -> Vec<BlockKey> {
+    fn blocks_of(table: &Table, n: u8) -> Vec<StripeKey> {
         table.blocks_of(trace(n)).cloned().collect()
     }
 
@@ -410,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_is_begun_anew_once_queries_have_looked_in_vain_for_long() {
+    fn an_index_is_rebuilt_once_queries_have_looked_in_vain_for_long() {
         let indexes = TraceIndexes::new(1 << 20);
         let of = || indexes.of(&[TenantId::single()], std::iter::empty());
         of().0.write().enter(block(1), (0..80).map(trace));

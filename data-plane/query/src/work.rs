@@ -218,6 +218,11 @@ impl QueryContext {
         self.query.missing.lock().given(block, result)
     }
 
+    /// Notes that a block cannot be read, so the result is partial.
+    pub(crate) fn skips(&self, block: BlockKey, error: takt_store::Error) {
+        let _nothing = self.given::<()>(block, Err(error.into()));
+    }
+
     /// Work on one block, as a piece that finds nothing when the block cannot be read.
     pub(crate) fn on_block<'a, T: Default>(
         &'a self,

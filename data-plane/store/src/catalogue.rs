@@ -9,6 +9,7 @@
 
 mod change;
 mod expired;
+mod partitions;
 mod poll;
 mod stored;
 mod tenant;
@@ -22,11 +23,13 @@ use moka::ops::compute::Op;
 use moka::sync::Cache;
 use parking_lot::Mutex;
 use takt_block::Meta;
+use takt_block::partition::PartitionId;
 use takt_kit::{AccessLevel, Clock, Tasks};
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
 pub use self::change::{CommitError, Disposal};
+pub use self::partitions::{Indexing, Partitions};
 pub(crate) use self::stored::{Change, Index, NoIndex};
 pub use self::tenant::{Blocks, Unreadable};
 
@@ -56,7 +59,7 @@ impl Default for Settings {
 
 /// Tenants nobody has asked for so long are forgotten.
 const IDLE: Duration = Duration::from_secs(3600);
-/// A look that takes longer has failed.
+/// How long a poll is assumed to take at most. News of a block is repeated for this long after the next poll is due.
 const LONGEST_LOOK: Duration = Duration::from_secs(120);
 
 /// What is known of a tenant's blocks, and why that may not be all.
@@ -73,6 +76,8 @@ pub struct Tidied {
     pub deleted: u64,
     /// Blocks that somebody is writing or has left unfinished, and when they were cut.
     pub unfinished: Vec<(BlockId, UnixNano)>,
+    /// Partitions that are stored but not committed, and when they were begun.
+    pub unfinished_partitions: Vec<(PartitionId, UnixNano)>,
 }
 
 /// A cheap handle; clones are the same catalogue.
@@ -350,6 +355,16 @@ impl Catalogue {
                 tidied.unfinished.push((block, begun));
             }
         }
+        let partitions = entry.partitions();
+        self.sweep_partitions(
+            tenant,
+            &partitions,
+            &found,
+            is_past_grace,
+            begun,
+            &mut tidied,
+        )
+        .await?;
         self.store.sweep_staged(tenant, silent).await?;
         Ok(tidied)
     }
@@ -371,8 +386,9 @@ impl Catalogue {
     }
 
     fn entry(&self, tenant: &TenantId) -> Arc<Entry> {
-        self.tenants
-            .get_with_by_ref(tenant, || Arc::new(Entry::new(&self.metrics)))
+        let filter_bytes = usize::try_from(self.settings.cache_bytes / 2).unwrap_or(usize::MAX);
+        let new = || Arc::new(Entry::new(&self.metrics, filter_bytes));
+        self.tenants.get_with_by_ref(tenant, new)
     }
 }
 

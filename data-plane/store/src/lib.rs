@@ -4,6 +4,7 @@
 //!   last, so a block that is listed is complete.
 //! - Tempo's blocks are read where they lie, and left alone unless they are [adopted](Settings::adopt).
 //! - Which blocks there are is known tenant by tenant ([`Catalogue`]), when somebody asks.
+//! - [Partitions] index the blocks of large tenants, so that a query finds a trace or a value without opening them.
 //! - Reads fetch the bytes a query names, close ranges together in one request.
 //! - Caches are bounded by bytes, and may have [shared] ones behind them; every request has a deadline and is retried with jitter within it.
 //!
@@ -11,14 +12,20 @@
 
 mod cache;
 pub mod catalogue;
+mod groups;
 mod metrics;
 mod objects;
 mod open;
+mod partitions;
 mod ranged;
+mod ranges;
 mod read;
 pub mod shared;
+mod stripes;
 mod tempo;
+mod upload;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +34,20 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt as _, PutPayload};
+use parking_lot::Mutex;
+use takt_block::partition::PartitionId;
 use takt_block::{Encoded, Meta};
 use takt_kit::{AccessLevel, StoreAccess};
 use takt_model::{BlockId, TenantId, UnixNano};
 
-pub use catalogue::{Blocks, Catalogue, Disposal, News, Unreadable};
+pub use catalogue::{Blocks, Catalogue, Disposal, Indexing, News, Partitions, Unreadable};
+pub use groups::{Group, Groups};
 pub use metrics::Metrics;
 pub use open::{Azure, Backend, DiskCacheSettings, Gcs, S3, Settings, open as client};
+pub use partitions::PartitionReader;
 pub use read::{Decode, Decoded};
+pub use stripes::BlockUpload;
+pub use upload::Upload;
 
 use cache::Caches;
 use objects::persist;
@@ -66,6 +79,11 @@ pub enum Error {
         block: BlockId,
         source: takt_block::Error,
     },
+    #[error("index partition `{partition}`: {source}")]
+    Partition {
+        partition: PartitionId,
+        source: takt_block::Error,
+    },
     /// Shared by all who waited for the same read.
     #[error("{0}")]
     Shared(Arc<Error>),
@@ -81,6 +99,9 @@ pub enum Error {
         "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
     )]
     Foreign(BlockId),
+    /// A mistake in the caller, never in the data.
+    #[error("block `{0}` can only be opened stripe by stripe")]
+    Striped(BlockId),
     #[error("this process may not change the store: {0}")]
     Denied(String),
     #[error("a block decoding thread stopped unexpectedly")]
@@ -115,6 +136,8 @@ pub struct Store {
     access: StoreAccess,
     caches: Caches,
     shared: SharedCaches,
+    /// Partitions that this process has found to be damaged.
+    suspects: Arc<Mutex<BTreeSet<PartitionId>>>,
     metrics: Metrics,
 }
 
@@ -171,6 +194,7 @@ impl Store {
             access: StoreAccess::default(),
             caches: Caches::new(cache_bytes),
             shared: SharedCaches::default(),
+            suspects: Arc::default(),
             metrics,
         }
     }
@@ -249,6 +273,10 @@ impl Store {
         let path = self.path(&meta.tenant, meta.block, INDEX);
         self.put(path, block.index.clone(), Attributes::default())
             .await?;
+        self.put_meta(meta).await
+    }
+
+    async fn put_meta(&self, meta: &Meta) -> Result<(), Error> {
         let path = self.path(&meta.tenant, meta.block, META);
         if self.create(path, meta.to_json()).await? {
             return Ok(());
@@ -354,6 +382,7 @@ impl Store {
             .bytes()
             .await
             .map_err(|source| failed(&path, source))?;
+        self.metrics.read(bytes.len());
         Ok(match Meta::from_json(&bytes) {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
             // Its objects would be looked for there.

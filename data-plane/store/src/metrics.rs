@@ -16,6 +16,7 @@ pub struct Metrics {
     pub(crate) poll_failures: Counter,
     unreadable: Gauge,
     blocks: Gauge,
+    pub(crate) damaged_partitions: Counter,
     pub(crate) hedges: Counter,
     pub(crate) disk_cache: DiskCacheMetrics,
 }
@@ -97,6 +98,11 @@ impl Metrics {
             "tempodb_blocklist_length",
             "Number of blocks that belong to recently accessed tenants",
             metrics.blocks.clone(),
+        );
+        registry.register(
+            "takt_store_partitions_damaged",
+            "Index partitions found to be missing or damaged; queries are slower until they are rebuilt",
+            metrics.damaged_partitions.clone(),
         );
         registry.register(
             "takt_store_hedges",

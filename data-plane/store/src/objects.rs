@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
 use takt_block::Meta;
+use takt_block::partition::PartitionId;
 use takt_block::vparquet::tenant_index;
 use takt_model::{BlockId, TenantId, UnixNano};
 
@@ -15,9 +16,10 @@ use crate::tempo::COMPACTED;
 use crate::{DATA, Error, META, Store, failed};
 
 /// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
-const OURS: &str = "takt";
+pub(crate) const OURS: &str = "takt";
 const INDEX: &str = "index";
 const CHANGES: &str = "changes";
+pub(crate) const PARTITIONS: &str = "partitions";
 /// To store what must not be there yet, and to delete.
 const ATTEMPTS: u32 = 3;
 
@@ -39,6 +41,13 @@ pub(crate) struct Names {
     /// Which version of the index is there.
     pub(crate) index: Option<String>,
     pub(crate) changes: Vec<ChangeName>,
+    pub(crate) partitions: BTreeMap<PartitionId, ListedObject>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ListedObject {
+    pub(crate) size: u64,
+    pub(crate) modified: UnixNano,
 }
 
 #[derive(Debug)]
@@ -235,6 +244,12 @@ impl Names {
             [OURS, CHANGES, number] => {
                 if let Ok(number) = number.parse() {
                     self.changes.push(ChangeName { number, modified });
+                }
+            }
+            [OURS, PARTITIONS, id] => {
+                if let Ok(id) = id.parse() {
+                    let size = object.size;
+                    self.partitions.insert(id, ListedObject { size, modified });
                 }
             }
             [block, name] => {

@@ -2,22 +2,20 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
-use takt_block::{Fetched, Meta, Opened, Reader, Rows};
+use object_store::path::Path;
+use takt_block::{Fetched, Meta, Opened, Reader, Rows, Stripe};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 use tokio::task::JoinError;
 use tokio::time::timeout;
 
 use crate::shared::{Key, Role, SharedCaches};
+use crate::stripes::{LENGTH_WITHIN, damaged};
 use crate::{DATA, Error, INDEX, Store, failed};
-
-/// A store that has just failed is not waited for longer, only to say better why.
-const LENGTH_WITHIN: Duration = Duration::from_millis(500);
 
 /// The decoding of fetched bytes, which takes CPU time.
 pub type Decode = Box<dyn FnOnce() -> Decoded + Send>;
@@ -29,15 +27,42 @@ impl Store {
     /// # Errors
     /// When it is damaged ([`Error::Block`]), or cannot be read.
     pub async fn verify(&self, meta: &Meta) -> Result<(), Error> {
+        let store = self.uncached();
         // Nothing reads the index of Tempo's formats.
         let is_native = meta.block_format() == BlockFormat::Native;
         let index = is_native.then_some((INDEX, meta.takt.index_size));
         for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
-            self.verify_length(meta, object, expected).await?;
+            store.verify_length(meta, object, expected).await?;
         }
+        let stripes = match meta.takt.head {
+            None => vec![meta.clone()],
+            Some(head) => {
+                let stripes = meta.decode_head(&store.extent(meta, head).await?);
+                stripes.map_err(damaged(meta))?
+            }
+        };
+        let is_intact = meta.takt.crc.is_some() && store.data_crc(meta).await? == meta.takt.crc;
+        for stripe in &stripes {
+            let opened = Box::pin(store.verify_index(stripe)).await?;
+            // The pages have checksums of their own, which tell where the damage is.
+            for group in (0..opened.groups()).filter(|_| !is_intact) {
+                store.group(&opened, group).await?;
+            }
+        }
+        match is_intact || meta.takt.crc.is_none() {
+            true => Ok(()),
+            false => Err(damaged(meta)(takt_block::Error::Checksum(DATA))),
+        }
+    }
+
+    async fn verify_index(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
         let opened = self.open_block(meta, &SharedCaches::default()).await?;
-        if !is_native {
+        if meta.block_format() != BlockFormat::Native {
             self.verify_blooms(&opened).await?;
+        }
+        if let Some(stripe) = &meta.takt.stripe {
+            let extents = Vec::from_iter(stripe.rollup.into_iter().chain([stripe.filter]));
+            self.extents(meta, &extents).await?;
         }
         // Opening leaves the heads of traces unread.
         let reader = Arc::clone(&opened);
@@ -45,22 +70,11 @@ impl Store {
             let index = reader.index().filter(|it| it.traces() > 0);
             index.map(|it| it.summary(0)).transpose()
         };
-        let (block, heads) = (meta.block, takt_kit::spawn_blocking(heads).await?);
-        heads.map_err(|source| Error::Block { block, source })?;
-        if meta.takt.crc.is_some() && self.crc(meta).await? == meta.takt.crc {
-            return Ok(());
-        }
-        // The pages have checksums of their own: they tell where it is.
-        for group in 0..opened.groups() {
-            self.group(&opened, group).await?;
-        }
-        let source = takt_block::Error::Checksum(DATA);
-        meta.takt
-            .crc
-            .map_or(Ok(()), |_| Err(Error::Block { block, source }))
+        let heads = takt_kit::spawn_blocking(heads).await?;
+        heads.map_err(damaged(meta)).map(|_| opened)
     }
 
-    async fn verify_length(
+    pub(crate) async fn verify_length(
         &self,
         meta: &Meta,
         object: &'static str,
@@ -80,18 +94,17 @@ impl Store {
         Err(Error::Block { block, source })
     }
 
-    /// All spans of a block, past what is kept for questions.
+    /// Reads all spans of a block into memory, without the caches.
     ///
     /// # Errors
     /// When they cannot be read.
     pub async fn spans(&self, meta: &Meta) -> Result<SpanColumns, Error> {
-        let opened = self.opened_whole(meta).await?;
-        let first = self.group(&opened, 0).await?;
-        let mut all = Arc::unwrap_or_clone(first);
-        for group in 1..opened.groups() {
-            let part = self.group(&opened, group).await?;
+        let mut groups = self.groups(&Arc::new(meta.clone())).await?;
+        let first = groups.next().await?;
+        let mut all = first.map(|group| group.spans).unwrap_or_default();
+        while let Some(group) = groups.next().await? {
             all = takt_kit::blocking(move || {
-                reorder::append(&mut all, &part);
+                reorder::append(&mut all, &group.spans);
                 all
             })
             .await;
@@ -108,37 +121,54 @@ impl Store {
         opened: &Arc<Reader>,
         group: usize,
     ) -> Result<Arc<SpanColumns>, Error> {
-        let all = &Projection::All;
-        self.read_columns(opened, group, all, Rows::All, takt_kit::spawn_blocking)
+        self.read(opened, group, &Projection::All, Rows::All).await
+    }
+
+    /// Reads some columns of some rows of a group, without the caches.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub async fn read(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+        projection: &Projection,
+        rows: Rows,
+    ) -> Result<Arc<SpanColumns>, Error> {
+        self.read_columns(opened, group, projection, rows, takt_kit::spawn_blocking)
             .await
     }
 
-    /// Of all of a block's data, which never is in memory at once.
-    async fn crc(&self, meta: &Meta) -> Result<Option<u32>, Error> {
+    async fn data_crc(&self, meta: &Meta) -> Result<Option<u32>, Error> {
         let path = self.path(&meta.tenant, meta.block, DATA);
-        let error = |source| failed(&path, source);
-        let mut data = self.objects.get(&path).await.map_err(error)?.into_stream();
-        let mut crc = crc32fast::Hasher::new();
-        while let Some(bytes) = data.try_next().await.map_err(error)? {
-            crc.update(&bytes);
-        }
-        Ok(Some(crc.finalize()))
+        let crc = self.crc(&path).await;
+        crc.map(Some).map_err(|source| failed(&path, source))
     }
 
-    /// What it takes to find a block's spans, read and parsed once.
+    /// Computes the checksum of an object without holding it in memory.
+    pub(crate) async fn crc(&self, path: &Path) -> Result<u32, object_store::Error> {
+        let mut data = self.objects.get(path).await?.into_stream();
+        let mut crc = crc32fast::Hasher::new();
+        while let Some(bytes) = data.try_next().await? {
+            crc.update(&bytes);
+        }
+        Ok(crc.finalize())
+    }
+
+    /// Returns the index and the footer of a [stripe](Self::stripes), and caches them.
     ///
     /// # Errors
     /// When they cannot be read or are damaged.
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
         // Mostly it is not needed, and then not allocated.
         let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
-        let opened = self.caches.opened(meta.key(), read()).await?;
+        let opened = self.caches.opened(meta.stripe_key(), read()).await?;
         if opened.meta().takt.stored >= meta.takt.stored {
             return Ok(opened);
         }
-        // Tempo has written it anew, which it does only after a crash.
+        // Tempo has rewritten it, which it does only after a crash.
         self.caches.clear();
-        self.caches.opened(meta.key(), read()).await
+        self.caches.opened(meta.stripe_key(), read()).await
     }
 
     /// The same for who is about to copy all spans, past what is kept for questions. The pages that Takt writes in Tempo's formats have no
@@ -148,7 +178,7 @@ impl Store {
     /// As [`opened`](Self::opened).
     pub async fn opened_whole(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
         let is_unchecked = meta.block_format() != BlockFormat::Native && meta.takt.crc.is_some();
-        if is_unchecked && self.crc(meta).await? != meta.takt.crc {
+        if is_unchecked && self.data_crc(meta).await? != meta.takt.crc {
             let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
             return Err(Error::Block { block, source });
         }
@@ -159,11 +189,14 @@ impl Store {
         if meta.block_format() != BlockFormat::Native {
             return self.open_vparquet(meta).await;
         }
+        if meta.is_striped() {
+            return Err(Error::Striped(meta.block));
+        }
         let ((index, of_index), (footer, of_footer)) = futures::try_join!(
             self.part(
                 shared,
                 Key::new(Role::Index, meta, &[]),
-                self.object(meta, INDEX)
+                self.index_of(meta)
             ),
             self.part(
                 shared,
@@ -195,25 +228,36 @@ impl Store {
         if let Some(bytes) = shared.get(&key).await {
             return Ok((bytes, None));
         }
-        let bytes = read.await?;
-        self.metrics.read(bytes.len());
-        Ok((bytes, Some(key)))
+        Ok((read.await?, Some(key)))
     }
 
     pub(crate) async fn object(&self, meta: &Meta, name: &str) -> Result<Bytes, Error> {
         let path = self.path(&meta.tenant, meta.block, name);
         let error = |source| failed(&path, source);
         let found = self.objects.get(&path).await.map_err(error)?;
-        found.bytes().await.map_err(error)
+        let bytes = found.bytes().await.map_err(error)?;
+        self.metrics.read(bytes.len());
+        Ok(bytes)
+    }
+
+    async fn index_of(&self, meta: &Meta) -> Result<Bytes, Error> {
+        match &meta.takt.stripe {
+            Some(stripe) => self.extent(meta, stripe.index).await,
+            None => self.object(meta, INDEX).await,
+        }
     }
 
     async fn footer_of(&self, meta: &Meta) -> Result<Bytes, Error> {
+        if let Some(stripe) = &meta.takt.stripe {
+            let stored = self.extent(meta, stripe.tail).await?;
+            return Stripe::decode_tail(&stored).map_err(damaged(meta));
+        }
         let mut ranges = self.data(meta, vec![Opened::footer_range(meta)]).await?;
         Ok(ranges.pop().unwrap_or_default())
     }
 
     /// Spans of a row group, or of some of its `rows`. Columns that were named are kept in memory for the
-    /// next query; all columns are read anew. `worker` runs the decoding on a thread that may block.
+    /// next query; all columns are read again. `worker` runs the decoding on a thread that may block.
     ///
     /// # Errors
     /// When they cannot be read or are damaged.
@@ -231,7 +275,7 @@ impl Store {
         let read = self.read_columns(opened, group, projection, rows.clone(), worker);
         match projection {
             Projection::Only(columns) => {
-                let key = (opened.meta().key(), group, rows, columns.clone());
+                let key = (opened.meta().stripe_key(), group, rows, columns.clone());
                 self.caches.columns(key, read).await
             }
             Projection::All => read.await,
@@ -248,7 +292,12 @@ impl Store {
         match projection {
             Projection::All => None,
             Projection::Only(columns) => {
-                let key = (opened.meta().key(), group, Rows::All, columns.clone());
+                let key = (
+                    opened.meta().stripe_key(),
+                    group,
+                    Rows::All,
+                    columns.clone(),
+                );
                 self.caches.columns_at_hand(&key).await
             }
         }
@@ -270,7 +319,6 @@ impl Store {
         let broken = |source| Error::Block { block, source };
         let ranges = opened.ranges(group, projection, &rows).map_err(broken)?;
         let bytes = self.data(meta, ranges.clone()).await?;
-        self.metrics.read(bytes.iter().map(Bytes::len).sum());
         let fetched = Fetched::new(&ranges, bytes);
         let (opened, projection) = (Arc::clone(opened), projection.clone());
         let decoded = worker(Box::new(move || {
@@ -279,17 +327,22 @@ impl Store {
         decoded.await?.map(Arc::new).map_err(broken)
     }
 
-    /// Ranges of a block's data; close ones travel in one request.
+    /// Reads ranges of a stripe's data.
     pub(crate) async fn data(
         &self,
         meta: &Meta,
-        ranges: Vec<Range<u64>>,
+        mut ranges: Vec<Range<u64>>,
     ) -> Result<Vec<Bytes>, Error> {
         if ranges.is_empty() {
             return Ok(Vec::new());
         }
         let path = self.path(&meta.tenant, meta.block, DATA);
-        let read = self.objects.get_ranges(&path, &ranges).await;
+        let stripe = meta.takt.stripe.as_ref();
+        let (base, size) = stripe.map_or((0, meta.size), |it| (it.base, it.block_size));
+        for range in &mut ranges {
+            *range = range.start.saturating_add(base)..range.end.saturating_add(base);
+        }
+        let read = self.ranges(&path, &ranges).await;
         let is_whole =
             |(range, bytes): (&Range<u64>, &Bytes)| range.end - range.start == bytes.len() as u64;
         let is_in_doubt = match &read {
@@ -297,7 +350,7 @@ impl Store {
             Err(error) => matches!(error, object_store::Error::Generic { .. }),
         };
         // Each store has words of its own for a range that an object has not, and some just send less.
-        let length = || timeout(LENGTH_WITHIN, self.verify_length(meta, DATA, meta.size));
+        let length = || timeout(LENGTH_WITHIN, self.verify_length(meta, DATA, size));
         if is_in_doubt && let Ok(Err(damaged @ Error::Block { .. })) = length().await {
             return Err(damaged);
         }

@@ -12,6 +12,7 @@ use takt_model::{BlockFormat, BlockId, TenantId, TraceId, UnixNano};
 use crate::catalogue::Index;
 use crate::objects::Names;
 use crate::shared::{Key, Role};
+use crate::stripes::damaged;
 use crate::{Error, META, Store, failed};
 
 /// The meta of a block that counts no more.
@@ -55,7 +56,7 @@ impl Store {
         if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_hold(trace));
         }
-        let at_hand = self.caches.opened_at_hand(meta.key()).await;
+        let at_hand = self.caches.opened_at_hand(meta.stripe_key()).await;
         if let Some(opened) = at_hand.filter(|it| it.meta().takt.stored >= meta.takt.stored) {
             return Ok(opened.find(trace).is_some());
         }
@@ -95,11 +96,7 @@ impl Store {
     }
 
     pub(crate) async fn open_vparquet(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
-        let read = async |ranges| {
-            let bytes = self.data(meta, ranges).await?;
-            self.metrics.read(bytes.iter().map(Bytes::len).sum());
-            Ok::<_, Error>(bytes)
-        };
+        let read = |ranges| self.data(meta, ranges);
         let (own, footer) = (
             meta.clone(),
             read(vec![Footer::range(meta)]).await?.concat(),
@@ -241,11 +238,4 @@ fn is_flagged(meta: &Meta) -> bool {
 
 fn bloom_name(shard: u32) -> String {
     format!("bloom-{shard}")
-}
-
-fn damaged(meta: &Meta) -> impl Fn(takt_block::Error) -> Error {
-    |source| Error::Block {
-        block: meta.block,
-        source,
-    }
 }

@@ -1,5 +1,6 @@
 //! `compaction`: what becomes of blocks after they were stored.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use takt_compact::Settings;
@@ -10,6 +11,7 @@ use crate::config::fields::Fields;
 
 /// A tenant whose blocks do not change is looked after so many times less often.
 const IDLE: u32 = 12;
+const BLOCK_SPANS: RangeInclusive<u64> = 1000..=1_000_000_000;
 
 /// `None` where this process leaves blocks as they are.
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<Settings> {
@@ -23,7 +25,12 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             "memory_bytes",
             server.share(8),
             "an eighth of `server.max_memory`",
-            "Memory limit for the spans that compaction holds while it merges one group of blocks. More memory produces larger blocks.",
+            "Memory for one job that merges or indexes blocks. For tenants that use a Tempo block format, more memory produces larger blocks.",
+        );
+        let block_spans: u64 = fields.value(
+            "block_spans",
+            "8000000",
+            "Takt merges native blocks until they have at least this many spans. Larger blocks keep a tenant's list of blocks short; smaller blocks make a redaction rewrite less data.",
         );
         let busy: Duration = fields.value(
             "cycle",
@@ -48,8 +55,13 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
         if busy.is_zero() {
             fields.refuse("cycle", "must be greater than zero");
         }
+        if !BLOCK_SPANS.contains(&block_spans) {
+            let (min, max) = BLOCK_SPANS.into_inner();
+            fields.refuse("block_spans", format!("must be between {min} and {max}"));
+        }
         enabled.then_some(Settings {
             memory_bytes: memory.as_usize(),
+            block_spans,
             busy,
             idle: busy.saturating_mul(IDLE),
             grace,

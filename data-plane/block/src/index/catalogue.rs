@@ -59,6 +59,14 @@ pub struct Key {
     pub types: Vec<Typed>,
 }
 
+impl Key {
+    /// Whether a span has it. A stripe also lists the keys of the columns that only other stripes use.
+    #[must_use]
+    pub fn is_used(&self) -> bool {
+        self.types.iter().any(|typed| typed.count > 0)
+    }
+}
+
 /// One type of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Typed {
@@ -173,14 +181,25 @@ const MOST_COLUMNS: usize = 512;
 
 /// The keys of a table whose row `r` counts `weight(r)` times, in a block where the scope has `total` things.
 pub(crate) fn keys_of(table: &AttrTable, total: u64, weight: impl Fn(u32) -> u64) -> Vec<Key> {
-    let threshold = RARE.max(total / RARE_SHARE).min(total.div_ceil(2));
     let mut keys: Vec<Key> = table
         .iter()
         .map(|(name, column)| Key {
             name: name.to_owned(),
-            types: types_of(column, threshold, &weight),
+            types: types_of(column, &weight),
         })
         .collect();
+    choose_columns(&mut keys, total);
+    keys
+}
+
+/// Moves the rare keys of a scope with `total` rows to the overflow column.
+pub(crate) fn choose_columns(keys: &mut [Key], total: u64) {
+    let threshold = RARE.max(total / RARE_SHARE).min(total.div_ceil(2));
+    for typed in keys.iter_mut().flat_map(|key| &mut key.types) {
+        if typed.count < threshold {
+            typed.place = Place::Overflow;
+        }
+    }
     let mut counts: Vec<u64> = keys
         .iter()
         .flat_map(|key| &key.types)
@@ -196,18 +215,14 @@ pub(crate) fn keys_of(table: &AttrTable, total: u64, weight: impl Fn(u32) -> u64
             }
         }
     }
-    keys
 }
 
-fn types_of(column: &KeyColumn, threshold: u64, weight: &impl Fn(u32) -> u64) -> Vec<Typed> {
+pub(crate) fn types_of(column: &KeyColumn, weight: &impl Fn(u32) -> u64) -> Vec<Typed> {
     let mut types: Vec<Typed> = Type::ALL
         .into_iter()
         .map(|kind| {
             let count = kind.rows(column).iter().map(|row| weight(*row)).sum();
-            let place = match count >= threshold {
-                true => Place::Column,
-                false => Place::Overflow,
-            };
+            let place = Place::Column;
             Typed { kind, count, place }
         })
         .filter(|typed| typed.count > 0)

@@ -92,7 +92,10 @@ pub(crate) fn properties(layout: &Layout, codings: &[Coding]) -> Result<WriterPr
     // uncompressed, which costs an eighth of a byte for each span and sparse column.
     let mut builder = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_1_0)
-        .set_created_by(format!("takt block version {}", crate::meta::VERSION))
+        .set_created_by(format!(
+            "takt block version {}",
+            crate::meta::MERGED_VERSION
+        ))
         .set_max_row_group_row_count(None)
         .set_data_page_row_count_limit(PAGE_ROWS)
         .set_dictionary_page_size_limit(DICTIONARY_LIMIT)

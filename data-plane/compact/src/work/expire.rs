@@ -61,7 +61,7 @@ impl<S: Source> Worker<S> {
             let keep = move |columns: SpanColumns| matching(&columns, &selectors);
             let wanted = self.wanted(tenant, Some(next), Disposal::Expire);
             match self
-                .replace(tenant, &[meta], wanted, keep, &mut result)
+                .replace(tenant, &[meta], wanted, Some(Arc::new(keep)), &mut result)
                 .await
             {
                 // Somebody merged it; the next one has it.

@@ -9,7 +9,7 @@ use takt_block::{Meta, TraceFilter};
 use takt_follower::Source;
 use takt_ingest::set_aside::Spans;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
-use takt_store::{Blocks, Disposal};
+use takt_store::{Blocks, Disposal, Group};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
@@ -153,7 +153,10 @@ impl<S: Source> Worker<S> {
                     false => Disposal::Delete,
                 };
                 let wanted = self.wanted(tenant, meta.takt.expires, disposal);
-                match self.replace(tenant, &[meta], wanted, choose, result).await {
+                match self
+                    .replace(tenant, &[meta], wanted, Some(Arc::new(choose)), result)
+                    .await
+                {
                     // Whatever took the place of one that is gone is among the holders of the next round.
                     Ok(()) | Err(RewriteError::Gone(_) | RewriteError::LeftOut(_)) => {
                         progress.one();
@@ -175,10 +178,17 @@ impl<S: Source> Worker<S> {
         result: &mut log::JobResult,
     ) -> Result<(), Failure> {
         self.purge_unreadable(tenant).await?;
+        Box::pin(self.unindex_removed(tenant)).await?;
         // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
         let tidied = self.parts.catalogue.tidy(tenant, Duration::ZERO).await?;
         result.objects_deleted += tidied.deleted;
         self.ensure_all_were_read(tenant, result, "removed").await?;
+        let mut unfinished = tidied.unfinished_partitions.iter();
+        if let Some((partition, _)) = unfinished.find(|(_, begun)| *begun <= began) {
+            return Err(Failure::Later(format!(
+                "index partition `{partition}` is unfinished and may contain hashes of the traces to remove; the job must wait until the partition is complete, or until Takt deletes it after 15 minutes"
+            )));
+        }
         // Begun before, it may have them: a worker writes it, or has died.
         let mut unfinished = tidied.unfinished.iter();
         match unfinished.find(|(_, cut)| *cut <= began) {
@@ -267,7 +277,10 @@ impl<S: Source> Worker<S> {
         let beside = parts.iter().flat_map(|columns| &columns.traces.id);
         let mut filters = vec![TraceFilter::of(beside)];
         for meta in &near {
-            filters.extend(self.filter(meta).await?);
+            match self.filters(meta).await {
+                Ok(of_block) => filters.extend(of_block),
+                Err(error) => _ = self.parts.leave_out(tenant, error).await?,
+            }
         }
         let several = in_several(&filters);
         let mut held: usize = parts.iter().map(SpanColumns::memory).sum();
@@ -295,34 +308,25 @@ impl<S: Source> Worker<S> {
         Ok(traces)
     }
 
-    /// The traces of a block; none if it is damaged.
-    async fn filter(&self, meta: &Meta) -> Result<Option<TraceFilter>, Failure> {
-        if meta.takt.filter.is_some() {
-            return Ok(meta.takt.filter.clone());
+    /// Returns the traces of each stripe of a block.
+    async fn filters(&self, meta: &Arc<Meta>) -> Result<Vec<TraceFilter>, takt_store::Error> {
+        let (store, mut filters) = (self.parts.catalogue.store(), Vec::new());
+        for stripe in &*store.stripes(meta).await? {
+            filters.push(store.filter(stripe).await?);
         }
-        match self.parts.catalogue.store().opened(meta).await {
-            Ok(opened) => Ok(Some(
-                takt_kit::blocking(move || TraceFilter::of(opened.trace_ids())).await,
-            )),
-            Err(error) => Ok(self
-                .parts
-                .leave_out(&meta.tenant, error)
-                .await
-                .map(|_| None)?),
-        }
+        Ok(filters)
     }
 
     /// What a query finds in a block, a group at a time, and its parts of the traces that lie in several.
     async fn ask(
         &self,
-        meta: &Meta,
+        meta: &Arc<Meta>,
         selector: &Arc<Selector>,
         several: &Arc<HashSet<u64>>,
     ) -> Result<(BTreeSet<TraceId>, SpanColumns), takt_store::Error> {
-        let store = self.parts.catalogue.store();
-        let (opened, mut answer) = (store.opened(meta).await?, <(BTreeSet<_>, _)>::default());
-        for group in 0..opened.groups() {
-            let columns = store.group(&opened, group).await?;
+        let store = self.parts.catalogue.store().uncached();
+        let (mut groups, mut answer) = (store.groups(meta).await?, <(BTreeSet<_>, _)>::default());
+        while let Some(Group { spans: columns, .. }) = groups.next().await? {
             let (asked, several) = (Arc::clone(selector), Arc::clone(several));
             let ask = move || {
                 let (mut found, mut parts) = answer;
@@ -345,27 +349,35 @@ impl<S: Source> Worker<S> {
         traces: &BTreeSet<TraceId>,
         only: Option<BlockId>,
     ) -> Result<Vec<Arc<Meta>>, Failure> {
-        let mut numbers: Vec<u64> = traces.iter().map(|id| TraceFilter::number(*id)).collect();
-        numbers.sort_unstable();
         let mut holders = Vec::new();
         for meta in &listed.metas {
-            let may = traces.iter().any(|trace| meta.may_hold(*trace));
-            if !may || only.is_some_and(|only| only != meta.block) {
+            if only.is_some_and(|only| only != meta.block) {
                 continue;
             }
-            let opened = match self.parts.catalogue.store().opened(meta).await {
-                Ok(opened) => opened,
-                Err(error) => {
-                    self.parts.leave_out(tenant, error).await?;
-                    continue;
-                }
-            };
-            let found = opened.numbered(&numbers);
-            if found.iter().any(|(trace, _)| traces.contains(trace)) {
-                holders.push(Arc::clone(meta));
+            match self.held(meta, traces).await {
+                Ok(held) if held.is_empty() => {}
+                Ok(_) => holders.push(Arc::clone(meta)),
+                Err(error) => _ = self.parts.leave_out(tenant, error).await?,
             }
         }
         Ok(holders)
+    }
+
+    /// Returns those of the traces that a block has. It relies on the block alone, not on a partition.
+    async fn held(
+        &self,
+        meta: &Arc<Meta>,
+        traces: &BTreeSet<TraceId>,
+    ) -> Result<Vec<TraceId>, takt_store::Error> {
+        let (store, mut held) = (self.parts.catalogue.store(), Vec::new());
+        for stripe in &*store.stripes(meta).await? {
+            let stripe = store.with_filter(stripe).await?;
+            if traces.iter().any(|trace| stripe.may_hold(*trace)) {
+                let opened = store.opened(&stripe).await?;
+                held.extend(traces.iter().filter(|it| opened.find(**it).is_some()));
+            }
+        }
+        Ok(held)
     }
 
     /// Which of the traces there are, in blocks and beside them.
@@ -384,9 +396,7 @@ impl<S: Source> Worker<S> {
         let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
         let stored = self.stored(tenant).await?;
         for meta in &self.holders(tenant, &stored, traces, only).await? {
-            let opened = self.parts.catalogue.store().opened(meta).await?;
-            let found = traces.iter().filter(|trace| opened.find(**trace).is_some());
-            present.extend(found);
+            present.extend(self.held(meta, traces).await?);
         }
         Ok(present)
     }

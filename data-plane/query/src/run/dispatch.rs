@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::future::{Either, select};
 use moka::future::Cache;
 use prost::Message as _;
-use takt_block::{BlockKey, Meta};
+use takt_block::{Meta, StripeKey};
 use takt_model::{BlockFormat, TimeRange};
 use takt_peers::Seat;
 use takt_store::shared::{self, Role};
@@ -36,8 +36,8 @@ pub(crate) struct Dispatch {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Key {
     question: String,
-    /// With its size: Tempo may write one anew.
-    block: (BlockKey, u64),
+    /// With its size: Tempo may rewrite one.
+    block: (StripeKey, u64),
     groups: (usize, usize),
     skip: Arc<Vec<crate::trace_index::Number>>,
 }
@@ -149,7 +149,7 @@ impl Dispatch {
     ) -> Result<Done, Failure> {
         let mut left = frontend.settings().max_retries.max(1);
         // What was dropped is where other queriers do not look.
-        let is_here = frontend.is_of_dropped();
+        let is_here = frontend.is_of_dropped() || job.rollup.is_some();
         let mut at = self.least_burdened(None).filter(|_| !is_here);
         if at.is_none()
             && !is_here
@@ -185,9 +185,12 @@ impl Dispatch {
         job: &Job,
         context: &QueryContext,
     ) -> Option<Done> {
+        // The stripes of one block are spread over the processes.
+        let stripe = job.meta.stripe_id();
+        let key = stripe.block.0.as_u128() ^ u128::from(stripe.number);
         let Seat::At(peer, _) = frontend
             .peers()?
-            .owner_of(takt_follower::Role::Querier, job.meta.block.0.as_bytes())
+            .owner_of(takt_follower::Role::Querier, &key.to_be_bytes())
         else {
             return None;
         };
@@ -286,16 +289,7 @@ impl Hedges {
 /// Under what a job's answer is kept: only that of a block that lies within the window whole does not
 /// depend on the window.
 fn key(job: &Job) -> Option<Key> {
-    let is_within = |window: TimeRange| {
-        let (start, end) = (job.meta.start, job.meta.end);
-        let mut times = job
-            .meta
-            .takt
-            .strays
-            .into_iter()
-            .chain([TimeRange { start, end }]);
-        times.all(|it| window.contains(it.start) && window.contains(it.end))
-    };
+    let is_within = |window: TimeRange| job.meta.is_within(window);
     let question = match &*job.question {
         Question::Search(search) => {
             is_within(search.window).then(|| format!("{:?} {}", search.options, search.text))
@@ -313,7 +307,7 @@ fn key(job: &Job) -> Option<Key> {
     }?;
     Some(Key {
         question,
-        block: (job.meta.key(), job.meta.size),
+        block: (job.meta.stripe_key(), job.meta.size),
         groups: (job.groups.start, job.groups.end),
         skip: Arc::clone(&job.skip),
     })

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockKey, Meta, Rows, TraceFilter};
+use takt_block::{Meta, Rows, StripeKey, TraceFilter};
 use takt_model::TimeRange;
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
-use super::Source;
 use super::job::{self, Done, Found, ordinals};
-use super::splits::{Place, Split, Splits};
+use super::places::{Place, Places, Source};
+use super::splits::{Split, Splits};
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::{Metrics, Question};
@@ -92,22 +92,22 @@ pub(super) async fn ask(
         .await
 }
 
-/// Traces of which a span lies in several places, one of them in `blocks`. Those that nobody has compared
+/// Traces of which a span lies in several places, one of them in `stripes`. Those that nobody has compared
 /// yet are compared now, once for all queries.
 pub(super) async fn copied(
     frontend: &Frontend,
-    places: &[Source],
+    places: &Places,
     splits: &Splits,
-    blocks: &[BlockKey],
+    stripes: &[StripeKey],
     context: &QueryContext,
 ) -> Result<Vec<Split>, Failure> {
-    let (mut comparable, mut copied) = splits.unclear(blocks);
+    let (mut comparable, mut copied) = splits.unclear(stripes, places);
     // So that a batch is of few blocks.
     comparable.sort_unstable_by(|one, other| one.1.cmp(&other.1));
     for batch in comparable.chunks(BATCH) {
         let parts = parts(
             frontend,
-            places,
+            places.sources(),
             batch,
             &Projection::only(IDENTITY),
             context,
@@ -122,7 +122,7 @@ pub(super) async fn copied(
         };
         splits.compared(batch, frontend.workers().run(context, compare).await?);
     }
-    copied.extend(splits.copied());
+    copied.extend(splits.copied(places));
     Ok(copied)
 }
 

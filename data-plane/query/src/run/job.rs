@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{Meta, Reader, Rows, TraceFilter};
-use takt_engine::metrics::accumulate_aggregates;
+use takt_engine::metrics::{accumulate_aggregates, accumulate_rollup};
 use takt_engine::{
     self as engine, Bitmap, MetricsPlan, NEWEST_FIRST, Partial, Scope, SearchOptions, TraceHit,
 };
@@ -32,6 +33,8 @@ pub(crate) struct Job {
     pub(crate) groups: Range<usize>,
     /// Traces that lie elsewhere too and are asked there as one, in order.
     pub(crate) skip: Arc<Vec<Number>>,
+    /// The encoded rollup of all groups, if that answers the question. Such a job runs in the process that has read it.
+    pub(crate) rollup: Option<Bytes>,
 }
 
 /// What a piece of a query found.
@@ -228,6 +231,10 @@ impl Job {
         frontend: &Frontend,
         context: &QueryContext,
     ) -> Result<Done, Failure> {
+        if let Some(rollup) = self.rollup.clone() {
+            let count = move |context: &QueryContext| self.count_rollup(&rollup, context);
+            return frontend.workers().run(context, count).await;
+        }
         let opened = frontend.store().opened(&self.meta).await?;
         let mut done = Done::nothing(&self.question);
         let groups = self.groups.start..self.groups.end.min(opened.groups());
@@ -259,6 +266,28 @@ impl Job {
         }
         done.found.settle();
         Ok(done)
+    }
+
+    fn count_rollup(&self, encoded: &[u8], context: &QueryContext) -> Result<Done, Failure> {
+        let plans = self.question.on_rollups(&self.meta);
+        let plans =
+            plans.ok_or_else(|| Failure::Internal("the query cannot use a rollup".into()))?;
+        let (rollup, mut held) = (takt_block::rollup::decode(encoded)?, context.lease());
+        held.hold(rollup.memory())?;
+        let partials = with_scope(TimeRange::ALL, None, context, |scope| {
+            let each = |plan| accumulate_rollup(&rollup, plan, scope);
+            plans.iter().map(each).collect()
+        })?;
+        Ok(Done {
+            found: Found::Metrics(partials),
+            cost: Cost {
+                jobs: 1,
+                bytes: encoded.len() as u64,
+                spans: self.meta.takt.spans,
+                traces: self.meta.traces,
+                ..Cost::default()
+            },
+        })
     }
 
     /// What a list has to say of a block without its columns, if that is all.

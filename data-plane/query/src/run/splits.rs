@@ -3,14 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use takt_block::BlockKey;
+use takt_block::{BlockKey, StripeKey};
 
-use super::Source;
+use super::places::{Place, Places};
+use crate::question::Question;
 use crate::recent::Recent;
 use crate::trace_index::{Number, Table, TraceIndex};
-
-/// The place of a source in the order in which a run looks at them.
-pub(crate) type Place = u32;
 
 /// A trace and all places that hold a part of it.
 pub(crate) type Split = (Number, Vec<Place>);
@@ -24,58 +22,120 @@ pub(super) enum Wanted {
     Copied,
 }
 
-/// The traces of a run that are left out where they lie.
+impl Wanted {
+    pub(super) fn of(question: &Question) -> Self {
+        match question {
+            Question::Metrics(_) if question.is_span_local() => Self::Copied,
+            _ => Self::All,
+        }
+    }
+}
+
+/// The split traces of a query, and the places where they are left out.
 #[derive(Debug)]
 pub(super) struct Splits {
     wanted: Wanted,
     index: Arc<TraceIndex>,
-    places: Arc<HashMap<BlockKey, Place>>,
-    known: HashSet<Number>,
-    /// By place.
-    left_out: Vec<Vec<Number>>,
+    /// Traces that are known to be split, apart from those that only `index` has.
+    listed: HashMap<Number, Vec<Place>>,
+    listed_at: HashMap<Place, Vec<Number>>,
+    /// Traces that are left out already.
+    taken: HashSet<Number>,
+    left_out: HashMap<Place, Vec<Number>>,
+    /// Places that have begun to evaluate their traces.
+    closed: HashSet<Place>,
 }
 
 impl Splits {
-    pub(super) fn new(wanted: Wanted, index: Arc<TraceIndex>, places: &[Source]) -> Self {
-        let blocks = (0..)
-            .zip(places)
-            .filter_map(|(place, source)| match source {
-                Source::Live(_) => None,
-                Source::Block(meta) => Some((meta.key(), place)),
-            });
+    pub(super) fn new(wanted: Wanted) -> Self {
         Self {
             wanted,
-            index,
-            places: Arc::new(blocks.collect()),
-            known: HashSet::new(),
-            left_out: vec![Vec::new(); places.len()],
+            index: Arc::default(),
+            listed: HashMap::new(),
+            listed_at: HashMap::new(),
+            taken: HashSet::new(),
+            left_out: HashMap::new(),
+            closed: HashSet::new(),
         }
     }
 
-    /// Looks for the traces of live segments, which come first among the places. It takes a while.
-    pub(super) fn of_live(&self, segments: Vec<Recent>) -> impl FnOnce() -> Vec<Split> + use<> {
-        let (wanted, index) = (self.wanted, Arc::clone(&self.index));
-        let places = Arc::clone(&self.places);
+    pub(super) fn wanted(&self) -> Wanted {
+        self.wanted
+    }
+
+    pub(super) fn use_index(&mut self, index: Arc<TraceIndex>) {
+        self.index = index;
+    }
+
+    /// Adds split traces. The places of a trace that is added twice are united.
+    pub(super) fn add(&mut self, splits: impl Iterator<Item = Split>) {
+        for (trace, places) in splits {
+            let known = self.listed.entry(trace).or_default();
+            for place in places {
+                if !known.contains(&place) {
+                    known.push(place);
+                    self.listed_at.entry(place).or_default().push(trace);
+                }
+            }
+        }
+    }
+
+    /// Returns a function that finds the split traces of live segments. It takes a while.
+    pub(super) fn of_live(
+        &self,
+        segments: Vec<Recent>,
+        places: &Places,
+    ) -> impl FnOnce() -> Vec<Split> + use<> {
+        let (wanted, index, places) = (self.wanted, Arc::clone(&self.index), places.clone());
         move || of_live(&segments, &index.read(), &places, wanted)
     }
 
-    /// The traces of a block that lie elsewhere too, but for those that are known.
-    pub(super) fn of_block(&self, block: &BlockKey) -> Vec<Split> {
-        if self.wanted == Wanted::Copied {
-            return Vec::new();
-        }
+    /// Returns the split traces of a place that are not left out yet, each with those of its places that are still open.
+    pub(super) fn at(&self, place: Place, places: &Places) -> Vec<Split> {
         let table = self.index.read();
-        let traces = table.shared_in(block).iter().copied();
-        self.splits(traces.filter(|trace| !self.known.contains(trace)), &table)
+        let stripe = places.stripe(place).filter(|_| self.wanted == Wanted::All);
+        let shared = stripe.map_or(&[][..], |meta| table.shared_in(&meta.stripe_key()));
+        let listed = self.listed_at.get(&place).into_iter().flatten();
+        let mut traces = Vec::from_iter(shared.iter().chain(listed).copied());
+        traces.retain(|trace| !self.taken.contains(trace));
+        traces.sort_unstable();
+        traces.dedup();
+        let mut splits = Vec::new();
+        for trace in &traces {
+            let mut all = self.listed.get(trace).cloned().unwrap_or_default();
+            all.extend(places_of(*trace, &table, places));
+            all.retain(|place| !self.closed.contains(place));
+            all.sort_unstable();
+            all.dedup();
+            splits.extend((all.len() > 1).then_some((*trace, all)));
+        }
+        table.looked_in_vain(traces.len() - splits.len());
+        splits
     }
 
-    /// Traces of which a span may lie in one of `blocks` and in others, as nobody has looked yet: those
-    /// that can be compared, and those of which a block is no place of this run.
-    pub(super) fn unclear(&self, blocks: &[BlockKey]) -> (Vec<Split>, Vec<Split>) {
+    /// Whether a place has traces that were [added](Self::add).
+    pub(super) fn has_any_at(&self, place: Place) -> bool {
+        self.listed_at.contains_key(&place) || self.left_out.contains_key(&place)
+    }
+
+    /// Returns the blocks that [have some](Self::has_any_at).
+    pub(super) fn blocks(&self, places: &Places) -> HashSet<BlockKey> {
+        let all = self.listed_at.keys().chain(self.left_out.keys());
+        let stripes = all.filter_map(|place| places.stripe(*place));
+        stripes.map(|meta| meta.key()).collect()
+    }
+
+    /// Traces of which a span may lie in one of `stripes` and in others, as nobody has looked yet: those
+    /// that can be compared, and those of which a stripe is no place of this run.
+    pub(super) fn unclear(
+        &self,
+        stripes: &[StripeKey],
+        places: &Places,
+    ) -> (Vec<Split>, Vec<Split>) {
         let table = self.index.read();
-        let unclear = blocks.iter().flat_map(|block| table.unclear_in(block));
+        let unclear = stripes.iter().flat_map(|stripe| table.unclear_in(stripe));
         let unclear: HashSet<Number> = unclear.copied().collect();
-        self.splits(unclear.into_iter(), &table)
+        in_table(unclear.into_iter(), &table, places)
             .into_iter()
             .partition(|(trace, places)| table.blocks_of(*trace).count() == places.len())
     }
@@ -87,60 +147,52 @@ impl Splits {
     }
 
     /// Traces of which a span lies in several blocks.
-    pub(super) fn copied(&self) -> Vec<Split> {
+    pub(super) fn copied(&self, places: &Places) -> Vec<Split> {
         let table = self.index.read();
-        self.splits(table.copied(), &table)
-    }
-
-    /// Blocks that are gone are no places any more.
-    fn splits(&self, traces: impl Iterator<Item = Number>, table: &Table) -> Vec<Split> {
-        let mut all = 0;
-        let splits: Vec<Split> = traces
-            .inspect(|_| all += 1)
-            .map(|trace| (trace, places_of(trace, table, &self.places).collect()))
-            .filter(|(_, places): &Split| places.len() > 1)
-            .collect();
-        table.looked_in_vain(all - splits.len());
-        splits
+        in_table(table.copied(), &table, places)
     }
 
     pub(super) fn leave_out(&mut self, splits: &[Split]) {
         for (trace, places) in splits {
-            self.known.insert(*trace);
+            self.taken.insert(*trace);
             for place in places {
-                self.left_out[*place as usize].push(*trace);
+                self.left_out.entry(*place).or_default().push(*trace);
             }
         }
     }
 
-    /// The traces that must not be asked at a place, in order.
-    pub(super) fn left_out_at(&self, place: usize) -> Vec<Number> {
-        let mut traces = self.left_out[place].clone();
+    /// Returns the traces that a place must leave out, in ascending order. No more can be added.
+    pub(super) fn close(&mut self, place: Place) -> Vec<Number> {
+        self.closed.insert(place);
+        let mut traces = self.left_out.remove(&place).unwrap_or_default();
         traces.sort_unstable();
         traces
     }
 
     /// Bytes held, roughly.
     pub(super) fn memory(&self) -> usize {
-        48 * self.places.len() + 100 * self.known.len()
+        100 * self.listed.len() + 40 * self.taken.len()
     }
 }
 
-fn places_of(
-    trace: Number,
-    table: &Table,
-    places: &HashMap<BlockKey, Place>,
-) -> impl Iterator<Item = Place> {
-    let blocks = table.blocks_of(trace);
-    blocks.filter_map(move |block| places.get(block).copied())
+/// Returns those of the traces that are in several places of the query. The table also has blocks that were merged since.
+fn in_table(traces: impl Iterator<Item = Number>, table: &Table, places: &Places) -> Vec<Split> {
+    let mut all = 0;
+    let splits: Vec<Split> = traces
+        .inspect(|_| all += 1)
+        .map(|trace| (trace, places_of(trace, table, places).collect()))
+        .filter(|(_, places): &Split| places.len() > 1)
+        .collect();
+    table.looked_in_vain(all - splits.len());
+    splits
 }
 
-fn of_live(
-    segments: &[Recent],
-    table: &Table,
-    places: &HashMap<BlockKey, Place>,
-    wanted: Wanted,
-) -> Vec<Split> {
+fn places_of(trace: Number, table: &Table, places: &Places) -> impl Iterator<Item = Place> {
+    let blocks = table.blocks_of(trace);
+    blocks.filter_map(move |block| places.find(block))
+}
+
+fn of_live(segments: &[Recent], table: &Table, places: &Places, wanted: Wanted) -> Vec<Split> {
     let traces: Vec<_> = segments.iter().map(Recent::traces).collect();
     let may_repeat = may_repeat(&traces);
     let mut all: Vec<(Number, Place)> = Vec::new();

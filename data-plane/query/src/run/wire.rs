@@ -102,6 +102,7 @@ pub(crate) fn job(request: proto::RunRequest, frontend: &Frontend) -> Result<Job
         meta: Arc::new(meta),
         groups,
         skip,
+        rollup: None,
     })
 }
 

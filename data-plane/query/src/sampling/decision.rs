@@ -1,4 +1,4 @@
-//! What became of a trace, from what is in memory: samplers, live spans, and the decision index in the metas of blocks (ADR 70).
+//! Finds the sampling decision for a trace, in samplers, in live spans, and beside the trace filters of blocks (ADR 70).
 
 use serde::Serialize;
 use takt_block::{Completeness, Decision, Verdict};
@@ -207,8 +207,12 @@ impl Frontend {
     async fn indexed(&self, tenant: &TenantId, id: TraceId) -> Result<Indexed, Failure> {
         let (tenants, always) = (std::slice::from_ref(tenant), Window::Everything.range());
         let (sources, running) = self.sources(tenants, always, Some(id)).await?;
-        let stored = sources.blocks.iter().map(|meta| meta.decision(id));
-        let mut parts: Vec<_> = stored.collect();
+        let mut parts = Vec::new();
+        for meta in &sources.blocks {
+            // Without its decisions, the trace itself is read.
+            let meta = self.store().with_filter(meta).await;
+            parts.push(meta.ok().and_then(|meta| meta.decision(id)));
+        }
         for segment in &sources.segments(self, running.context()).await? {
             if let Some(trace) = segment.columns().traces.find(id) {
                 let decision = in_segment(

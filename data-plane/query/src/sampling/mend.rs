@@ -1,5 +1,5 @@
 //! What is kept is kept whole (ADR 62). A trace that is under way when its home changes is judged in two parts; where one is kept and
-//! the other dropped, that is brought back. The metas of blocks tell which traces are in both places, so looking reads no block.
+//! the other dropped, that is brought back. Trace filters tell which traces are in both places, so looking reads no spans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -96,7 +96,18 @@ impl Frontend {
             }
         }
         let mut compared: Compared = blocks.iter().map(|it| it.meta.block).collect();
-        let found = takt_kit::blocking(move || in_both(&blocks)).await;
+        if !blocks.iter().any(|it| it.is_new) {
+            return Ok(compared);
+        }
+        let mut stripes = Vec::new();
+        for listed in blocks {
+            let place = if listed.is_kept { self } else { &dropped };
+            let (block, is_wanted) = ([listed.meta], |meta: &Meta| is_recent(meta, now));
+            let found = place.stripes(&block, &is_wanted).await.or_fail()?;
+            let found = place.with_filters(found).await?.into_iter();
+            stripes.extend(found.map(|meta| Listed { meta, ..listed }));
+        }
+        let found = takt_kit::blocking(move || in_both(&stripes)).await;
         let ends = Instant::now() + LONGEST_TURN;
         for (meta, numbers) in found {
             let mended = match Instant::now() < ends {
@@ -146,9 +157,6 @@ fn is_new(meta: &Meta, compared: &Compared) -> bool {
 /// Dropped blocks, each with the sorted [numbers](takt_block::TraceFilter::number) of its traces that are in a kept one too, where one of
 /// the two is new.
 fn in_both(blocks: &[Listed]) -> Vec<(Arc<Meta>, Vec<u64>)> {
-    if !blocks.iter().any(|it| it.is_new) {
-        return Vec::new();
-    }
     let (kept, dropped): (Vec<&Listed>, Vec<&Listed>) = blocks.iter().partition(|it| it.is_kept);
     let sources = |side: &[&Listed]| -> Vec<Source> {
         let metas = side.iter().map(|it| Arc::clone(&it.meta));

@@ -1,4 +1,4 @@
-//! Finds the traces that have both kept and dropped spans. It reads no block: metas and live segments list their traces.
+//! Finds the traces that have both kept and dropped spans. It compares the trace filters of stripes and the traces of live segments.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use moka::sync::Cache;
-use takt_block::{BlockKey, TraceFilter};
+use takt_block::{BlockKey, Meta, TraceFilter};
 use takt_live::Segment;
 use takt_model::{TenantId, TimeRange};
 use takt_trace::{Projection, SpanColumns, reorder};
@@ -87,15 +87,17 @@ struct Side {
 }
 
 impl Side {
-    fn new(frontend: Frontend, all: &Sources, within: TimeRange) -> Self {
+    /// Reads the trace filters of the recent blocks that overlap `within`.
+    async fn new(frontend: Frontend, all: &Sources, within: TimeRange) -> Result<Self, Failure> {
         let now = frontend.now();
-        let blocks = all.blocks.iter();
-        let blocks = blocks.filter(|meta| is_recent(meta, now) && meta.overlaps(within));
+        let is_wanted = |meta: &Meta| is_recent(meta, now) && meta.overlaps(within);
+        let stripes = frontend.stripes(&all.blocks, &is_wanted).await.or_fail()?;
+        let stripes = frontend.with_filters(stripes).await?;
         let live = all.recent.iter().cloned().map(Source::Live);
-        Self {
-            sources: live.chain(blocks.cloned().map(Source::Block)).collect(),
+        Ok(Self {
+            sources: live.chain(stripes.into_iter().map(Source::Block)).collect(),
             frontend,
-        }
+        })
     }
 
     async fn read(
@@ -116,7 +118,8 @@ impl Side {
 
 /// The dropped side of one tenant.
 struct DroppedSide {
-    side: Side,
+    frontend: Frontend,
+    sources: Sources,
     /// Reasons why some of its sources are unknown.
     missing: Vec<String>,
 }
@@ -140,20 +143,35 @@ impl Frontend {
         let kept = self.sources_by_tenant(tenants, window, None, running);
         let (mut all, dropped) = futures::join!(kept, dropped);
         for ((tenant, sources), dropped) in tenants.iter().zip(&mut all).zip(dropped) {
-            let Some(DroppedSide { side, missing }) = dropped else {
+            let Some(dropped) = dropped else {
                 continue;
             };
-            if !missing.is_empty() {
+            if !dropped.missing.is_empty() {
                 // Not a partial result: nothing is known to be missing, and alerts must not depend on the dropped traces.
                 sources.warnings.push(format!(
                     "could not check whether sampling dropped some spans of the returned traces, because not all dropped traces could be read: {}",
-                    missing.join("; ")
+                    dropped.missing.join("; ")
                 ));
             }
+            let sides = async {
+                let dropped = Side::new(dropped.frontend, &dropped.sources, within).await?;
+                if dropped.sources.is_empty() {
+                    return Ok(None);
+                }
+                let kept = Side::new(self.open(), sources, TimeRange::ALL).await?;
+                Ok(Some((kept, dropped)))
+            };
+            let sides = Box::pin(sides).await.unwrap_or_else(|error: Failure| {
+                running.lacks(format!("{INCOMPLETE}: {error}"));
+                None
+            });
+            let Some((kept, dropped)) = sides else {
+                continue;
+            };
             let join = Join {
                 tenant,
-                kept: Side::new(self.open(), sources, TimeRange::ALL),
-                dropped: side,
+                kept,
+                dropped,
                 began,
                 query: running.context().aside(),
             };
@@ -179,8 +197,9 @@ impl Frontend {
         let sources = frontend.sources_by_tenant(tenants, within, None, &running);
         let sources = Box::pin(sources).await.pop()?;
         Some(DroppedSide {
-            side: Side::new(frontend, &sources, within),
             missing: reasons(&running),
+            frontend,
+            sources,
         })
     }
 }
@@ -224,7 +243,7 @@ impl Join<'_> {
     async fn unsettled(&self) -> Result<Vec<Overlap>, Failure> {
         let kept = Arc::clone(&self.kept.sources);
         let dropped = Arc::clone(&self.dropped.sources);
-        if kept.is_empty() || dropped.is_empty() {
+        if kept.is_empty() {
             return Ok(Vec::new());
         }
         let (frontend, began) = (self.kept.frontend.clone(), self.began);

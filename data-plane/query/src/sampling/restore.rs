@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use serde::Serialize;
-use takt_block::Spec;
+use takt_block::{Meta, Spec};
 use takt_ingest::sampler::Arrivals;
 use takt_kit::Tasks;
 use takt_meter::Dimension;
@@ -229,7 +229,8 @@ impl Frontend {
         };
         let stored = place.catalogue().refresh(tenant).await?;
         for id in ids {
-            if !stored.metas.iter().any(|meta| meta.may_hold(*id))
+            let lists = |meta: &Meta| meta.takt.filter.is_some() && meta.may_hold(*id);
+            if !stored.metas.iter().any(|meta| lists(meta))
                 && place
                     .spans_of(tenant, *id, &Projection::All)
                     .await?

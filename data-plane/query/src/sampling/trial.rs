@@ -108,13 +108,14 @@ impl Frontend {
             let (sources, running) = place.sources(tenants, window, None).await?;
             let segments = sources.segments(&place, running.context()).await?;
             running.missing()?;
-            places.push((place, segments, sources.blocks, running));
+            let is_in_window = |meta: &Meta| meta.overlaps(window);
+            let stripes = Box::pin(place.stripes(&sources.blocks, &is_in_window)).await;
+            places.push((place, segments, stripes.or_fail()?, running));
         }
         let (mut pieces, mut stored) = (Vec::new(), Vec::new());
         for (place, segments, blocks, _) in &places {
             pieces.extend(segments.iter().filter_map(|it| Piece::live(place, it)));
-            let blocks = blocks.iter().filter(|meta| meta.overlaps(window));
-            stored.extend(blocks.map(|meta| Piece::stored(place, meta).boxed()));
+            stored.extend(blocks.iter().map(|meta| Piece::stored(place, meta).boxed()));
         }
         let stored: Vec<_> = in_order(stored, OPENED_AT_ONCE).try_collect().await?;
         pieces.extend(stored.into_iter().flatten());
@@ -211,7 +212,6 @@ impl<'a> Piece<'a> {
         };
         // Only an index tells the size of a trace without all its columns.
         let projection = opened.index().map_or(&Projection::All, |_| projection);
-        // None is read ahead: it could be given the worker that this waits for, while nobody polls it.
         for group in 0..opened.groups() {
             let columns =
                 store.columns(opened, group, projection, takt_block::Rows::All, |decode| {

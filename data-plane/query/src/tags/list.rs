@@ -124,7 +124,7 @@ fn catalogue(opened: &Opened, wanted: Option<TagScope>) -> TagNames {
     let scopes = TagScope::ALL.into_iter();
     let scopes = scopes.filter(|scope| wanted.is_none_or(|wanted| wanted == *scope));
     let named = scopes.map(|scope| {
-        let keys = opened.keys(place(scope)).iter();
+        let keys = opened.keys(place(scope)).iter().filter(|key| key.is_used());
         (scope, keys.map(|key| key.name.clone()).collect())
     });
     TagNames {

@@ -232,7 +232,7 @@ fn hidden_spans_might_as_well_not_be_there() {
         runtime.unwrap().block_on(async {
             let (mut asked, mut answered, mut wrong) = (0, 0, BTreeSet::new());
             for world in (u64::from(first)..worlds * u64::from(THREADS)).step_by(THREADS.into()) {
-                let found = differences(world).await;
+                let found = Box::pin(differences(world)).await;
                 asked += found.asked;
                 answered += found.answered;
                 wrong.extend(found.wrong);

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_block::{Encoded, Meta};
+use takt_block::{Encoded, Meta, Spec};
 use takt_model::{BlockId, TenantId};
 
 use super::tenant::MARGIN;
-use super::{Catalogue, Change, cut};
-use crate::{Error, META, StoredMeta};
+use super::{Blocks, Catalogue, Change, Indexing, Partitions, cut};
+use crate::{BlockUpload, DATA, Error, INDEX, META, StoredMeta};
 
 /// Why a change was not made.
 #[derive(Debug, thiserror::Error)]
@@ -36,20 +36,22 @@ pub enum Disposal {
 pub(super) struct Precondition {
     pub(super) active: Vec<BlockId>,
     pub(super) expired: Vec<BlockId>,
+    /// See [`Indexing::compared_with`].
+    pub(super) compared_with: Option<Arc<Partitions>>,
 }
 
 impl Precondition {
     fn active(active: Vec<BlockId>) -> Self {
         Self {
             active,
-            expired: Vec::new(),
+            ..Self::default()
         }
     }
 
     pub(super) fn expired(expired: Vec<BlockId>) -> Self {
         Self {
-            active: Vec::new(),
             expired,
+            ..Self::default()
         }
     }
 }
@@ -129,6 +131,16 @@ impl Catalogue {
         self.store.put_block(block).await
     }
 
+    /// Like [`stage`](Self::stage), for a striped block.
+    ///
+    /// # Errors
+    /// As [`stage`](Self::stage).
+    pub async fn stage_striped(&self, spec: &Spec) -> Result<BlockUpload, Error> {
+        self.removable(&spec.tenant, &spec.replaces)?;
+        self.ensure_index(&spec.tenant).await?;
+        Ok(BlockUpload::new(&self.store, &spec.tenant, spec.block))
+    }
+
     /// The metas of some blocks, as far as they are known.
     ///
     /// # Errors
@@ -170,15 +182,35 @@ impl Catalogue {
         removes: Vec<BlockId>,
         disposal: Disposal,
     ) -> Result<(), CommitError> {
+        let committed = self.commit_indexed(tenant, staged, removes, disposal, Indexing::default());
+        committed.await.map(drop)
+    }
+
+    /// Like [`commit`](Self::commit), and changes partitions at the same moment. Returns false and changes nothing if `indexing` is
+    /// out of date: a partition that it removes is gone, a block that it indexes is gone, or other blocks were indexed.
+    ///
+    /// # Errors
+    /// As [`replace`](Self::replace).
+    pub async fn commit_indexed(
+        &self,
+        tenant: &TenantId,
+        staged: Vec<Meta>,
+        removes: Vec<BlockId>,
+        disposal: Disposal,
+        indexing: Indexing,
+    ) -> Result<bool, CommitError> {
         let mut hidden = self.removable(tenant, &removes)?;
         self.ensure_index(tenant).await?;
+        self.ensure_still_staged(&staged).await?;
         let mut change = Change {
             at: self.clock.now(),
             adds: staged.clone(),
             removes: removes.clone(),
+            adds_partitions: Vec::from_iter(indexing.adds),
+            removes_partitions: indexing.removes,
             ..Change::default()
         };
-        let precondition = match disposal {
+        let mut precondition = match disposal {
             Disposal::Delete => Precondition::active(removes),
             Disposal::Expire => {
                 change.expires.clone_from(&removes);
@@ -191,10 +223,11 @@ impl Catalogue {
                 Precondition::expired(removes)
             }
         };
+        precondition.compared_with = indexing.compared_with;
         let shown = change.adds.clone();
-        let made = self.make(tenant, change, precondition).await;
+        let made = self.try_make(tenant, change, precondition).await;
         match &made {
-            Ok(()) => {
+            Ok(true) => {
                 if let Err(error) = self.store.tell_tempo(&shown, &hidden).await {
                     tracing::warn!(%tenant, %error, "cannot mark replaced blocks as compacted for Tempo; a Tempo that uses this bucket still sees them until they are deleted");
                 }
@@ -205,9 +238,23 @@ impl Catalogue {
                     let _swept = self.store.delete_block(tenant, meta.block).await;
                 }
             }
-            Err(CommitError::Store(_)) => {}
+            Ok(false) | Err(CommitError::Store(_)) => {}
         }
         made
+    }
+
+    /// Writing large blocks can take so long that a redaction deletes their first objects as abandoned.
+    async fn ensure_still_staged(&self, staged: &[Meta]) -> Result<(), CommitError> {
+        let slow = |meta: &&Meta| meta.is_striped() || meta.takt.is_part;
+        for meta in Vec::from_iter(staged.iter().filter(slow)) {
+            for object in [DATA, INDEX, META] {
+                let path = self.store.path(&meta.tenant, meta.block, object);
+                if !self.store.has(&path).await? {
+                    return Err(CommitError::Gone(meta.block));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
@@ -236,26 +283,60 @@ impl Catalogue {
         change: Change,
         precondition: Precondition,
     ) -> Result<(), CommitError> {
+        self.try_make(tenant, change, precondition).await.map(drop)
+    }
+
+    /// Returns false if the change's partitions are out of date.
+    async fn try_make(
+        &self,
+        tenant: &TenantId,
+        change: Change,
+        precondition: Precondition,
+    ) -> Result<bool, CommitError> {
         let entry = self.entry(tenant);
         let _listing = entry.listing.lock().await;
         loop {
             self.look(tenant, &entry).await?;
             entry.polls.lock().note_listing();
             if entry.has_made(&change) {
-                return Ok(());
+                return Ok(true);
             }
-            let Precondition { active, expired } = &precondition;
+            let (active, expired) = (&precondition.active, &precondition.expired);
             let inactive = active.iter().find(|block| !entry.has(**block));
             let purged = expired.iter().find(|block| !entry.is_expired(**block));
             if let Some(gone) = inactive.or(purged) {
                 return Err(CommitError::Gone(*gone));
             }
+            if !partitions_are_current(&entry.blocks(), &change, &precondition) {
+                return Ok(false);
+            }
             let number = entry.next_change();
             if self.store.put_change(tenant, number, &change).await? {
                 entry.apply(number, change);
-                return Ok(());
+                return Ok(true);
             }
             // Somebody else was first; what they changed is known after another look.
         }
     }
+}
+
+fn partitions_are_current(now: &Blocks, change: &Change, precondition: &Precondition) -> bool {
+    let all = now.partitions.all();
+    let mut removes = change.removes_partitions.iter();
+    if !removes.all(|id| all.iter().any(|partition| partition.id == *id)) {
+        return false;
+    }
+    let Some(partition) = change.adds_partitions.first() else {
+        return true;
+    };
+    let active = now.metas.iter().map(|meta| meta.block);
+    let active: BTreeSet<BlockId> = active
+        .chain(change.adds.iter().map(|it| it.block))
+        .collect();
+    let is_compared = |block: BlockId| {
+        let compared = precondition.compared_with.as_ref();
+        compared.is_none_or(|it| it.of(block).is_some()) || change.removes.contains(&block)
+    };
+    partition.blocks.iter().all(|it| active.contains(&it.block))
+        && now.partitions.indexed().all(is_compared)
 }

@@ -65,7 +65,7 @@ impl Catalogue {
         let expired: BTreeSet<BlockId> = metas.iter().map(|meta| meta.block).collect();
         let precondition = Precondition {
             active: subsets.difference(&expired).copied().collect(),
-            expired: expired.into_iter().collect(),
+            ..Precondition::expired(expired.into_iter().collect())
         };
         let hidden = self.removable(tenant, &precondition.active)?;
         let change = Change {

@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use takt_block::Meta;
+use takt_block::partition::{Partition, PartitionId};
 use takt_model::{BlockId, UnixNano};
 use uuid::{NoContext, Timestamp, Uuid};
 
+use super::partitions::PartitionState;
 use super::tenant::MARGIN;
 
 /// Blocks that came and went at one moment.
@@ -23,6 +25,8 @@ pub(crate) struct Change {
     pub(crate) expires: Vec<BlockId>,
     /// Those of `adds` that an earlier change had expired.
     pub(crate) restores: Vec<BlockId>,
+    pub(crate) adds_partitions: Vec<Partition>,
+    pub(crate) removes_partitions: Vec<PartitionId>,
 }
 
 impl Change {
@@ -35,6 +39,8 @@ impl Change {
             damaged: texts(&self.damaged, String::clone),
             expires: self.expires.iter().map(ToString::to_string).collect(),
             restores: self.restores.iter().map(ToString::to_string).collect(),
+            adds_partitions: self.adds_partitions.clone(),
+            removes_partitions: self.removes_partitions.clone(),
         };
         serde_json::to_vec(&written).expect("text and numbers serialise")
     }
@@ -48,6 +54,8 @@ impl Change {
             damaged: ids(written.damaged, |reason| reason)?,
             expires: written.expires.iter().map(id).collect::<Result<_, _>>()?,
             restores: written.restores.iter().map(id).collect::<Result<_, _>>()?,
+            adds_partitions: written.adds_partitions,
+            removes_partitions: written.removes_partitions,
         })
     }
 }
@@ -76,6 +84,7 @@ pub(crate) struct Index {
     pub(crate) removed: BTreeMap<BlockId, UnixNano>,
     /// Those of `removed` that can be restored.
     pub(crate) expired: BTreeSet<BlockId>,
+    pub(crate) partitions: PartitionState,
 }
 
 /// Returns the id from which readers must list blocks, given an index that was made at `time`.
@@ -102,6 +111,7 @@ impl Index {
             damaged: self.damaged.iter().map(ToString::to_string).collect(),
             removed: texts(&self.removed, |at| at.0),
             expired: self.expired.iter().map(ToString::to_string).collect(),
+            partitions: self.partitions.clone(),
         };
         let text = serde_json::to_vec(&written).expect("text and numbers serialise");
         let compressed = zstd::bulk::Compressor::new(LEVEL).and_then(|mut zstd| {
@@ -131,6 +141,7 @@ impl Index {
             damaged: written.damaged.iter().map(id).collect::<Result<_, _>>()?,
             removed: ids(written.removed, UnixNano)?,
             expired: written.expired.iter().map(id).collect::<Result<_, _>>()?,
+            partitions: written.partitions,
         })
     }
 }
@@ -151,6 +162,10 @@ struct WrittenChange {
     expires: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     restores: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    adds_partitions: Vec<Partition>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    removes_partitions: Vec<PartitionId>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -166,6 +181,8 @@ struct WrittenIndex {
     removed: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     expired: Vec<String>,
+    #[serde(default, skip_serializing_if = "PartitionState::is_empty")]
+    partitions: PartitionState,
 }
 
 fn version(text: &[u8]) -> Result<u32, String> {

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use futures::stream::{self, StreamExt as _};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use takt_block::Meta;
+use takt_block::partition::PartitionId;
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
+use super::partitions::{PartitionState, Partitions};
 use super::poll::Polls;
 use super::stored::{Change, Index, listed_at};
 use super::{Listed, cut};
-use crate::objects::Names;
+use crate::objects::{ListedObject, Names};
 use crate::{Error, Metrics, Store, StoredMeta};
 
 /// So many blocks that are not in the index are worth writing it anew.
@@ -35,6 +37,7 @@ pub struct Blocks {
     pub unreadable: Vec<Unreadable>,
     /// Blocks that retention has removed and that can still be restored, with the time of their removal.
     pub expired: BTreeMap<BlockId, UnixNano>,
+    pub partitions: Arc<Partitions>,
 }
 
 /// A block that is there and whose meta cannot be read: nobody knows what it holds.
@@ -55,6 +58,8 @@ pub(super) struct Entry {
     learning: tokio::sync::Mutex<()>,
     state: Mutex<State>,
     blocks: ArcSwap<Blocks>,
+    /// Maximum memory for the trace filters of blocks that are not indexed yet. Queries read the others from the store.
+    filter_bytes: usize,
     metrics: Metrics,
 }
 
@@ -83,6 +88,9 @@ struct State {
     absent: BTreeSet<BlockId>,
     /// If a Tempo may be at work on the tenant: the blocks that it had merged at the last look.
     compacted: Option<BTreeSet<BlockId>>,
+    partitions: PartitionState,
+    /// The objects of partitions that the last listing found.
+    listed_partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
 /// What a look found, before it is put together.
@@ -93,6 +101,7 @@ struct Found {
     newer: BTreeMap<BlockId, StoredMeta>,
     refused: BTreeSet<BlockId>,
     changes: BTreeMap<u64, Arc<Change>>,
+    partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
 /// A listing of all that a tenant has.
@@ -113,13 +122,14 @@ impl Everything<'_> {
 }
 
 impl Entry {
-    pub(super) fn new(metrics: &Metrics) -> Self {
+    pub(super) fn new(metrics: &Metrics, filter_bytes: usize) -> Self {
         Self {
             listing: Arc::default(),
             polls: Mutex::default(),
             learning: tokio::sync::Mutex::default(),
             state: Mutex::default(),
             blocks: ArcSwap::default(),
+            filter_bytes,
             metrics: metrics.clone(),
         }
     }
@@ -152,7 +162,7 @@ impl Entry {
                 .own
                 .insert(meta.block, (Arc::clone(&meta), Instant::now()));
             state.metas.insert(meta.block, meta);
-            self.publish(&state);
+            self.publish(&mut state);
         }
     }
 
@@ -181,7 +191,7 @@ impl Entry {
                 StoredMeta::Unreadable(reason) => {
                     let mut state = self.state.lock();
                     state.unreadable.insert(block, reason);
-                    self.publish(&state);
+                    self.publish(&mut state);
                 }
             }
         }
@@ -221,6 +231,17 @@ impl Entry {
                 .damaged
                 .keys()
                 .all(|block| state.unreadable.contains_key(block))
+            && (change.adds_partitions.iter()).all(|it| state.partitions.has(it.id))
+            && !(change.removes_partitions.iter()).any(|id| state.partitions.has(*id))
+    }
+
+    pub(super) fn partitions(&self) -> PartitionState {
+        self.state.lock().partitions.clone()
+    }
+
+    pub(super) fn listed_size(&self, partition: PartitionId) -> Option<u64> {
+        let state = self.state.lock();
+        state.listed_partitions.get(&partition).map(|it| it.size)
     }
 
     pub(super) fn has_index(&self) -> bool {
@@ -247,6 +268,11 @@ impl Entry {
         };
         state.removed.len() > state.expired.len()
             || state.metas.len() >= indexed + UNTIDY
+            || !state.partitions.retired.is_empty()
+            || state
+                .changes
+                .values()
+                .any(|it| !it.adds_partitions.is_empty())
             || state.index.as_ref().is_some_and(is_hidden)
     }
 
@@ -258,7 +284,7 @@ impl Entry {
         let mut state = self.state.lock();
         state.changes.insert(number, Arc::new(change.clone()));
         state.apply(number, &change);
-        self.publish(&state);
+        self.publish(&mut state);
     }
 
     /// Reads what is newer than the index; beside a Tempo, everything: its ids tell no time, and its merges make no changes.
@@ -345,12 +371,15 @@ impl Entry {
         };
         let voids = self.state.lock().voids.clone();
         changes.retain(|number, _| *number >= next);
-        for change in &names.changes {
-            if change.number >= next && !changes.contains_key(&change.number) {
-                let read = store.change(tenant, change.number).await?;
-                changes.insert(change.number, Arc::new(read));
-            }
-        }
+        let numbers = names.changes.iter().map(|change| change.number);
+        let numbers = numbers.filter(|number| *number >= next && !changes.contains_key(number));
+        let read = |number| async move {
+            let change = store.change(tenant, number).await;
+            change.map(|change| (number, Arc::new(change)))
+        };
+        let reads = stream::iter(numbers.map(read).collect::<Vec<_>>());
+        let reads = reads.buffer_unordered(AT_ONCE).try_collect::<Vec<_>>();
+        changes.extend(reads.await?);
         let read = |block: BlockId| {
             let known = match (metas.get(&block), unreadable.get(&block)) {
                 (Some(meta), _) if names.outdates(meta) => None,
@@ -380,21 +409,24 @@ impl Entry {
                 newer.remove(block);
             });
         }
-        let newer: Vec<_> = newer.into_iter().map(read).collect();
-        let newer: Vec<_> = stream::iter(newer)
-            .buffer_unordered(AT_ONCE)
-            .collect()
-            .await;
-        let refused = newer.iter().filter(|(_, _, refused)| *refused);
+        let reads: Vec<_> = newer.into_iter().rev().map(read).collect();
+        let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
+        let (mut newer, mut refused) = (BTreeMap::new(), BTreeSet::new());
+        let mut budget = self.filter_bytes;
+        while let Some((block, mut meta, is_refused)) = reads.next().await {
+            if let StoredMeta::Block(meta) = &mut meta {
+                limit_filter(meta, &mut budget);
+            }
+            newer.insert(block, meta);
+            refused.extend(is_refused.then_some(block));
+        }
         Ok(Found {
             began,
             index,
-            refused: refused.map(|(block, ..)| *block).collect(),
-            newer: newer
-                .into_iter()
-                .map(|(block, meta, _)| (block, meta))
-                .collect(),
+            newer,
+            refused,
             changes,
+            partitions: names.partitions.clone(),
         })
     }
 
@@ -407,6 +439,7 @@ impl Entry {
             newer,
             refused,
             changes,
+            partitions,
         } = found;
         let mut state = self.state.lock();
         let before = std::mem::take(&mut *state);
@@ -414,6 +447,7 @@ impl Entry {
             state.next_change = index.next_change;
             state.removed.clone_from(&index.removed);
             state.expired.clone_from(&index.expired);
+            state.partitions.clone_from(&index.partitions);
             if all.is_none() {
                 state.unreadable.clone_from(&index.unreadable);
             }
@@ -466,20 +500,12 @@ impl Entry {
         for (number, change) in &changes {
             state.apply(*number, change);
         }
-        state.changes = changes;
+        (state.changes, state.listed_partitions) = (changes, partitions);
         if let Some(all) = all {
-            // Of the others nothing is left to be deleted.
-            state.removed.retain(|block, _| !all.has_nothing(*block));
-            state.expired.retain(|block| !all.has_nothing(*block));
-            let names = all.names;
-            if names.is_shared() {
-                // Also those that a change has added.
-                state.metas.retain(|block, _| !all.has_no_meta(*block));
-            }
-            state.compacted = names.is_shared().then(|| names.compacted.clone());
+            state.forget_deleted(all);
         }
         state.keep_own(before.own, began, all.is_some());
-        self.publish(&state);
+        self.publish(&mut state);
     }
 
     /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted at a time that
@@ -527,17 +553,26 @@ impl Entry {
         Index {
             next_change: state.next_change,
             listed: refused.map_or(listed, |refused| refused.min(listed)),
-            blocks: state.metas.values().map(|meta| (**meta).clone()).collect(),
+            blocks: state.metas.values().map(|it| state.for_index(it)).collect(),
             unreadable: unreadable
                 .map(|(block, why)| (*block, why.clone()))
                 .collect(),
             damaged: state.damaged.clone(),
             removed: state.removed.clone(),
             expired: state.expired.clone(),
+            partitions: state.partitions.clone(),
         }
     }
 
-    fn publish(&self, state: &State) {
+    fn publish(&self, state: &mut State) {
+        let partitions = Arc::new(Partitions::new(&state.partitions, &state.metas));
+        let mut budget = self.filter_bytes;
+        for meta in state.metas.values_mut().rev() {
+            match partitions.of(meta.block) {
+                Some(_) => limit_filter(meta, &mut 0),
+                None => limit_filter(meta, &mut budget),
+            }
+        }
         let mut metas: Vec<_> = state.metas.values().cloned().collect();
         metas.sort_by_key(|meta| (Reverse(meta.end), meta.block));
         let unreadable = state.unreadable.iter().map(|(block, reason)| Unreadable {
@@ -552,9 +587,18 @@ impl Entry {
             metas,
             unreadable,
             expired: expired.collect(),
+            partitions,
         };
         self.metrics.listed(&self.blocks.load(), &now);
         self.blocks.store(Arc::new(now));
+    }
+}
+
+/// Charges a block's trace filter to `budget`, or omits the filter if it does not fit.
+fn limit_filter(meta: &mut Arc<Meta>, budget: &mut usize) {
+    match budget.checked_sub(meta.memory()) {
+        Some(left) => *budget = left,
+        None => *meta = Arc::new(meta.without_filter()),
     }
 }
 
@@ -580,6 +624,29 @@ impl State {
     fn known(&self) -> BTreeSet<BlockId> {
         let removed = self.removed.keys();
         self.metas.keys().chain(removed).copied().collect()
+    }
+
+    /// Forgets what a complete listing shows to be gone from the store.
+    fn forget_deleted(&mut self, all: &Everything<'_>) {
+        self.removed.retain(|block, _| !all.has_nothing(*block));
+        self.expired.retain(|block| !all.has_nothing(*block));
+        let (names, retired) = (all.names, &mut self.partitions.retired);
+        retired.retain(|id, _| names.partitions.contains_key(id));
+        if names.is_shared() {
+            // Also those that a change has added.
+            self.metas.retain(|block, _| !all.has_no_meta(*block));
+        }
+        self.compacted = names.is_shared().then(|| names.compacted.clone());
+    }
+
+    /// Returns a block's metadata for the index. A striped block replaces about a hundred others, whose ids would be most of the index.
+    fn for_index(&self, meta: &Meta) -> Meta {
+        let mut meta = meta.clone();
+        let is_stored = |block: &BlockId| self.removed.contains_key(block);
+        if meta.is_striped() && !meta.takt.replaces.iter().any(is_stored) {
+            meta.takt.replaces.clear();
+        }
+        meta
     }
 
     /// Keeps the blocks that a look which `began` then cannot have met. Others that it did not meet are gone: somebody merged them.
@@ -629,6 +696,7 @@ impl State {
                 self.damaged.insert(*block);
             }
         }
+        self.partitions.apply(change);
         self.next_change = self.next_change.max(number.saturating_add(1));
     }
 }

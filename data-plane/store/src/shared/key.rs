@@ -58,7 +58,9 @@ impl Key {
             &block.takt.crc.unwrap_or(0).to_le_bytes(),
         ];
         let mut secret = Context::new(&SHA256);
-        for part in of_block.iter().chain(details) {
+        let stripe = block.takt.stripe.as_ref().map(|it| it.number.to_le_bytes());
+        let stripe = stripe.as_ref().map(<[u8; 4]>::as_slice);
+        for part in of_block.iter().chain(&stripe).chain(details) {
             secret.update(&(part.len() as u64).to_le_bytes());
             secret.update(part);
         }

@@ -183,7 +183,7 @@ impl ObjectStore for Link {
             }
             self.bucket.put(self.process, path, bytes, options).await
         });
-        put.await
+        Box::pin(put).await
     }
 
     async fn put_multipart_opts(

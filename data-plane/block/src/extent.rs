@@ -1,0 +1,70 @@
+//! Parts of an object that are read by range, each with its own checksum.
+
+use std::ops::Range;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+
+/// Limits what a damaged part can make a reader allocate.
+const MAX_DECOMPRESSED: usize = 1 << 30;
+const ZSTD_LEVEL: i32 = 3;
+
+/// The position and the CRC-32 of a part of an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extent {
+    pub offset: u64,
+    pub length: u64,
+    pub crc: u32,
+}
+
+impl Extent {
+    /// Describes `bytes` that are stored at `offset`.
+    #[must_use]
+    pub fn of(offset: u64, bytes: &[u8]) -> Self {
+        Self {
+            offset,
+            length: bytes.len() as u64,
+            crc: crc32fast::hash(bytes),
+        }
+    }
+
+    #[must_use]
+    pub fn range(&self) -> Range<u64> {
+        self.offset..self.offset.saturating_add(self.length)
+    }
+
+    /// # Errors
+    /// When `bytes` are not the bytes that were stored.
+    pub fn check(&self, bytes: &[u8]) -> Result<(), Error> {
+        match Self::of(self.offset, bytes) == *self {
+            true => Ok(()),
+            false => Err(Error::Extent(self.offset)),
+        }
+    }
+}
+
+pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
+    zstd::bulk::compress(raw, ZSTD_LEVEL).expect("compressing into memory does not fail")
+}
+
+pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, Error> {
+    let size = zstd::zstd_safe::get_frame_content_size(stored);
+    let size = size.ok().flatten().and_then(|it| usize::try_from(it).ok());
+    size.filter(|size| *size <= MAX_DECOMPRESSED)
+        .and_then(|size| zstd::bulk::decompress(stored, size).ok())
+        .ok_or_else(|| Error::index(part, "it cannot be decompressed"))
+}
+
+pub(crate) fn to_compressed_json(value: &impl Serialize) -> Vec<u8> {
+    compress(&serde_json::to_vec(value).expect("text and numbers serialise"))
+}
+
+pub(crate) fn from_compressed_json<T: DeserializeOwned>(
+    part: &'static str,
+    stored: &[u8],
+) -> Result<T, Error> {
+    serde_json::from_slice(&decompress(part, stored)?)
+        .map_err(|_| Error::index(part, "it is not the expected JSON"))
+}

@@ -1,0 +1,99 @@
+//! A *partition* indexes some blocks of a tenant in one object that is read by range (ADR 87).
+//!
+//! The object contains two [sorted runs](Run), a rollup for each block, and the [split traces](SplitTrace) of its blocks. The
+//! catalogue stores a [`Partition`], which says where those parts are. All of it can be rebuilt from the blocks.
+
+mod run;
+mod splits;
+
+use serde::{Deserialize, Serialize};
+use takt_model::{BlockId, UnixNano};
+use uuid::Uuid;
+
+pub use self::run::{Buckets, Posting, Run, RunWriter};
+pub use self::splits::{SplitTrace, StripeId, decode_splits, encode_splits};
+use crate::Extent;
+use crate::meta::by_text;
+
+pub type PartitionId = Uuid;
+
+/// The catalogue's entry for a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Partition {
+    /// A UUID of version 7, so it contains the time of creation.
+    pub id: PartitionId,
+    /// Size and CRC-32 of the whole object.
+    pub size: u64,
+    pub crc: u32,
+    /// The stripes of these blocks are numbered consecutively. A [`Posting`] refers to a stripe by that number.
+    pub blocks: Vec<IndexedBlock>,
+    /// Maps the hash of a trace id to the stripes that have the trace.
+    pub traces: Run,
+    /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
+    pub values: Run,
+    pub compared: Compared,
+    /// Also has lists for blocks of other partitions that share traces with this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub splits: Vec<SplitLists>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IndexedBlock {
+    #[serde(with = "by_text")]
+    pub block: BlockId,
+    pub stripes: u32,
+    pub traces: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollup: Option<Extent>,
+    /// The fine histograms and service edges of the rollup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollup_detail: Option<Extent>,
+    /// Set once the block has left the catalogue. If it returns, it is indexed again: later partitions were not compared with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_removed: bool,
+}
+
+/// Which of the partitions that existed at the time a partition was compared with, to find split traces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Compared {
+    All,
+    /// At least those that overlap it in time. That finds every span that is stored twice.
+    Overlapping,
+    /// There were too many split traces to list, so queries compare the blocks themselves.
+    Nothing,
+}
+
+/// Where the split traces of one block are listed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SplitLists {
+    #[serde(with = "by_text")]
+    pub block: BlockId,
+    pub all: Extent,
+    /// Only the traces that have a span in several places.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied: Option<Extent>,
+}
+
+impl Partition {
+    /// Returns the stripe that a posting refers to, unless its block was removed.
+    #[must_use]
+    pub fn stripe(&self, mut number: u32) -> Option<StripeId> {
+        for indexed in &self.blocks {
+            if number < indexed.stripes {
+                let block = indexed.block;
+                return (!indexed.is_removed).then_some(StripeId { block, number });
+            }
+            number -= indexed.stripes;
+        }
+        None
+    }
+
+    #[must_use]
+    pub fn created(&self) -> UnixNano {
+        let time = self.id.get_timestamp();
+        UnixNano::from_secs(time.map_or(0, |time| time.to_unix().0))
+    }
+}

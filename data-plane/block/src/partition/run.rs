@@ -1,0 +1,294 @@
+//! A sorted run maps hashes to stripes. A lookup reads 20 bytes of the directory, and then one bucket of about a kilobyte.
+//!
+//! The first bits of a hash select its bucket. The buckets are stored in order, followed by the directory, which has the offset and
+//! the checksum of each.
+
+use std::ops::{Range, RangeInclusive};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::codec::{In, Out};
+
+const PART: &str = "sorted run";
+/// Maximum average number of postings in a bucket.
+const BUCKET_POSTINGS: u64 = 256;
+const MAX_BUCKET_BITS: u32 = 28;
+/// A directory entry is an offset and a CRC-32. The directory ends with one more offset.
+const OFFSET_BYTES: u64 = 8;
+const ENTRY_BYTES: u64 = OFFSET_BYTES + 4;
+
+/// Says that a stripe has something with a hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Posting {
+    pub hash: u64,
+    pub stripe: u32,
+}
+
+/// The position and the shape of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// Offset of the directory.
+    directory: u64,
+    bucket_bits: u32,
+    /// Number of leading bits of each hash that are stored.
+    hash_bits: u32,
+    pub postings: u64,
+}
+
+impl Run {
+    /// Traces whose hashes are equal count as one split trace. Among ten billion traces that affects about 11,000 pairs.
+    pub const TRACE_BITS: u32 = 52;
+    /// Among ten billion values, one lookup in 1,800 reads a stripe in vain.
+    pub const VALUE_BITS: u32 = 44;
+
+    /// Clears the bits of a hash that a run with `hash_bits` does not store.
+    #[must_use]
+    pub fn truncate(hash: u64, hash_bits: u32) -> u64 {
+        hash & !u64::MAX.checked_shr(hash_bits).unwrap_or(0)
+    }
+
+    /// Returns the buckets that have the hashes of a range.
+    #[must_use]
+    pub fn buckets(&self, hashes: &RangeInclusive<u64>) -> Range<u64> {
+        self.bucket(*hashes.start())..self.bucket(*hashes.end()) + 1
+    }
+
+    /// Returns the bytes of the directory that describe some buckets.
+    #[must_use]
+    pub fn directory_range(&self, buckets: &Range<u64>) -> Range<u64> {
+        let entry = |bucket: u64| self.directory.saturating_add(bucket * ENTRY_BYTES);
+        entry(buckets.start)..entry(buckets.end).saturating_add(OFFSET_BYTES)
+    }
+
+    /// Returns the bytes of the buckets that a part of the directory describes.
+    ///
+    /// # Errors
+    /// When the directory is damaged.
+    pub fn data_range(&self, directory: &[u8]) -> Result<Range<u64>, Error> {
+        let offsets = directory.first_chunk().zip(directory.last_chunk());
+        offsets
+            .map(|(start, end)| u64::from_le_bytes(*start)..u64::from_le_bytes(*end))
+            .filter(|range| range.start <= range.end && range.end <= self.directory)
+            .ok_or_else(|| Error::index(PART, "its directory has an invalid offset"))
+    }
+
+    fn bucket(&self, hash: u64) -> u64 {
+        let bits = self.bucket_bits.min(MAX_BUCKET_BITS);
+        hash.checked_shr(u64::BITS - bits).unwrap_or(0)
+    }
+
+    fn first_hash(&self, bucket: u64) -> u64 {
+        let bits = self.bucket_bits.min(MAX_BUCKET_BITS);
+        bucket.checked_shl(u64::BITS - bits).unwrap_or(0)
+    }
+
+    fn unstored_bits(&self) -> u32 {
+        u64::BITS - self.hash_bits.clamp(MAX_BUCKET_BITS, u64::BITS)
+    }
+}
+
+/// Includes the bucket's number, so that a directory of zeros does not read as empty buckets.
+fn checksum(bucket: u64, bytes: &[u8]) -> u32 {
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(&bucket.to_le_bytes());
+    crc.update(bytes);
+    crc.finalize()
+}
+
+/// Consecutive buckets of a run, as they were read.
+#[derive(Debug, Clone)]
+pub struct Buckets {
+    pub run: Run,
+    pub numbers: Range<u64>,
+    /// The bytes of [`Run::directory_range`].
+    pub directory: Bytes,
+    /// The bytes of [`Run::data_range`].
+    pub data: Bytes,
+}
+
+impl Buckets {
+    /// Visits all postings in ascending order.
+    ///
+    /// # Errors
+    /// When a bucket is damaged.
+    pub fn for_each(&self, mut visit: impl FnMut(Posting)) -> Result<(), Error> {
+        let (mut directory, mut data) = (In::new(PART, &self.directory), In::new(PART, &self.data));
+        let mut start = u64::from_le_bytes(directory.array()?);
+        let shift = self.run.unstored_bits();
+        for bucket in self.numbers.clone() {
+            let crc = u32::from_le_bytes(directory.array()?);
+            let end = u64::from_le_bytes(directory.array()?);
+            let bytes = data.raw(usize::try_from(end.wrapping_sub(start)).unwrap_or(usize::MAX))?;
+            if checksum(bucket, bytes) != crc {
+                return Err(data.damaged("a bucket does not match its checksum"));
+            }
+            let (mut input, mut hash) = (In::new(PART, bytes), self.run.first_hash(bucket));
+            while input.left() > 0 {
+                hash = hash.wrapping_add(input.number()? << shift);
+                let stripe = input.number32()?;
+                visit(Posting { hash, stripe });
+            }
+            start = end;
+        }
+        Ok(())
+    }
+
+    /// Returns the stripes that may have a hash.
+    ///
+    /// # Errors
+    /// When a bucket is damaged.
+    pub fn find(&self, hash: u64) -> Result<Vec<u32>, Error> {
+        let (hash, mut stripes) = (Run::truncate(hash, self.run.hash_bits), Vec::new());
+        self.for_each(|posting| stripes.extend((posting.hash == hash).then_some(posting.stripe)))?;
+        Ok(stripes)
+    }
+}
+
+/// Writes a run in slices, so that only a part of its postings is in memory at a time.
+#[derive(Debug)]
+pub struct RunWriter {
+    run: Run,
+    /// Offset of the next bucket in the object.
+    offset: u64,
+    directory: Vec<u8>,
+}
+
+impl RunWriter {
+    /// Begins a run at `offset` for about `postings` postings.
+    #[must_use]
+    pub fn new(offset: u64, hash_bits: u32, postings: u64) -> Self {
+        let buckets = postings.div_ceil(BUCKET_POSTINGS).next_power_of_two();
+        let run = Run {
+            directory: 0,
+            bucket_bits: buckets.ilog2().min(MAX_BUCKET_BITS),
+            hash_bits,
+            postings: 0,
+        };
+        let directory = Vec::new();
+        Self {
+            run,
+            offset,
+            directory,
+        }
+    }
+
+    /// Divides all hashes into ranges that have at most about `postings` postings each. Pass them to [`write`](Self::write) in order.
+    #[must_use]
+    pub fn slices(&self, postings: u64) -> Vec<RangeInclusive<u64>> {
+        let buckets = 1 << self.run.bucket_bits;
+        let step = (1 << (postings / BUCKET_POSTINGS).max(1).ilog2()).min(buckets);
+        let slice = |at: u64| {
+            let next = self.run.first_hash((at + 1) * step % buckets);
+            self.run.first_hash(at * step)..=next.wrapping_sub(1)
+        };
+        (0..buckets / step).map(slice).collect()
+    }
+
+    /// Encodes the postings of a slice. They must be sorted, and their hashes [truncated](Run::truncate).
+    pub fn write(&mut self, slice: &RangeInclusive<u64>, mut postings: &[Posting]) -> Vec<u8> {
+        let mut out = Out(Vec::with_capacity(6 * postings.len()));
+        self.run.postings += postings.len() as u64;
+        for bucket in self.run.buckets(slice) {
+            let count = postings.partition_point(|it| self.run.bucket(it.hash) <= bucket);
+            let (start, mut previous) = (out.0.len(), self.run.first_hash(bucket));
+            for posting in &postings[..count] {
+                out.number((posting.hash - previous) >> self.run.unstored_bits());
+                out.number(posting.stripe.into());
+                previous = posting.hash;
+            }
+            postings = &postings[count..];
+            let bytes = &out.0[start..];
+            self.directory.extend(self.offset.to_le_bytes());
+            self.directory.extend(checksum(bucket, bytes).to_le_bytes());
+            self.offset += bytes.len() as u64;
+        }
+        out.0
+    }
+
+    /// Returns the directory, which is stored after the last slice, and the description of the run.
+    #[must_use]
+    pub fn finish(mut self) -> (Vec<u8>, Run) {
+        self.directory.extend(self.offset.to_le_bytes());
+        self.run.directory = self.offset;
+        (self.directory, self.run)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_trace::aggregates::mix;
+
+    use super::*;
+
+    fn postings(count: u32) -> Vec<Posting> {
+        let posting = |n: u32| Posting {
+            // Every tenth posting has the same hash.
+            hash: Run::truncate(mix(u64::from(n * (n % 10).min(1)) + 1), Run::VALUE_BITS),
+            stripe: n,
+        };
+        let mut postings: Vec<Posting> = (0..count).map(posting).collect();
+        postings.sort_unstable();
+        postings
+    }
+
+    fn written(postings: &[Posting]) -> (Bytes, Run) {
+        let mut object = b"before".to_vec();
+        let mut writer = RunWriter::new(6, Run::VALUE_BITS, postings.len() as u64);
+        for slice in writer.slices(1000) {
+            let within = postings.iter().filter(|it| slice.contains(&it.hash));
+            object.extend(writer.write(&slice, &within.copied().collect::<Vec<_>>()));
+        }
+        let (directory, run) = writer.finish();
+        object.extend(directory);
+        (object.into(), run)
+    }
+
+    fn read(object: &Bytes, run: Run, hashes: RangeInclusive<u64>) -> Result<Buckets, Error> {
+        let at = |offset: u64| usize::try_from(offset).unwrap();
+        let slice = |range: Range<u64>| object.slice(at(range.start)..at(range.end));
+        let numbers = run.buckets(&hashes);
+        let directory = slice(run.directory_range(&numbers));
+        let data = slice(run.data_range(&directory)?);
+        Ok(Buckets {
+            run,
+            numbers,
+            directory,
+            data,
+        })
+    }
+
+    fn scan(object: &Bytes, run: Run) -> Result<Vec<Posting>, Error> {
+        let mut all = Vec::new();
+        read(object, run, 0..=u64::MAX)?.for_each(|posting| all.push(posting))?;
+        Ok(all)
+    }
+
+    #[test]
+    fn every_posting_is_found_in_its_bucket() {
+        for count in [0, 1, 256, 257, 5000] {
+            let postings = postings(count);
+            let (object, run) = written(&postings);
+            assert_eq!(scan(&object, run).unwrap(), postings);
+            for same in postings.chunk_by(|one, next| one.hash == next.hash) {
+                // The bits that are not stored do not matter.
+                let hash = same[0].hash | 1;
+                let found = read(&object, run, hash..=hash).unwrap().find(hash).unwrap();
+                assert!(found.iter().eq(same.iter().map(|it| &it.stripe)));
+            }
+        }
+    }
+
+    #[test]
+    fn no_damaged_byte_goes_unnoticed() {
+        let (object, run) = written(&postings(300));
+        for at in 6..object.len() {
+            let mut damaged = object.to_vec();
+            damaged[at] ^= 1;
+            assert!(scan(&damaged.into(), run).is_err(), "byte {at}");
+        }
+        assert!(scan(&vec![0; object.len()].into(), run).is_err());
+    }
+}

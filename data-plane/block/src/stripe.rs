@@ -1,0 +1,79 @@
+//! Large blocks are written and read in *stripes* (ADR 86).
+//!
+//! A stripe is one row group of `data.parquet` with an index of its own. The block's `index` object contains the indexes of all
+//! stripes, and ends with the *head*, which lists a [`Meta`] for each. A reader treats a stripe like a small block.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::extent::{decompress, from_compressed_json};
+use crate::{Decisions, Error, Extent, Meta, TraceFilter};
+
+/// Where the parts of a stripe are stored. The extents are in the block's `index` object.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Stripe {
+    pub number: u32,
+    /// The stripe's index describes a Parquet file with one row group. Adding this to an offset in that file gives the offset in
+    /// `data.parquet`.
+    pub base: u64,
+    /// Size of the block's `data.parquet`.
+    pub block_size: u64,
+    pub index: Extent,
+    /// The page index and footer of the stripe's own Parquet file.
+    pub tail: Extent,
+    /// The trace filter and the sampling decisions.
+    pub filter: Extent,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollup: Option<Extent>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredFilter {
+    pub(crate) filter: Option<TraceFilter>,
+    pub(crate) decisions: Option<Decisions>,
+}
+
+impl Stripe {
+    /// Decodes the bytes of [`Stripe::tail`] for [`Opened::parse`](crate::Opened::parse).
+    ///
+    /// # Errors
+    /// When they are damaged.
+    pub fn decode_tail(stored: &[u8]) -> Result<Bytes, Error> {
+        decompress("tail", stored).map(Bytes::from)
+    }
+}
+
+impl Meta {
+    /// Decodes the head of a striped block into the metadata of its stripes.
+    ///
+    /// # Errors
+    /// When the head is damaged or belongs to another block.
+    pub fn decode_head(&self, stored: &[u8]) -> Result<Vec<Self>, Error> {
+        let mut stripes: Vec<Self> = from_compressed_json("head", stored)?;
+        let is_in_place = |(number, meta): (u32, &Self)| {
+            let stripe = meta.takt.stripe.as_ref();
+            meta.block == self.block && stripe.is_some_and(|it| it.number == number)
+        };
+        if stripes.len() != self.groups as usize || !(0..).zip(&stripes).all(is_in_place) {
+            return Err(Error::index("head", "it does not match the metadata"));
+        }
+        for stripe in &mut stripes {
+            // The block's directory may have been copied from another tenant.
+            stripe.tenant = self.tenant.clone();
+        }
+        Ok(stripes)
+    }
+
+    /// Returns a stripe's metadata with the filter that is stored at [`Stripe::filter`].
+    ///
+    /// # Errors
+    /// When the filter is damaged.
+    pub fn with_stored_filter(&self, stored: &[u8]) -> Result<Self, Error> {
+        let StoredFilter { filter, decisions } = from_compressed_json("filter", stored)?;
+        let mut meta = self.clone();
+        (meta.takt.filter, meta.takt.decisions) = (filter, decisions);
+        meta.takt.is_filter_omitted = false;
+        Ok(meta)
+    }
+}

@@ -1,0 +1,107 @@
+//! Chooses the attribute columns of a striped block. All stripes need the same columns, so they are chosen before the first is written.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use takt_trace::{AttrTable, KeyColumn, SpanColumns};
+
+use crate::Opened;
+use crate::index::catalogue::{Key, Place, Scope, Type, Typed, choose_columns, types_of};
+use crate::index::values;
+
+/// Maximum number of keys that are counted in each scope. Further keys are stored as rare keys.
+const MAX_KEYS: usize = 50_000;
+
+/// How often each attribute key and type occurs in the spans of a block that is about to be written.
+#[derive(Debug, Clone, Default)]
+pub struct KeyCounts {
+    spans: u64,
+    /// By [`Scope`], then by [`Type`].
+    counts: [BTreeMap<String, [u64; 5]>; 5],
+}
+
+impl KeyCounts {
+    /// Counts all spans of a block or stripe, from its index alone.
+    pub fn add_block(&mut self, block: &Opened) {
+        self.spans += block.meta().takt.spans;
+        for scope in Scope::ALL {
+            self.add(scope, block.keys(scope));
+        }
+    }
+
+    pub fn add_spans(&mut self, columns: &SpanColumns) {
+        self.spans += columns.len() as u64;
+        let rows = super::all_rows(columns);
+        let catalogue = super::catalogue(columns, &rows);
+        for scope in Scope::ALL {
+            self.add(scope, catalogue.of(scope));
+        }
+    }
+
+    fn add(&mut self, scope: Scope, keys: &[Key]) {
+        let known = &mut self.counts[scope as usize];
+        for key in keys.iter().filter(|key| key.is_used()) {
+            if known.len() < MAX_KEYS || known.contains_key(&key.name) {
+                let counts = known.entry(key.name.clone()).or_default();
+                for typed in &key.types {
+                    counts[typed.kind as usize] += typed.count;
+                }
+            }
+        }
+    }
+
+    /// Returns the keys and types that get a column.
+    pub(super) fn columns(&self, scope: Scope) -> Vec<Key> {
+        let counts = &self.counts[scope as usize];
+        let key = |(name, counts): (&String, &[u64; 5])| {
+            let typed = |kind: Type| Typed {
+                kind,
+                count: counts[kind as usize],
+                place: Place::Column,
+            };
+            let mut types: Vec<Typed> = Type::ALL.into_iter().map(typed).collect();
+            types.retain(|typed| typed.count > 0);
+            types.sort_by_key(|typed| Reverse(typed.count));
+            let name = name.clone();
+            Key { name, types }
+        };
+        let total = match scope {
+            Scope::Span | Scope::Resource | Scope::Instrumentation => self.spans,
+            // An index does not count events and links. The most frequent key is a lower limit.
+            Scope::Event | Scope::Link => counts.values().flatten().copied().max().unwrap_or(0),
+        };
+        let mut keys: Vec<Key> = counts.iter().map(key).collect();
+        choose_columns(&mut keys, total);
+        for key in &mut keys {
+            key.types.retain(|typed| typed.place == Place::Column);
+        }
+        keys.retain(|key| !key.types.is_empty());
+        keys
+    }
+}
+
+/// Reorders `table` so that it begins with the keys of `schema`, and returns its catalogue. Everything that `schema` lacks is rare.
+pub(super) fn align(table: &mut AttrTable, schema: &[Key], rows: &values::Rows) -> Vec<Key> {
+    let AttrTable { keys, columns } = std::mem::take(table);
+    for key in schema {
+        table.column_mut(&key.name);
+    }
+    for (code, column) in (0..).zip(columns) {
+        *table.column_mut(keys.text(code)) = column;
+    }
+    let key = |(at, (name, column)): (usize, (&str, &KeyColumn))| {
+        let mut rare = types_of(column, &|row| rows.weight(row));
+        let mut types = schema.get(at).map_or_else(Vec::new, |it| it.types.clone());
+        for typed in &mut types {
+            let found = rare.iter().position(|it| it.kind == typed.kind);
+            typed.count = found.map_or(0, |at| rare.remove(at).count);
+        }
+        types.extend(rare.into_iter().map(|typed| Typed {
+            place: Place::Overflow,
+            ..typed
+        }));
+        let name = name.to_owned();
+        Key { name, types }
+    };
+    table.iter().enumerate().map(key).collect()
+}

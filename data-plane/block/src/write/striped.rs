@@ -1,0 +1,266 @@
+//! Writes a block stripe by stripe, so that only one stripe is in memory at a time.
+//!
+//! Each stripe is first encoded as a small block. Its column chunks are then copied into the large Parquet file.
+
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parquet::column::writer::ColumnCloseResult;
+use parquet::errors::ParquetError;
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::properties::WriterProperties;
+use parquet::file::writer::SerializedFileWriter;
+use takt_model::{TimeRange, UnixNano};
+use takt_trace::{SpanColumns, reorder};
+
+use super::schema::{KeyCounts, align};
+use super::{Encoded, all_rows, assemble, cut, place};
+use crate::extent::{compress, to_compressed_json};
+use crate::index::catalogue::{Catalogue, Key, Scope};
+use crate::meta::STRIPED_VERSION;
+use crate::stripe::StoredFilter;
+use crate::{Error, Extent, Meta, Native, Spec, Stripe, pages};
+
+/// Length of the `PAR1` at the start of a Parquet file.
+const MAGIC_BYTES: u64 = 4;
+/// Estimated memory of the footer for each column of each stripe.
+const COLUMN_CHUNK_BYTES: usize = 1500;
+
+/// Bytes to append to the objects of a block.
+#[derive(Debug, Clone, Default)]
+pub struct Appended {
+    pub data: Bytes,
+    pub index: Bytes,
+}
+
+/// A striped block that is being written.
+pub struct StripedWriter {
+    spec: Spec,
+    /// The keys that have a column, by [`Scope`].
+    schema: [Vec<Key>; 5],
+    /// Created with the first stripe.
+    file: Option<SerializedFileWriter<Vec<u8>>>,
+    data_size: u64,
+    data_crc: crc32fast::Hasher,
+    index_size: u64,
+    stripes: Vec<Meta>,
+    /// One for each stripe. They are stored next to each other, so that one request reads them all.
+    rollups: Vec<Option<Vec<u8>>>,
+}
+
+impl fmt::Debug for StripedWriter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StripedWriter({})", self.spec.block)
+    }
+}
+
+impl StripedWriter {
+    #[must_use]
+    pub fn new(spec: Spec, keys: &KeyCounts) -> Self {
+        Self {
+            spec,
+            schema: Scope::ALL.map(|scope| keys.columns(scope)),
+            file: None,
+            data_size: 0,
+            data_crc: crc32fast::Hasher::new(),
+            index_size: 0,
+            stripes: Vec::new(),
+            rollups: Vec::new(),
+        }
+    }
+
+    /// Returns the bytes of memory that are held until the block is finished.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        let file = self.file.as_ref();
+        let columns = file.map_or(0, |file| file.schema_descr().num_columns());
+        let rollups: usize = self.rollups.iter().flatten().map(Vec::len).sum();
+        self.stripes.len() * columns * COLUMN_CHUNK_BYTES + rollups
+    }
+
+    /// Adds a stripe with its encoded rollup. No other stripe of the block may have spans of the same traces.
+    ///
+    /// # Errors
+    /// When there are no spans, or they exceed a limit of the format.
+    pub fn add(
+        &mut self,
+        columns: &SpanColumns,
+        arrived: Option<TimeRange>,
+        rollup: Option<Vec<u8>>,
+    ) -> Result<Appended, Error> {
+        let Encoded {
+            mut meta,
+            data,
+            index,
+            ..
+        } = self.encode(columns, arrived)?;
+        let base = self.copy_row_group(&data)?;
+        let filter = StoredFilter {
+            filter: meta.takt.filter.take(),
+            decisions: meta.takt.decisions.take(),
+        };
+        let mut out = Vec::new();
+        meta.takt.is_filter_omitted = true;
+        meta.takt.stripe = Some(Box::new(Stripe {
+            number: u32::try_from(self.stripes.len())
+                .map_err(|_| Error::TooLarge("the block has too many stripes"))?,
+            base,
+            block_size: 0,
+            index: self.append(&mut out, &index),
+            tail: self.append(&mut out, &compress(&data[place(meta.tail().start)..])),
+            filter: self.append(&mut out, &to_compressed_json(&filter)),
+            rollup: None,
+        }));
+        self.stripes.push(meta);
+        self.rollups.push(rollup);
+        let file = self.file.as_mut().ok_or(Error::Empty)?;
+        file.flush().map_err(|it| Error::Encode(it.into()))?;
+        let data = std::mem::take(file.inner_mut());
+        Ok(self.appended(data, out))
+    }
+
+    /// Returns the last bytes of both objects, and the block's metadata.
+    ///
+    /// # Errors
+    /// When no stripe was added.
+    pub fn finish(mut self) -> Result<(Appended, Meta), Error> {
+        let file = self.file.take().ok_or(Error::Empty)?;
+        let footer = file.into_inner().map_err(Error::Encode)?;
+        let (mut stripes, mut out) = (std::mem::take(&mut self.stripes), Vec::new());
+        let block_size = self.data_size + footer.len() as u64;
+        for (meta, rollup) in stripes.iter_mut().zip(std::mem::take(&mut self.rollups)) {
+            if let Some(stripe) = &mut meta.takt.stripe {
+                stripe.block_size = block_size;
+                stripe.rollup = rollup.map(|rollup| self.append(&mut out, &rollup));
+            }
+        }
+        let head = self.append(&mut out, &to_compressed_json(&stripes));
+        let appended = self.appended(footer, out);
+        let meta = self.meta(&stripes, head, &appended.data)?;
+        Ok((appended, meta))
+    }
+
+    fn encode(&self, columns: &SpanColumns, arrived: Option<TimeRange>) -> Result<Encoded, Error> {
+        if columns.is_empty() {
+            return Err(Error::Empty);
+        }
+        let mut columns = reorder::cluster(columns);
+        let (rows, mut catalogue) = (all_rows(&columns), Catalogue::default());
+        let tables = [
+            &mut columns.attrs,
+            &mut columns.resources.attrs,
+            &mut columns.scopes.attrs,
+            &mut columns.events.attrs,
+            &mut columns.links.attrs,
+        ];
+        for (at, table) in tables.into_iter().enumerate() {
+            catalogue.keys[at] = align(table, &self.schema[at], &rows[at]);
+        }
+        let spec = Spec {
+            arrived,
+            compaction_level: self.spec.compaction_level,
+            ..Spec::new(self.spec.block, self.spec.tenant.clone())
+        };
+        let cuts = cut(&columns, u32::MAX);
+        assemble(&columns, catalogue, &rows, &cuts, &spec, STRIPED_VERSION)
+    }
+
+    /// Appends the only row group of a Parquet file, and returns by how much its offsets have grown.
+    fn copy_row_group(&mut self, data: &Bytes) -> Result<u64, Error> {
+        let footer = ParquetMetaDataReader::new()
+            .with_page_index_policy(PageIndexPolicy::Optional)
+            .parse_and_finish(data)
+            .map_err(Error::Encode)?;
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(begin(&footer).map_err(Error::Encode)?),
+        };
+        let base = file.bytes_written() as u64 - MAGIC_BYTES;
+        copy_columns(file, &footer, data).map_err(Error::Encode)?;
+        match Some(file.bytes_written() as u64 - base) == pages::tail_start(&footer) {
+            true => Ok(base),
+            false => Err(Error::Layout("the columns of a stripe are not contiguous")),
+        }
+    }
+
+    fn append(&mut self, out: &mut Vec<u8>, bytes: &[u8]) -> Extent {
+        let extent = Extent::of(self.index_size, bytes);
+        self.index_size += extent.length;
+        out.extend_from_slice(bytes);
+        extent
+    }
+
+    fn appended(&mut self, data: Vec<u8>, index: Vec<u8>) -> Appended {
+        self.data_size += data.len() as u64;
+        self.data_crc.update(&data);
+        Appended {
+            data: data.into(),
+            index: index.into(),
+        }
+    }
+
+    fn meta(self, stripes: &[Meta], head: Extent, footer: &[u8]) -> Result<Meta, Error> {
+        let union = |of: fn(&Meta) -> Option<TimeRange>| {
+            stripes.iter().filter_map(of).reduce(|all, next| TimeRange {
+                start: all.start.min(next.start),
+                end: all.end.max(next.end),
+            })
+        };
+        let first = stripes.first().ok_or(Error::Empty)?;
+        let (start, end) = (UnixNano::MAX, UnixNano::MIN);
+        Ok(Meta {
+            start: stripes.iter().map(|it| it.start).fold(start, Ord::min),
+            end: stripes.iter().map(|it| it.end).fold(end, Ord::max),
+            traces: stripes.iter().map(|it| it.traces).sum(),
+            size: self.data_size,
+            groups: stripes.iter().map(|it| it.groups).sum(),
+            footer_size: super::footer_size(footer),
+            takt: Native {
+                version: STRIPED_VERSION,
+                spans: stripes.iter().map(|it| it.takt.spans).sum(),
+                memory: stripes.iter().map(|it| it.takt.memory).sum(),
+                index_size: self.index_size,
+                tail_size: footer.len() as u64,
+                crc: Some(self.data_crc.finalize()),
+                arrived: self.spec.arrived,
+                starts: union(|it| it.takt.starts),
+                strays: union(|it| it.takt.strays),
+                replaces: self.spec.replaces,
+                expires: self.spec.expires,
+                head: Some(head),
+                ..Native::default()
+            },
+            ..first.clone()
+        })
+    }
+}
+
+fn begin(first: &ParquetMetaData) -> Result<SerializedFileWriter<Vec<u8>>, ParquetError> {
+    let properties = WriterProperties::builder()
+        .set_created_by(format!("takt block version {STRIPED_VERSION}"))
+        .build();
+    let schema = first.file_metadata().schema_descr().root_schema_ptr();
+    SerializedFileWriter::new(Vec::new(), schema, Arc::new(properties))
+}
+
+fn copy_columns(
+    file: &mut SerializedFileWriter<Vec<u8>>,
+    footer: &ParquetMetaData,
+    data: &Bytes,
+) -> Result<(), ParquetError> {
+    let (source, index) = (footer.row_group(0), footer.page_index_for_row_group(0));
+    let mut group = file.next_row_group()?;
+    for (at, column) in source.columns().iter().enumerate() {
+        let close = ColumnCloseResult {
+            bytes_written: column.compressed_size().unsigned_abs(),
+            rows_written: source.num_rows().unsigned_abs(),
+            metadata: column.clone(),
+            bloom_filter: None,
+            column_index: index.column_index(at).cloned(),
+            offset_index: index.offset_index(at).cloned(),
+        };
+        group.append_column(data, close)?;
+    }
+    group.close().map(drop)
+}

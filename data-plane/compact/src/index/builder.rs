@@ -1,0 +1,411 @@
+//! Writes one partition from the spans of new blocks, from existing partitions, or from both.
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use takt_block::partition::{Compared, IndexedBlock, Partition, Posting, Run, RunWriter, StripeId};
+use takt_block::{Extent, Meta, TraceFilter, rollup};
+use takt_model::BlockId;
+use takt_store::catalogue::CommitError;
+use takt_store::{Blocks, Disposal, Error, Indexing, Store, Upload};
+use takt_trace::SpanColumns;
+use takt_trace::rollup::Rollup;
+
+use super::compare::Comparison;
+use crate::Job;
+use crate::rewrite::RewriteError;
+
+/// Number of postings that are sorted in memory at a time.
+const SLICE_POSTINGS: u64 = 512 << 10;
+/// Spans get a rollup if it has at most one cell for this many of them, plus a few.
+const SPANS_PER_CELL: usize = 64;
+const EXTRA_CELLS: usize = 16;
+/// How often a partition is written again because another job has indexed blocks in the meantime.
+const ATTEMPTS: usize = 4;
+/// Staged blocks wait at most this long for their partition. After 15 minutes they count as abandoned.
+const MAX_STAGED: Duration = Duration::from_mins(5);
+
+/// Everything that a partition stores about some spans.
+#[derive(Debug)]
+pub(crate) struct Digest {
+    /// Sorted hashes for each [`Kind`] of run.
+    hashes: [Vec<u64>; 2],
+    pub(crate) rollup: Option<Rollup>,
+}
+
+impl Digest {
+    pub(crate) fn of(spans: &SpanColumns) -> Self {
+        let ids = spans.traces.id.iter();
+        let mut traces: Vec<u64> = ids.map(|id| TraceFilter::hash(*id)).collect();
+        traces.sort_unstable();
+        let mut values = takt_engine::terms::of_spans(spans);
+        values.shrink_to_fit();
+        Self {
+            hashes: [traces, values],
+            rollup: Rollup::of(spans, spans.len() / SPANS_PER_CELL + EXTRA_CELLS),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    Traces,
+    Values,
+}
+
+impl Kind {
+    fn bits(self) -> u32 {
+        match self {
+            Self::Traces => Run::TRACE_BITS,
+            Self::Values => Run::VALUE_BITS,
+        }
+    }
+
+    fn run(self, partition: &Partition) -> Run {
+        match self {
+            Self::Traces => partition.traces,
+            Self::Values => partition.values,
+        }
+    }
+}
+
+/// The change of blocks that is committed together with a partition.
+#[derive(Debug, Default)]
+pub(crate) struct Replacement {
+    pub(crate) staged: Vec<Meta>,
+    pub(crate) removes: Vec<BlockId>,
+    pub(crate) disposal: Disposal,
+}
+
+/// A stored partition whose postings go into the new one.
+struct Input {
+    partition: Arc<Partition>,
+    /// The new number of each stripe, unless its block is gone.
+    stripes: Arc<[Option<u32>]>,
+}
+
+enum BlockRollup {
+    /// The encoded rollup and its detail, if the block has one.
+    New(Option<[Vec<u8>; 2]>),
+    Stored(Arc<Partition>, Vec<Extent>),
+}
+
+pub(crate) struct Builder<'a> {
+    job: Job<'a>,
+    store: Store,
+    blocks: Vec<(Arc<Meta>, BlockRollup)>,
+    /// The stripes of `blocks`, by their number in the new partition.
+    stripes: Vec<StripeId>,
+    /// The rollup of the block that is being added, unless a part of it has none.
+    rollup: Option<Rollup>,
+    /// The hashes that are not spilled yet, with the number of their stripe.
+    hashes: Vec<(u32, [Vec<u64>; 2])>,
+    spills: Vec<Input>,
+    replaced: Vec<Input>,
+}
+
+impl<'a> Builder<'a> {
+    pub(crate) fn new(job: Job<'a>) -> Self {
+        Self {
+            job,
+            store: job.catalogue.store().uncached(),
+            blocks: Vec::new(),
+            stripes: Vec::new(),
+            rollup: Some(Rollup::default()),
+            hashes: Vec::new(),
+            spills: Vec::new(),
+            replaced: Vec::new(),
+        }
+    }
+
+    /// Adds spans of a stripe of the block that is [finished](Self::finish_block) next.
+    pub(crate) async fn add_spans(&mut self, stripe: u32, digest: Digest) -> Result<(), Error> {
+        let (stripe, max_bytes) = (self.next_stripe() + stripe, self.job.sizes.hash_bytes());
+        self.hashes.push((stripe, digest.hashes));
+        if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
+            let merge = move || {
+                all.merge(&part);
+                (all.memory() <= max_bytes).then_some(all)
+            };
+            self.rollup = takt_kit::blocking(merge).await;
+        }
+        let hashes = self.hashes.iter().flat_map(|(_, hashes)| hashes);
+        if hashes.map(|it| size_of_val(&it[..])).sum::<usize>() > max_bytes {
+            let partition = Arc::new(Box::pin(self.write(&[], None)).await?);
+            let stripes = (0..=stripe).map(Some).collect();
+            self.spills.push(Input { partition, stripes });
+            self.hashes.clear();
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn finish_block(&mut self, meta: Arc<Meta>) {
+        let all = self.rollup.replace(Rollup::default());
+        let encode = move || all.map(|it| [rollup::encode(&it), rollup::encode_detail(&it)]);
+        let encoded = takt_kit::blocking(encode).await;
+        self.add_block(meta, BlockRollup::New(encoded));
+    }
+
+    /// Adds the blocks of a partition that are among `blocks`. The commit replaces the partition.
+    pub(crate) fn add_partition(&mut self, partition: &Arc<Partition>, blocks: &Blocks) {
+        let metas = blocks.metas.iter().map(|meta| (meta.block, meta));
+        let (metas, mut stripes) = (metas.collect::<HashMap<_, _>>(), Vec::new());
+        for indexed in &partition.blocks {
+            let current = blocks.partitions.of(indexed.block);
+            let is_live = current.is_some_and(|(it, _)| it.id == partition.id);
+            let first = self.next_stripe();
+            stripes.extend((0..indexed.stripes).map(|at| is_live.then_some(first + at)));
+            if is_live {
+                let extents =
+                    Vec::from_iter(indexed.rollup.into_iter().chain(indexed.rollup_detail));
+                let rollup = BlockRollup::Stored(Arc::clone(partition), extents);
+                self.add_block(Arc::clone(metas[&indexed.block]), rollup);
+            }
+        }
+        self.replaced.push(Input {
+            partition: Arc::clone(partition),
+            stripes: stripes.into(),
+        });
+    }
+
+    fn add_block(&mut self, meta: Arc<Meta>, rollup: BlockRollup) {
+        let block = meta.block;
+        let stripes = (0..stripe_count(&meta)).map(|number| StripeId { block, number });
+        self.stripes.extend(stripes);
+        self.blocks.push((meta, rollup));
+    }
+
+    fn next_stripe(&self) -> u32 {
+        u32::try_from(self.stripes.len()).expect("a partition has few stripes")
+    }
+
+    /// Writes the partition and commits it with `replacement`. The inner error says why neither happened; the caller may then
+    /// commit the blocks alone.
+    pub(crate) async fn commit(
+        &mut self,
+        replacement: &Replacement,
+    ) -> Result<Result<(), RewriteError>, CommitError> {
+        let committed = Box::pin(self.try_commit(replacement)).await;
+        self.delete_spills().await;
+        committed
+    }
+
+    async fn try_commit(
+        &self,
+        replacement: &Replacement,
+    ) -> Result<Result<(), RewriteError>, CommitError> {
+        let (catalogue, tenant) = (self.job.catalogue, self.job.tenant);
+        let deadline = tokio::time::Instant::now() + MAX_STAGED;
+        for _ in 0..ATTEMPTS {
+            let blocks = catalogue.refresh(tenant).await?;
+            if !self.is_needed(&blocks, replacement) {
+                break;
+            }
+            let write = Box::pin(self.write_compared(&blocks, &replacement.removes));
+            let written = match replacement.staged.is_empty() {
+                true => write.await,
+                false => {
+                    let written = tokio::time::timeout_at(deadline, write).await;
+                    written.unwrap_or(Err(Error::Slow))
+                }
+            };
+            let partition = match written {
+                Ok(partition) => partition,
+                Err(error) => return Ok(Err(error.into())),
+            };
+            let id = partition.id;
+            let indexing = Indexing {
+                adds: Some(partition),
+                removes: self.replaced.iter().map(|it| it.partition.id).collect(),
+                compared_with: self
+                    .replaced
+                    .is_empty()
+                    .then(|| Arc::clone(&blocks.partitions)),
+            };
+            let (staged, removes) = (replacement.staged.clone(), replacement.removes.clone());
+            let commit =
+                catalogue.commit_indexed(tenant, staged, removes, replacement.disposal, indexing);
+            match Box::pin(commit).await {
+                Ok(true) => return Ok(Ok(())),
+                // The commit may have happened, so the object stays.
+                Err(error @ CommitError::Store(_)) => return Err(error),
+                uncommitted => {
+                    self.store.delete_partition(tenant, id).await?;
+                    uncommitted?;
+                }
+            }
+        }
+        Ok(Err(RewriteError::Contended))
+    }
+
+    /// Whether each block is still there, and still indexed as it was when it was added.
+    fn is_needed(&self, blocks: &Blocks, replacement: &Replacement) -> bool {
+        let active = blocks.metas.iter().map(|meta| meta.block);
+        let staged = replacement.staged.iter().map(|meta| meta.block);
+        let active: std::collections::HashSet<BlockId> = active.chain(staged).collect();
+        let is_as_added = |(meta, rollup): &(Arc<Meta>, BlockRollup)| {
+            let now = blocks.partitions.of(meta.block).map(|(it, _)| it.id);
+            match rollup {
+                BlockRollup::New(_) => now.is_none() && active.contains(&meta.block),
+                BlockRollup::Stored(partition, _) => now == Some(partition.id),
+            }
+        };
+        !self.blocks.is_empty() && self.blocks.iter().all(is_as_added)
+    }
+
+    pub(crate) async fn delete_spills(&mut self) {
+        for Input { partition, .. } in std::mem::take(&mut self.spills) {
+            let tenant = self.job.tenant;
+            if let Err(error) = self.store.delete_partition(tenant, partition.id).await {
+                tracing::warn!(%tenant, %error, "cannot delete a temporary index object; the next cleanup after a day deletes it");
+            }
+        }
+    }
+
+    async fn write_compared(
+        &self,
+        blocks: &Blocks,
+        removes: &[BlockId],
+    ) -> Result<Partition, Error> {
+        let own = Vec::from_iter(self.blocks.iter().map(|(meta, _)| Arc::clone(meta)));
+        let replaced = Vec::from_iter(self.replaced.iter().map(|it| Arc::clone(&it.partition)));
+        let comparison = Comparison::new(self.job, blocks, removes, &own, &replaced).await?;
+        let inputs = Vec::from_iter(self.spills.iter().chain(&self.replaced));
+        self.write(&inputs, Some(comparison)).await
+    }
+
+    /// Without a comparison, this writes a spill: only the runs of the hashes in memory.
+    async fn write(
+        &self,
+        inputs: &[&Input],
+        mut comparison: Option<Comparison<'_>>,
+    ) -> Result<Partition, Error> {
+        let id = takt_kit::ids::block(self.job.clock).0;
+        let mut upload = self.store.upload_partition(self.job.tenant, id);
+        let traces = self.write_run(Kind::Traces, inputs, &mut upload, comparison.as_mut());
+        let traces = Box::pin(traces).await?;
+        let values = Box::pin(self.write_run(Kind::Values, inputs, &mut upload, None)).await?;
+        let (mut blocks, mut compared, mut splits) = (Vec::new(), Compared::Nothing, Vec::new());
+        if let Some(comparison) = comparison {
+            (compared, splits) = Box::pin(comparison.write(&mut upload)).await?;
+            blocks = Box::pin(self.write_rollups(&mut upload)).await?;
+        }
+        let object = upload.finish().await?;
+        Ok(Partition {
+            id,
+            size: object.length,
+            crc: object.crc,
+            blocks,
+            traces,
+            values,
+            compared,
+            splits,
+        })
+    }
+
+    async fn write_run(
+        &self,
+        kind: Kind,
+        inputs: &[&Input],
+        upload: &mut Upload,
+        mut comparison: Option<&mut Comparison<'_>>,
+    ) -> Result<Run, Error> {
+        let in_memory = self
+            .hashes
+            .iter()
+            .map(|it| it.1[kind as usize].len() as u64);
+        let stored = inputs.iter().map(|it| kind.run(&it.partition).postings);
+        let mut writer = RunWriter::new(upload.size(), kind.bits(), in_memory.chain(stored).sum());
+        for slice in writer.slices(SLICE_POSTINGS) {
+            let reads = inputs.iter().map(|it| self.read_slice(kind, it, &slice));
+            let mut postings = try_join_all(Vec::from_iter(reads)).await?.concat();
+            for (stripe, hashes) in &self.hashes {
+                let hashes = &hashes[kind as usize];
+                let start = hashes.partition_point(|hash| hash < slice.start());
+                let end = hashes.partition_point(|hash| hash <= slice.end());
+                postings.extend(hashes[start..end].iter().map(|hash| Posting {
+                    hash: Run::truncate(*hash, kind.bits()),
+                    stripe: *stripe,
+                }));
+            }
+            let hashes = slice.clone();
+            let encode = move || {
+                // The stable sort merges runs that are sorted already.
+                postings.sort();
+                postings.dedup();
+                (writer.write(&hashes, &postings), writer, postings)
+            };
+            let (bytes, same, postings) = takt_kit::blocking(encode).await;
+            writer = same;
+            upload.write(&bytes).await?;
+            if let Some(comparison) = &mut comparison {
+                comparison.compare(&slice, postings, &self.stripes).await?;
+            }
+        }
+        let (directory, run) = writer.finish();
+        upload.write(&directory).await?;
+        Ok(run)
+    }
+
+    async fn read_slice(
+        &self,
+        kind: Kind,
+        input: &Input,
+        slice: &RangeInclusive<u64>,
+    ) -> Result<Vec<Posting>, Error> {
+        let reader = self.store.partition(self.job.tenant, &input.partition);
+        let run = kind.run(&input.partition);
+        let buckets = reader.buckets(run, run.buckets(slice)).await?;
+        let (slice, stripes) = (slice.clone(), Arc::clone(&input.stripes));
+        let decode = move || {
+            let mut postings = Vec::new();
+            let decoded = buckets.for_each(|Posting { hash, stripe }| {
+                if let Some(Some(stripe)) = stripes.get(stripe as usize).copied()
+                    && slice.contains(&hash)
+                {
+                    postings.push(Posting { hash, stripe });
+                }
+            });
+            decoded.map(|()| postings)
+        };
+        let postings = takt_kit::blocking(decode).await;
+        postings.map_err(|source| reader.damaged(source))
+    }
+
+    /// Stores all rollups before all details, so that one request reads the rollups of many blocks.
+    async fn write_rollups(&self, upload: &mut Upload) -> Result<Vec<IndexedBlock>, Error> {
+        let mut extents = vec![[None; 2]; self.blocks.len()];
+        for part in 0..2 {
+            for (at, (_, rollup)) in self.blocks.iter().enumerate() {
+                extents[at][part] = match rollup {
+                    BlockRollup::New(Some(parts)) => Some(upload.write(&parts[part]).await?),
+                    BlockRollup::Stored(partition, stored) if part < stored.len() => {
+                        let reader = self.store.partition(self.job.tenant, partition);
+                        let bytes = reader.extents(&stored[part..=part]).await?;
+                        Some(upload.write(&bytes[0]).await?)
+                    }
+                    _ => None,
+                };
+            }
+        }
+        let mut blocks = Vec::new();
+        for ((meta, _), [rollup, rollup_detail]) in self.blocks.iter().zip(extents) {
+            blocks.push(IndexedBlock {
+                block: meta.block,
+                stripes: stripe_count(meta),
+                traces: meta.traces,
+                rollup,
+                rollup_detail,
+                is_removed: false,
+            });
+        }
+        Ok(blocks)
+    }
+}
+
+fn stripe_count(meta: &Meta) -> u32 {
+    if meta.is_striped() { meta.groups } else { 1 }
+}

@@ -1,0 +1,317 @@
+//! Finds the traces that a new partition has in several stripes, or shares with other partitions.
+//!
+//! Equal hashes meet while the trace run is written. The spans of those traces are then read, to tell which were stored twice.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use takt_block::partition::{
+    Compared, Partition, Posting, SplitLists, SplitTrace, StripeId, decode_splits, encode_splits,
+};
+use takt_block::{Meta, Rows, TraceFilter};
+use takt_model::{BlockId, TimeRange};
+use takt_store::{Blocks, Error, Store, Upload};
+use takt_trace::aggregates::{mix, rank, rank_of_span};
+use takt_trace::{Column, Projection, SpanColumns};
+
+use super::plan::{MAX_STALE, is_full};
+use crate::Job;
+
+/// A partition is compared with others that have at most this many times its traces in total, and with all that overlap it.
+const MAX_RATIO: u64 = 64;
+/// Partitions count as overlapping if they are at most this far apart.
+const MARGIN: Duration = Duration::from_mins(5);
+/// Buckets of another partition that one request reads: about 3 MB.
+const BUCKETS_AT_ONCE: usize = 2048;
+const READS_AT_ONCE: usize = 4;
+/// Number of split traces whose spans are compared at a time.
+const TRACES_AT_ONCE: usize = 16 << 10;
+
+pub(super) struct Comparison<'a> {
+    job: Job<'a>,
+    store: Store,
+    /// The blocks that the tenant has after the commit.
+    blocks: HashMap<BlockId, Arc<Meta>>,
+    others: Vec<Arc<Partition>>,
+    compared: Compared,
+    /// By number: the traces that the replaced partitions list, and the stripes in which this comparison has found traces.
+    known: BTreeMap<u64, SplitTrace>,
+    found: BTreeMap<u64, BTreeSet<StripeId>>,
+}
+
+impl<'a> Comparison<'a> {
+    /// `own` are the blocks of the new partition, and `replaced` the partitions that it is merged from.
+    pub(super) async fn new(
+        job: Job<'a>,
+        blocks: &Blocks,
+        removes: &[BlockId],
+        own: &[Arc<Meta>],
+        replaced: &[Arc<Partition>],
+    ) -> Result<Self, Error> {
+        let staying = blocks
+            .metas
+            .iter()
+            .filter(|it| !removes.contains(&it.block));
+        let staying = staying.chain(own).map(|it| (it.block, Arc::clone(it)));
+        let mut this = Self {
+            job,
+            store: job.catalogue.store().uncached(),
+            blocks: staying.collect(),
+            others: Vec::new(),
+            compared: Compared::All,
+            known: BTreeMap::new(),
+            found: BTreeMap::new(),
+        };
+        if replaced.iter().any(|it| it.compared == Compared::Nothing) {
+            this.compared = Compared::Nothing;
+            return Ok(this);
+        }
+        if replaced.is_empty() || replaced.iter().any(|it| it.compared != Compared::All) {
+            this.choose_others(blocks, own, replaced);
+        }
+        for partition in replaced {
+            this.carry_over(partition).await?;
+        }
+        Ok(this)
+    }
+
+    fn choose_others(&mut self, blocks: &Blocks, own: &[Arc<Meta>], replaced: &[Arc<Partition>]) {
+        let (now, sizes) = (self.job.clock.now(), &self.job.sizes);
+        let traces: u64 = own.iter().map(|meta| meta.traces).sum();
+        let is_old = |it: &Arc<Partition>| now.since(it.created()) >= MAX_STALE;
+        let mut budget = match is_full(traces, sizes) || replaced.iter().any(is_old) {
+            true => u64::MAX,
+            false => (MAX_RATIO * traces).max(sizes.block_spans / 2),
+        };
+        let times = own.iter().flat_map(|meta| {
+            let (start, end) = (meta.start.minus(MARGIN), meta.end.plus(MARGIN));
+            meta.takt
+                .strays
+                .into_iter()
+                .chain([TimeRange { start, end }])
+        });
+        let times: Vec<TimeRange> = times.collect();
+        for other in blocks.partitions.all().iter().rev() {
+            let live = blocks.partitions.blocks_of(other);
+            let live = Vec::from_iter(live.filter_map(|it| self.blocks.get(&it.block)));
+            let is_replaced = replaced.iter().any(|it| it.id == other.id);
+            if is_replaced || live.is_empty() || other.compared == Compared::Nothing {
+                continue;
+            }
+            let overlaps = |meta: &&Arc<Meta>| times.iter().any(|time| meta.overlaps(*time));
+            if other.traces.postings <= budget || live.iter().any(overlaps) {
+                budget = budget.saturating_sub(other.traces.postings);
+                self.others.push(Arc::clone(other));
+            } else {
+                self.compared = Compared::Overlapping;
+            }
+        }
+    }
+
+    async fn carry_over(&mut self, partition: &Partition) -> Result<(), Error> {
+        let reader = self.store.partition(self.job.tenant, partition);
+        let extents = Vec::from_iter(partition.splits.iter().map(|lists| lists.all));
+        for list in reader.extents(&extents).await? {
+            for mut trace in decode_splits(&list).map_err(|source| reader.damaged(source))? {
+                trace
+                    .stripes
+                    .retain(|it| self.blocks.contains_key(&it.block));
+                if trace.stripes.len() > 1 {
+                    unite(&mut self.known, trace);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the postings of one slice of the new trace run with each other, and with the other partitions.
+    pub(super) async fn compare(
+        &mut self,
+        slice: &RangeInclusive<u64>,
+        own: Vec<Posting>,
+        stripes: &[StripeId],
+    ) -> Result<(), Error> {
+        if self.compared == Compared::Nothing || own.is_empty() {
+            return Ok(());
+        }
+        let (own, mut reads) = (Arc::new(own), Vec::new());
+        for other in &self.others {
+            let buckets = other.traces.buckets(slice);
+            for first in buckets.clone().step_by(BUCKETS_AT_ONCE) {
+                let buckets = first..buckets.end.min(first + BUCKETS_AT_ONCE as u64);
+                reads.push(self.shared(other, buckets, Arc::clone(&own)).boxed());
+            }
+        }
+        let reads = stream::iter(reads).buffer_unordered(READS_AT_ONCE);
+        let mut shared = reads.try_collect::<Vec<_>>().await?.concat();
+        shared.retain(|(_, stripe)| self.blocks.contains_key(&stripe.block));
+        shared.sort_unstable();
+        let mut shared = shared.into_iter().peekable();
+        for same in own.chunk_by(|one, next| one.hash == next.hash) {
+            let hash = same[0].hash;
+            if same.len() > 1 || shared.peek().is_some_and(|(next, _)| *next == hash) {
+                let found = self
+                    .found
+                    .entry(TraceFilter::number_of_hash(hash))
+                    .or_default();
+                found.extend(same.iter().map(|it| stripes[it.stripe as usize]));
+                while let Some((_, stripe)) = shared.next_if(|(next, _)| *next == hash) {
+                    found.insert(stripe);
+                }
+            }
+            if self.found.len() > self.job.sizes.split_traces() {
+                self.compared = Compared::Nothing;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the postings of some buckets of `other` whose hashes are among `own`.
+    async fn shared(
+        &self,
+        other: &Partition,
+        buckets: Range<u64>,
+        own: Arc<Vec<Posting>>,
+    ) -> Result<Vec<(u64, StripeId)>, Error> {
+        let reader = self.store.partition(self.job.tenant, other);
+        let buckets = reader.buckets(other.traces, buckets).await?;
+        let join = move || {
+            let (mut rest, mut shared) = (&own[..], Vec::new());
+            let joined = buckets.for_each(|posting| {
+                while rest.first().is_some_and(|it| it.hash < posting.hash) {
+                    rest = &rest[1..];
+                }
+                if rest.first().is_some_and(|it| it.hash == posting.hash) {
+                    shared.push(posting);
+                }
+            });
+            joined.map(|()| shared)
+        };
+        let shared = takt_kit::blocking(join).await;
+        let shared = shared.map_err(|source| reader.damaged(source))?.into_iter();
+        let located = shared.filter_map(|it| Some((it.hash, other.stripe(it.stripe)?)));
+        Ok(located.collect())
+    }
+
+    /// Writes a list of the split traces for each block that has some.
+    pub(super) async fn write(
+        mut self,
+        upload: &mut Upload,
+    ) -> Result<(Compared, Vec<SplitLists>), Error> {
+        if self.compared == Compared::Nothing {
+            return Ok((Compared::Nothing, Vec::new()));
+        }
+        self.examine_found().await?;
+        let mut by_block = BTreeMap::<BlockId, Vec<&SplitTrace>>::new();
+        for trace in self.known.values() {
+            for same in trace.stripes.chunk_by(|one, next| one.block == next.block) {
+                by_block.entry(same[0].block).or_default().push(trace);
+            }
+        }
+        let mut lists = Vec::new();
+        for (block, traces) in &by_block {
+            let (block, copied) = (*block, None);
+            let all = upload.write(&encode_splits(traces)).await?;
+            lists.push(SplitLists { block, all, copied });
+        }
+        for (lists, mut traces) in lists.iter_mut().zip(Vec::from_iter(by_block.into_values())) {
+            traces.retain(|trace| trace.is_copied);
+            if !traces.is_empty() {
+                lists.copied = Some(upload.write(&encode_splits(&traces)).await?);
+            }
+        }
+        Ok((self.compared, lists))
+    }
+
+    /// Adds the found traces to the known ones, and reads their spans unless they were compared before.
+    async fn examine_found(&mut self) -> Result<(), Error> {
+        let mut new = Vec::new();
+        for (number, mut stripes) in std::mem::take(&mut self.found) {
+            let known = self.known.get(&number).map_or(&[][..], |it| &it.stripes);
+            stripes.extend(known);
+            if stripes.len() > known.len() {
+                new.push(SplitTrace {
+                    number,
+                    is_copied: false,
+                    stripes: stripes.into_iter().collect(),
+                });
+            }
+        }
+        // A batch then opens few stripes.
+        new.sort_unstable_by(|one, other| one.stripes.cmp(&other.stripes));
+        for batch in new.chunks(TRACES_AT_ONCE) {
+            let copied = self.copied(batch).await?;
+            for trace in batch {
+                let is_copied = copied.contains(&trace.number);
+                let trace = trace.clone();
+                unite(&mut self.known, SplitTrace { is_copied, ..trace });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the numbers of the traces that have a span in several stripes.
+    async fn copied(&self, traces: &[SplitTrace]) -> Result<BTreeSet<u64>, Error> {
+        let mut by_stripe = BTreeMap::<StripeId, Vec<u64>>::new();
+        for trace in traces {
+            for stripe in &trace.stripes {
+                by_stripe.entry(*stripe).or_default().push(trace.number);
+            }
+        }
+        let identity = [
+            Column::SpanId,
+            Column::Kind,
+            Column::Start,
+            Column::Duration,
+        ];
+        let (identity, mut spans) = (Projection::only(identity), Vec::new());
+        for (id, mut numbers) in by_stripe {
+            numbers.sort_unstable();
+            let stripes = self.store.stripes(&self.blocks[&id.block]).await?;
+            let opened = self
+                .store
+                .opened_whole(&stripes[id.number as usize])
+                .await?;
+            let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
+            for (_, located) in opened.numbered(&numbers) {
+                by_group
+                    .entry(located.group)
+                    .or_default()
+                    .push(located.rows);
+            }
+            for (group, rows) in by_group {
+                let read = self.store.read(&opened, group, &identity, Rows::Of(rows));
+                spans.extend(fingerprints(&*read.await?));
+            }
+        }
+        spans.sort_unstable();
+        let twice = spans.windows(2).filter(|pair| pair[0] == pair[1]);
+        Ok(twice.map(|pair| pair[0].0).collect())
+    }
+}
+
+fn unite(known: &mut BTreeMap<u64, SplitTrace>, mut trace: SplitTrace) {
+    if let Some(before) = known.remove(&trace.number) {
+        trace.is_copied |= before.is_copied;
+        trace.stripes.extend(before.stripes);
+        trace.stripes.sort_unstable();
+        trace.stripes.dedup();
+    }
+    known.insert(trace.number, trace);
+}
+
+/// Returns for each span the number of its trace, and a hash that only its copies share.
+fn fingerprints(spans: &SpanColumns) -> Vec<(u64, u64)> {
+    let fingerprint = |row: usize| {
+        let id = spans.traces.id[spans.trace[row] as usize];
+        let (span, kind) = (rank_of_span(spans.span_id[row]), spans.kind[row].into());
+        let fields = [span, kind, spans.start[row], spans.duration[row]];
+        let hash = fields.into_iter().fold(rank(id), |all, it| mix(all ^ it));
+        (TraceFilter::number(id), hash)
+    };
+    (0..spans.len()).map(fingerprint).collect()
+}

@@ -1,0 +1,136 @@
+//! Decides what to do next for a tenant's partitions.
+//!
+//! Four partitions of similar size are merged into one, until it is full. A lookup therefore reads a few small partitions, plus one
+//! for every 30 to 130 million traces.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_block::Meta;
+use takt_block::partition::{Compared, Partition, PartitionId};
+use takt_model::{BlockId, UnixNano};
+use takt_store::Blocks;
+
+use crate::Sizes;
+use crate::plan::{Policy, complete};
+
+const MERGED_AT_ONCE: usize = 4;
+/// A partition is full when it has this many times [`Sizes::block_spans`] in traces, or this many bytes.
+const FULL_BLOCKS: u64 = 4;
+const FULL_BYTES: u64 = 1 << 30;
+/// Bytes that a split trace takes in the lists of its two blocks.
+const SPLIT_TRACE_BYTES: u64 = 22;
+/// A new partition is compared with all that overlap it in time. Large partitions are therefore only made of blocks this old.
+const SETTLED: Duration = Duration::from_hours(1);
+/// After this time a partition loses the entries of removed blocks, and is compared with all other partitions.
+pub(super) const MAX_STALE: Duration = Duration::from_hours(24);
+/// Limits the size of a partition's entry in the catalogue, and the duration of a step.
+const MAX_BLOCKS: usize = 256;
+
+/// One change to a tenant's partitions.
+#[derive(Debug, Clone)]
+pub enum Step {
+    /// Removes partitions whose blocks are all gone.
+    Remove(Vec<PartitionId>),
+    /// Writes a partition for blocks that have none.
+    Index(Vec<Arc<Meta>>),
+    /// Replaces one or more partitions by a new one.
+    Merge(Vec<Arc<Partition>>),
+}
+
+impl Step {
+    /// Returns a step that replaces a partition with entries of removed blocks, if there is one.
+    #[must_use]
+    pub fn of_removed_blocks(blocks: &Blocks) -> Option<Self> {
+        let active: BTreeSet<BlockId> = blocks.metas.iter().map(|meta| meta.block).collect();
+        let is_stale = |partition: &&Arc<Partition>| {
+            blocks.partitions.blocks_of(partition).count() < partition.blocks.len()
+                || (partition.splits.iter()).any(|lists| !active.contains(&lists.block))
+        };
+        let stale = blocks.partitions.all().iter().find(is_stale)?;
+        remove_empty(blocks).or_else(|| Some(Self::Merge(vec![Arc::clone(stale)])))
+    }
+}
+
+/// Returns the most urgent step. Only the blocks of `candidates` are indexed.
+#[must_use]
+pub fn next_step(blocks: &Blocks, candidates: &[Arc<Meta>], policy: &Policy) -> Option<Step> {
+    remove_empty(blocks)
+        .or_else(|| index(blocks, candidates, policy))
+        .or_else(|| merge(blocks, &policy.sizes))
+        .or_else(|| rewrite(blocks, policy.now))
+}
+
+fn remove_empty(blocks: &Blocks) -> Option<Step> {
+    let all = blocks.partitions.all().iter();
+    let empty = all.filter(|it| blocks.partitions.blocks_of(it).next().is_none());
+    let empty: Vec<PartitionId> = empty.map(|partition| partition.id).collect();
+    (!empty.is_empty()).then_some(Step::Remove(empty))
+}
+
+fn index(blocks: &Blocks, candidates: &[Arc<Meta>], policy: &Policy) -> Option<Step> {
+    let sizes = &policy.sizes;
+    let traces = |metas: &[Arc<Meta>]| metas.iter().map(|meta| meta.traces).sum::<u64>();
+    let is_due = |meta: &Arc<Meta>| policy.now.since(complete(meta)) >= policy.quiet;
+    let is_large = traces(&blocks.metas) >= sizes.min_indexed_traces();
+    if !(is_large || candidates.iter().any(|meta| meta.is_striped()))
+        || !(traces(candidates) >= sizes.stripe_traces() || candidates.iter().any(is_due))
+    {
+        return None;
+    }
+    // The newest first, because most queries are for those.
+    let (mut chosen, mut total) = (Vec::new(), 0);
+    for meta in candidates.iter().take(MAX_BLOCKS) {
+        if total >= sizes.block_spans / 4 {
+            break;
+        }
+        total += meta.traces;
+        chosen.push(Arc::clone(meta));
+    }
+    Some(Step::Index(chosen))
+}
+
+pub(super) fn is_full(traces: u64, sizes: &Sizes) -> bool {
+    traces >= FULL_BLOCKS * sizes.block_spans
+}
+
+fn merge(blocks: &Blocks, sizes: &Sizes) -> Option<Step> {
+    let ends = blocks.metas.iter().map(|meta| (meta.block, meta.end));
+    let ends: HashMap<BlockId, UnixNano> = ends.collect();
+    let settled = blocks.metas.first()?.end.minus(SETTLED);
+    let mut tiers = BTreeMap::<u32, Vec<(UnixNano, &Arc<Partition>)>>::new();
+    for partition in blocks.partitions.all() {
+        let live = || blocks.partitions.blocks_of(partition);
+        let traces: u64 = live().map(|it| it.traces).sum();
+        let end = live().map(|it| ends[&it.block]).max().unwrap_or_default();
+        let lists: u64 = partition.splits.iter().map(|it| it.all.length).sum();
+        let max_splits = (sizes.split_traces() / MERGED_AT_ONCE / 2) as u64;
+        let is_mergeable = !is_full(traces, sizes)
+            && partition.size < FULL_BYTES
+            && partition.compared != Compared::Nothing
+            && lists / SPLIT_TRACE_BYTES <= max_splits
+            && (traces < sizes.block_spans / 8 || end <= settled);
+        if is_mergeable {
+            let units = traces / (sizes.stripe_spans() / 2);
+            let tier = units.max(1).ilog(MERGED_AT_ONCE as u64);
+            tiers.entry(tier).or_default().push((end, partition));
+        }
+    }
+    let mut tier = tiers.into_values().find(|it| it.len() >= MERGED_AT_ONCE)?;
+    tier.sort_by_key(|(end, partition)| (*end, partition.id));
+    let oldest = tier.into_iter().take(MERGED_AT_ONCE);
+    Some(Step::Merge(oldest.map(|(_, it)| Arc::clone(it)).collect()))
+}
+
+fn rewrite(blocks: &Blocks, now: UnixNano) -> Option<Step> {
+    let is_due = |partition: &&Arc<Partition>| {
+        let all: u64 = partition.blocks.iter().map(|it| it.traces).sum();
+        let live = blocks.partitions.blocks_of(partition);
+        let live: u64 = live.map(|it| it.traces).sum();
+        let is_stale = live < all || partition.compared == Compared::Overlapping;
+        2 * live < all || is_stale && now.since(partition.created()) >= MAX_STALE
+    };
+    let due = blocks.partitions.all().iter().find(is_due)?;
+    Some(Step::Merge(vec![Arc::clone(due)]))
+}

@@ -1,0 +1,230 @@
+//! Collects whole traces into stripes, uploads them, and commits the blocks with their partition.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use takt_block::{KeyCounts, Meta, StripedWriter};
+use takt_model::TimeRange;
+use takt_store::{BlockUpload, Disposal};
+use takt_trace::{SpanColumns, reorder};
+
+use crate::index::{Builder, Digest, Replacement};
+use crate::rewrite::{RewriteError, Rewritten, Wanted, spec, stored, union};
+use crate::{Job, Sizes};
+
+pub(super) struct Output<'a> {
+    job: Job<'a>,
+    sources: &'a [Arc<Meta>],
+    wanted: Wanted,
+    keys: KeyCounts,
+    /// The spans of the next stripe, with the times when they arrived.
+    buffer: Vec<SpanColumns>,
+    arrivals: Vec<Option<TimeRange>>,
+    open: Option<Box<OpenBlock>>,
+    staged: Vec<Meta>,
+    index: Builder<'a>,
+}
+
+struct OpenBlock {
+    writer: StripedWriter,
+    upload: BlockUpload,
+    stripes: u32,
+    /// The next stripe begins another block. Only then is it known that this one is not the last.
+    is_ended: bool,
+}
+
+impl<'a> Output<'a> {
+    pub(super) fn new(
+        job: Job<'a>,
+        sources: &'a [Arc<Meta>],
+        wanted: Wanted,
+        keys: KeyCounts,
+    ) -> Self {
+        Self {
+            job,
+            sources,
+            wanted,
+            keys,
+            buffer: Vec::new(),
+            arrivals: Vec::new(),
+            open: None,
+            staged: Vec::new(),
+            index: Builder::new(job),
+        }
+    }
+
+    /// Adds traces of which the current block gets no other spans.
+    pub(super) async fn add(
+        &mut self,
+        spans: SpanColumns,
+        arrived: Option<TimeRange>,
+    ) -> Result<(), RewriteError> {
+        if spans.is_empty() {
+            return Ok(());
+        }
+        let pieces = pieces(&spans, &self.job.sizes);
+        if pieces.len() == 1 {
+            return self.add_piece(spans, arrived).await;
+        }
+        let spans = Arc::new(spans);
+        for traces in pieces {
+            let spans = Arc::clone(&spans);
+            let select = move || reorder::select(&spans, &Vec::from_iter(traces));
+            let piece = takt_kit::blocking(select).await;
+            self.add_piece(piece, arrived).await?;
+        }
+        Ok(())
+    }
+
+    async fn add_piece(
+        &mut self,
+        spans: SpanColumns,
+        arrived: Option<TimeRange>,
+    ) -> Result<(), RewriteError> {
+        if stripes_needed(self.buffer.iter().chain([&spans]), &self.job.sizes) > 1 {
+            Box::pin(self.write_stripe()).await?;
+        }
+        self.buffer.push(spans);
+        self.arrivals.push(arrived);
+        Ok(())
+    }
+
+    /// Puts all later spans into another block.
+    pub(super) async fn end_block(&mut self) -> Result<(), RewriteError> {
+        Box::pin(self.write_stripe()).await?;
+        if let Some(open) = &mut self.open {
+            open.is_ended = true;
+        }
+        Ok(())
+    }
+
+    async fn write_stripe(&mut self) -> Result<(), RewriteError> {
+        if self.buffer.is_empty() {
+            return Ok(());
+        }
+        if self.open.as_ref().is_some_and(|open| open.is_ended) {
+            self.finish_block(true).await?;
+        }
+        let mut open = match self.open.take() {
+            Some(open) => open,
+            None => self.begin_block().await?,
+        };
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let arrived = union(self.arrivals.drain(..));
+        let encode = move || {
+            let mut spans = match buffer.len() {
+                1 => buffer.swap_remove(0),
+                _ => reorder::join(&buffer),
+            };
+            drop(buffer);
+            reorder::unite(&mut spans);
+            let digest = Digest::of(&spans);
+            let rollup = digest.rollup.as_ref().map(takt_block::rollup::encode);
+            let appended = open.writer.add(&spans, arrived, rollup);
+            (open, appended, digest)
+        };
+        let (mut open, appended, digest) = takt_kit::blocking(encode).await;
+        open.upload.write(&appended?).await?;
+        self.index.add_spans(open.stripes, digest).await?;
+        open.stripes += 1;
+        // The Parquet footer grows with stripes times columns.
+        open.is_ended = open.writer.memory() > self.job.sizes.waiting_bytes();
+        self.open = Some(open);
+        Ok(())
+    }
+
+    async fn begin_block(&mut self) -> Result<Box<OpenBlock>, RewriteError> {
+        let spec = spec(self.job.clock, self.job.tenant, self.sources, self.wanted);
+        Ok(Box::new(OpenBlock {
+            upload: self.job.catalogue.stage_striped(&spec).await?,
+            writer: StripedWriter::new(spec, &self.keys),
+            stripes: 0,
+            is_ended: false,
+        }))
+    }
+
+    async fn finish_block(&mut self, is_part: bool) -> Result<(), RewriteError> {
+        let Some(open) = self.open.take() else {
+            return Ok(());
+        };
+        let OpenBlock {
+            writer, mut upload, ..
+        } = *open;
+        let (appended, mut meta) = takt_kit::blocking(move || writer.finish()).await?;
+        meta.takt.is_part = is_part;
+        let factors = self.sources.iter().map(|meta| meta.replication_factor);
+        meta.replication_factor = factors.min().unwrap_or(1);
+        upload.write(&appended).await?;
+        upload.finish(&meta).await?;
+        self.index.finish_block(Arc::new(meta.clone())).await;
+        self.staged.push(meta);
+        Ok(())
+    }
+
+    pub(super) async fn commit(mut self) -> Result<Rewritten, RewriteError> {
+        Box::pin(self.write_stripe()).await?;
+        Box::pin(self.finish_block(false)).await?;
+        let mut done = Rewritten {
+            bytes_read: self.sources.iter().map(|meta| stored(meta)).sum(),
+            ..Rewritten::default()
+        };
+        self.staged.iter().for_each(|meta| done.add(meta));
+        let replacement = Replacement {
+            staged: self.staged,
+            removes: self.sources.iter().map(|meta| meta.block).collect(),
+            disposal: self.wanted.disposal,
+        };
+        // No query reads an expired block.
+        let is_queried = replacement.disposal != Disposal::ReplaceExpired;
+        if is_queried && !replacement.staged.is_empty() {
+            match Box::pin(self.index.commit(&replacement)).await? {
+                Ok(()) => return Ok(done),
+                Err(error) => {
+                    tracing::warn!(tenant = %self.job.tenant, %error, "cannot index a new block; queries on it are slower until a later job has indexed it");
+                }
+            }
+        } else {
+            self.index.delete_spills().await;
+        }
+        let Replacement {
+            staged,
+            removes,
+            disposal,
+        } = replacement;
+        let (catalogue, tenant) = (self.job.catalogue, self.job.tenant);
+        catalogue.commit(tenant, staged, removes, disposal).await?;
+        Ok(done)
+    }
+}
+
+fn stripes_needed<'a>(parts: impl Iterator<Item = &'a SpanColumns>, sizes: &Sizes) -> u64 {
+    let (mut spans, mut traces, mut bytes) = (0, 0, 0);
+    for part in parts {
+        spans += part.len() as u64;
+        traces += part.traces.len() as u64;
+        bytes += part.memory();
+    }
+    // A source's row group ends with the trace that fills it. It should not be halved for that.
+    let by_spans = spans.div_ceil(sizes.stripe_spans() + sizes.stripe_spans() / 8);
+    let by_bytes = bytes.div_ceil(sizes.stripe_bytes().max(1)) as u64;
+    by_spans
+        .max(by_bytes)
+        .max(traces.div_ceil(sizes.stripe_traces()))
+}
+
+/// Divides the traces into ranges of about equal size that each fit a stripe.
+fn pieces(spans: &SpanColumns, sizes: &Sizes) -> Vec<Range<u32>> {
+    let count = stripes_needed(std::iter::once(spans), sizes);
+    let spans_each = (spans.len() as u64).div_ceil(count);
+    let (mut pieces, mut piece, mut filled) = (Vec::new(), 0..0_u32, 0);
+    for size in &spans.traces.spans {
+        piece.end += 1;
+        filled += u64::from(*size);
+        if filled >= spans_each || piece.len() as u64 >= sizes.stripe_traces() {
+            pieces.push(piece.clone());
+            (piece.start, filled) = (piece.end, 0);
+        }
+    }
+    pieces.extend((!piece.is_empty()).then_some(piece));
+    pieces
+}

@@ -1,0 +1,70 @@
+//! The index job: brings a tenant's partitions up to date, and rewrites its list of blocks.
+
+use takt_follower::Source;
+use takt_model::TenantId;
+use takt_wire::takt::control::log::v1 as log;
+
+use super::{Failure, Progress, Worker};
+use crate::index::{Step, next_step};
+use crate::plan::unindexed;
+use crate::rewrite::RewriteError;
+
+/// After this many steps other jobs get their turn. The planner then plans another index job.
+const MAX_STEPS: usize = 8;
+/// How often a step may fail because other jobs change the blocks, before a redaction gives up and is retried.
+const MAX_CONFLICTS: usize = 10;
+
+impl<S: Source> Worker<S> {
+    pub(super) async fn index(
+        &self,
+        tenant: &TenantId,
+        progress: &Progress,
+    ) -> Result<log::JobResult, Failure> {
+        let (catalogue, job) = (&self.parts.catalogue, self.job(tenant));
+        catalogue.refresh(tenant).await?;
+        for partition in catalogue.suspects(tenant) {
+            job.verify_partition(&partition).await?;
+        }
+        progress.of(MAX_STEPS);
+        for _ in 0..MAX_STEPS {
+            let blocks = catalogue.refresh(tenant).await?;
+            let policy = self.parts.policy(&self.settings, tenant);
+            let candidates = unindexed(&blocks, catalogue.store(), &policy);
+            let Some(step) = next_step(&blocks, &candidates, &policy) else {
+                break;
+            };
+            self.take_step(tenant, &step).await?;
+            progress.one();
+        }
+        Ok(log::JobResult {
+            objects_deleted: catalogue.tidy(tenant, self.settings.grace).await?.deleted,
+            ..log::JobResult::default()
+        })
+    }
+
+    /// Replaces the partitions that have hashes or exemplars from removed blocks.
+    pub(super) async fn unindex_removed(&self, tenant: &TenantId) -> Result<(), Failure> {
+        let mut conflicts = 0;
+        while conflicts < MAX_CONFLICTS {
+            let blocks = self.parts.catalogue.refresh(tenant).await?;
+            let Some(step) = Step::of_removed_blocks(&blocks) else {
+                return Ok(());
+            };
+            conflicts += usize::from(!self.take_step(tenant, &step).await?);
+        }
+        Err(RewriteError::Contended.into())
+    }
+
+    /// Returns false if the step must be planned again, because the tenant's blocks have changed.
+    async fn take_step(&self, tenant: &TenantId, step: &Step) -> Result<bool, Failure> {
+        match Box::pin(self.job(tenant).index(step)).await {
+            Ok(()) => Ok(true),
+            Err(RewriteError::Contended | RewriteError::Gone(_)) => Ok(false),
+            Err(RewriteError::Store(error)) => {
+                self.parts.leave_out(tenant, error).await?;
+                Ok(false)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}

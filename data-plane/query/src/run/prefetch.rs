@@ -1,0 +1,133 @@
+//! Reads what partitions know about a batch of blocks, with as few round trips as possible.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use takt_block::partition::{Partition, PartitionId, SplitTrace, decode_splits};
+use takt_block::{BlockKey, Extent, Meta, StripeKey};
+use takt_model::TenantId;
+use takt_store::{Error, Store};
+
+use super::splits::Wanted;
+use crate::stripes::TenantPartitions;
+
+/// The parts that are wanted of one partition, each with the block that it is about.
+struct Request<'a> {
+    tenant: &'a TenantId,
+    partition: &'a Partition,
+    blocks: Vec<&'a Meta>,
+    extents: Vec<Extent>,
+}
+
+#[derive(Default)]
+struct Requests<'a>(BTreeMap<PartitionId, Request<'a>>);
+
+impl<'a> Requests<'a> {
+    fn add(&mut self, partition: &'a Partition, block: &'a Meta, extent: Extent) {
+        let request = self.0.entry(partition.id).or_insert_with(|| Request {
+            tenant: &block.tenant,
+            partition,
+            blocks: Vec::new(),
+            extents: Vec::new(),
+        });
+        request.blocks.push(block);
+        request.extents.push(extent);
+    }
+
+    async fn read(self, store: &Store) -> Vec<(Request<'a>, Result<Vec<Bytes>, Error>)> {
+        let mut reads = Vec::new();
+        for request in self.0.into_values() {
+            reads.push(async move {
+                let reader = store.partition(request.tenant, request.partition);
+                let parts = reader.parts(&request.extents).await;
+                (request, parts)
+            });
+        }
+        join_all(reads).await
+    }
+}
+
+/// The split traces of some blocks.
+#[derive(Default)]
+pub(super) struct SplitLists {
+    pub(super) traces: Vec<(TenantId, SplitTrace)>,
+    pub(super) unreadable: Vec<PartitionId>,
+}
+
+pub(super) async fn split_lists(
+    store: &Store,
+    blocks: &[Arc<Meta>],
+    partitions: &TenantPartitions,
+    ignored: &[PartitionId],
+    wanted: Wanted,
+) -> SplitLists {
+    let mut requests = Requests::default();
+    for meta in blocks {
+        let Some(of_tenant) = partitions.0.get(&meta.tenant) else {
+            continue;
+        };
+        for (partition, lists) in of_tenant.split_lists(meta.block) {
+            let extent = match wanted {
+                Wanted::All => Some(lists.all),
+                Wanted::Copied => lists.copied,
+            };
+            if let Some(extent) = extent.filter(|_| !ignored.contains(&partition.id)) {
+                requests.add(partition, meta, extent);
+            }
+        }
+    }
+    let mut found = SplitLists::default();
+    for (request, parts) in requests.read(store).await {
+        let decode = |parts: Vec<Bytes>| parts.iter().map(|it| decode_splits(it).ok()).collect();
+        match parts.ok().and_then::<Vec<_>, _>(decode) {
+            Some(lists) => {
+                let traces = lists.into_iter().flatten();
+                (found.traces).extend(traces.map(|it| (request.tenant.clone(), it)));
+            }
+            None => found.unreadable.push(request.partition.id),
+        }
+    }
+    found
+}
+
+/// Returns the rollups of whole blocks. Those that cannot be read are left out.
+pub(super) async fn block_rollups(
+    store: &Store,
+    blocks: &[Arc<Meta>],
+    partitions: &TenantPartitions,
+) -> HashMap<BlockKey, Bytes> {
+    let mut requests = Requests::default();
+    for meta in blocks {
+        if let Some((partition, indexed)) = partitions.of(meta)
+            && let Some(extent) = indexed.rollup
+        {
+            requests.add(partition, meta, extent);
+        }
+    }
+    let mut rollups = HashMap::new();
+    for (request, parts) in requests.read(store).await {
+        let blocks = request.blocks.iter().map(|meta| meta.key());
+        rollups.extend(blocks.zip(parts.unwrap_or_default()));
+    }
+    rollups
+}
+
+/// Returns the rollups of stripes, which must be grouped by block. Those that cannot be read are left out.
+pub(super) async fn stripe_rollups(
+    store: &Store,
+    stripes: &[Arc<Meta>],
+) -> HashMap<StripeKey, Bytes> {
+    let mut reads = Vec::new();
+    for of_block in stripes.chunk_by(|one, next| one.key() == next.key()) {
+        let extent =
+            |meta: &Arc<Meta>| Some((meta.stripe_key(), meta.takt.stripe.as_ref()?.rollup?));
+        let (keys, extents): (Vec<_>, Vec<_>) = of_block.iter().filter_map(extent).unzip();
+        reads.push(async move {
+            let parts = store.index_parts(&of_block[0], &extents).await;
+            keys.into_iter().zip(parts.unwrap_or_default())
+        });
+    }
+    join_all(reads).await.into_iter().flatten().collect()
+}

@@ -1,0 +1,182 @@
+//! Chooses the stripes whose traces a query compares in memory, because no partition lists their split traces (ADR 87).
+//!
+//! Those are the blocks that are not indexed yet, and the indexed stripes that they or the live segments may share traces with. If
+//! the tenant is too large to take all indexed stripes, the ones that are close in time are taken.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_block::Meta;
+use takt_block::partition::Compared;
+use takt_model::{TimeRange, UnixNano};
+
+use super::splits::Wanted;
+use crate::frontend::Frontend;
+use crate::recent::{self, Recent};
+use crate::stripes::TenantPartitions;
+use crate::trace_index::around;
+use crate::work::QueryContext;
+
+/// Spans that arrive within this time of each other are always compared.
+const ARRIVAL_MARGIN: Duration = Duration::from_mins(1);
+
+/// The sources of a query, by whether partitions list their split traces.
+pub(super) struct Unindexed<'a> {
+    pub(super) live: &'a [Recent],
+    pub(super) unlisted: Vec<Arc<Meta>>,
+    pub(super) listed: Vec<Arc<Meta>>,
+    pub(super) partitions: &'a TenantPartitions,
+    pub(super) wanted: Wanted,
+    pub(super) window: TimeRange,
+}
+
+/// The stripes to compare, and whether that finds every split trace that the query depends on.
+pub(super) struct Chosen {
+    pub(super) stripes: Vec<Arc<Meta>>,
+    pub(super) is_complete: bool,
+}
+
+impl Unindexed<'_> {
+    pub(super) async fn choose(mut self, frontend: &Frontend, context: &QueryContext) -> Chosen {
+        let window = self.window;
+        if self.wanted == Wanted::Copied {
+            // A copy starts when its original does, so both are in the window.
+            self.unlisted.retain(|meta| meta.overlaps(window));
+            self.listed.retain(|meta| meta.overlaps(window));
+        }
+        let capacity = frontend.trace_indexes().capacity();
+        let mut chosen = self.unlisted_stripes(frontend, capacity, context).await;
+        let has_new = !self.live.is_empty() || !self.unlisted.is_empty();
+        if self.listed.is_empty() || !has_new && self.uncompared().next().is_none() {
+            return chosen;
+        }
+        let room = capacity.saturating_sub(traces(&self.unlisted));
+        let is_remote = |it: &Recent| matches!(it.place, recent::Place::There(_));
+        let needs_all = self.wanted == Wanted::All || self.live.iter().any(is_remote);
+        if needs_all && traces(&self.listed) <= room {
+            let all = frontend.stripes(&self.listed, &|_| true).await;
+            chosen.stripes.extend(all.or_skip(context));
+            return chosen;
+        }
+        let (nearby, arrivals, times) = (around(window), self.arrivals(), self.times());
+        let is_neighbour = |meta: &Meta| {
+            let arrived = meta.takt.arrived;
+            let overlaps = |it: TimeRange| arrivals.iter().any(|at| at.overlaps(it.start, it.end));
+            meta.overlaps(nearby) && arrived.is_some_and(overlaps)
+        };
+        let is_near = |meta: &Meta| {
+            is_neighbour(meta) || meta.overlaps(nearby) && times.iter().any(|it| meta.overlaps(*it))
+        };
+        let mut near = frontend
+            .stripes(&self.listed, &is_near)
+            .await
+            .or_skip(context);
+        if traces(&near) > room {
+            // One long span makes recent data overlap many older stripes.
+            near.retain(|meta| is_neighbour(meta));
+        }
+        chosen.stripes.extend(near);
+        if self.wanted == Wanted::All {
+            // Tempo's blocks have never been compared beyond their time, and results do not say so.
+            let is_exact = self.listed.iter().all(|meta| meta.is_foreign())
+                || !(self.listed.iter().any(|meta| is_near(meta))
+                    || self.unlisted.iter().any(|meta| meta.overlaps(nearby))
+                    || self.uncompared().any(|meta| meta.overlaps(nearby)));
+            chosen.is_complete &= is_exact;
+        }
+        chosen
+    }
+
+    /// Reads the heads of striped blocks only as far as their traces fit in memory, the nearest first.
+    async fn unlisted_stripes(
+        &self,
+        frontend: &Frontend,
+        capacity: u64,
+        context: &QueryContext,
+    ) -> Chosen {
+        let (mut striped, mut blocks): (Vec<_>, Vec<_>) =
+            (self.unlisted.iter().cloned()).partition(|meta| meta.is_striped());
+        let window = self.window;
+        striped.sort_by_key(|meta| {
+            meta.start
+                .since(window.end)
+                .max(window.start.since(meta.end))
+        });
+        let (count, mut total) = (blocks.len() + striped.len(), 0);
+        blocks.extend(striped.into_iter().take_while(|meta| {
+            let fits = total <= capacity;
+            total += meta.traces;
+            fits
+        }));
+        let is_wanted = |meta: &Meta| self.wanted == Wanted::All || meta.overlaps(window);
+        Chosen {
+            stripes: frontend.stripes(&blocks, &is_wanted).await.or_skip(context),
+            is_complete: blocks.len() == count,
+        }
+    }
+
+    /// Returns the indexed blocks that were not compared with all other blocks, if that matters to the query.
+    fn uncompared(&self) -> impl Iterator<Item = &Arc<Meta>> {
+        self.listed.iter().filter(|meta| {
+            let partition = self.partitions.of(meta);
+            self.wanted == Wanted::All && partition.is_some_and(|it| it.0.compared != Compared::All)
+        })
+    }
+
+    /// Returns when the unindexed spans arrived, with a margin. Live spans arrived after the indexed ones.
+    fn arrivals(&self) -> Vec<TimeRange> {
+        let listed = self.listed.iter().filter_map(|meta| meta.takt.arrived);
+        let newest = listed.map(|arrived| arrived.end).max();
+        let live = newest
+            .filter(|_| !self.live.is_empty())
+            .map(|start| TimeRange {
+                start,
+                end: UnixNano::MAX,
+            });
+        let blocks = self.unlisted.iter().filter_map(|meta| meta.takt.arrived);
+        merged(blocks.chain(live).map(|it| TimeRange {
+            start: it.start.minus(ARRIVAL_MARGIN),
+            end: it.end.plus(ARRIVAL_MARGIN),
+        }))
+    }
+
+    /// Returns the times of the unindexed traces. Other processes do not report the times of their live traces.
+    fn times(&self) -> Vec<TimeRange> {
+        let blocks = self.unlisted.iter().flat_map(|meta| {
+            let (start, end) = (meta.start, meta.end);
+            meta.takt
+                .strays
+                .into_iter()
+                .chain([TimeRange { start, end }])
+        });
+        let live = self.live.iter().filter_map(|recent| {
+            let recent::Place::Here(segment) = &recent.place else {
+                return None;
+            };
+            let traces = &segment.columns().traces;
+            Some(TimeRange {
+                start: UnixNano(*traces.start.iter().min()?),
+                end: UnixNano(*traces.end.iter().max()?),
+            })
+        });
+        merged(blocks.chain(live))
+    }
+}
+
+fn traces(metas: &[Arc<Meta>]) -> u64 {
+    metas.iter().map(|meta| meta.traces).sum()
+}
+
+/// Joins the time ranges that overlap.
+fn merged(ranges: impl Iterator<Item = TimeRange>) -> Vec<TimeRange> {
+    let mut ranges = Vec::from_iter(ranges);
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.dedup_by(|next, range| {
+        let overlaps = next.start <= range.end;
+        if overlaps {
+            range.end = range.end.max(next.end);
+        }
+        overlaps
+    });
+    ranges
+}

@@ -1,0 +1,71 @@
+//! Reads all spans of a block, one row group at a time and without the caches.
+
+use std::sync::Arc;
+
+use takt_block::{Meta, Reader};
+use takt_trace::SpanColumns;
+
+use crate::{Error, Store};
+
+/// The spans of one row group.
+#[derive(Debug)]
+pub struct Group {
+    /// The number of the group's stripe.
+    pub stripe: u32,
+    pub spans: SpanColumns,
+    /// The group's part of the size of `data.parquet`, roughly.
+    pub bytes: u64,
+}
+
+/// The row groups of a block that are not read yet.
+#[derive(Debug)]
+pub struct Groups<'a> {
+    store: &'a Store,
+    /// The last first.
+    stripes: Vec<Arc<Meta>>,
+    /// A stripe that has more groups, and the number of the next.
+    open: Option<(Arc<Reader>, usize)>,
+}
+
+impl Store {
+    /// Begins to read a block, or one stripe of a block.
+    ///
+    /// # Errors
+    /// When the block's head is unreadable or damaged.
+    pub async fn groups(&self, meta: &Arc<Meta>) -> Result<Groups<'_>, Error> {
+        Ok(Groups {
+            store: self,
+            stripes: self.stripes(meta).await?.iter().rev().cloned().collect(),
+            open: None,
+        })
+    }
+}
+
+impl Groups<'_> {
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.open.is_none() && self.stripes.is_empty()
+    }
+
+    /// # Errors
+    /// When the next group is unreadable or damaged.
+    pub async fn next(&mut self) -> Result<Option<Group>, Error> {
+        let (opened, group) = match self.open.take() {
+            Some(open) => open,
+            None => match self.stripes.pop() {
+                Some(stripe) => (Box::pin(self.store.opened_whole(&stripe)).await?, 0),
+                None => return Ok(None),
+            },
+        };
+        if opened.groups() == 0 {
+            return Ok(None);
+        }
+        let read = Group {
+            stripe: opened.meta().stripe_id().number,
+            spans: Arc::unwrap_or_clone(self.store.group(&opened, group).await?),
+            bytes: opened.meta().size / opened.groups() as u64,
+        };
+        self.open = (group + 1 < opened.groups()).then_some((opened, group + 1));
+        Ok(Some(read))
+    }
+}

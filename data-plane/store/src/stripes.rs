@@ -1,0 +1,169 @@
+//! Reads the parts of a block's index that a query needs before it opens the block, and writes striped blocks (ADR 86).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use object_store::Attributes;
+use takt_block::{Appended, Extent, Meta, TraceFilter};
+use takt_model::{BlockId, TenantId};
+use tokio::time::timeout;
+
+use crate::cache::{Part, PartKey};
+use crate::upload::Upload;
+use crate::{DATA, Error, INDEX, Store, StoredMeta, failed};
+
+/// Maximum wait for an object's length after a read has failed. The length only improves the error.
+pub(crate) const LENGTH_WITHIN: Duration = Duration::from_millis(500);
+/// Stands for `meta.json` in a [`PartKey`].
+const META_OFFSET: u64 = u64::MAX;
+
+impl Store {
+    /// Returns the stripes of a block, each of which can be [opened](Self::opened). A block without stripes is its own only stripe.
+    ///
+    /// # Errors
+    /// When the block's head is unreadable or damaged.
+    pub async fn stripes(&self, meta: &Arc<Meta>) -> Result<Arc<[Arc<Meta>]>, Error> {
+        let Some(head) = meta.takt.head else {
+            return Ok(Arc::new([Arc::clone(meta)]));
+        };
+        let key = PartKey::new(&meta.tenant, meta.block.0, head.offset);
+        if let Some(Part::Metas(stripes)) = self.caches.part(&key) {
+            return Ok(stripes);
+        }
+        let stripes = meta.decode_head(&self.extent(meta, head).await?);
+        let stripes = stripes.map_err(damaged(meta))?.into_iter();
+        let stripes: Arc<[Arc<Meta>]> = stripes.map(Arc::new).collect();
+        self.caches.keep(key, Part::Metas(Arc::clone(&stripes)));
+        Ok(stripes)
+    }
+
+    /// Returns a stripe's metadata with its trace filter and sampling decisions, if it [has them](Meta::has_filter).
+    ///
+    /// # Errors
+    /// When the filter is unreadable or damaged.
+    pub async fn with_filter(&self, meta: &Arc<Meta>) -> Result<Arc<Meta>, Error> {
+        if !meta.takt.is_filter_omitted {
+            return Ok(Arc::clone(meta));
+        }
+        let extent = meta.takt.stripe.as_ref().map(|stripe| stripe.filter);
+        let offset = extent.map_or(META_OFFSET, |extent| extent.offset);
+        let key = PartKey::new(&meta.tenant, meta.block.0, offset);
+        if let Some(Part::Metas(known)) = self.caches.part(&key) {
+            return Ok(Arc::clone(&known[0]));
+        }
+        let whole = match extent {
+            Some(extent) => {
+                let (bytes, own) = (self.extent(meta, extent).await?, Arc::clone(meta));
+                let whole = takt_kit::spawn_blocking(move || own.with_stored_filter(&bytes));
+                Arc::new(whole.await?.map_err(damaged(meta))?)
+            }
+            None => match self.meta(&meta.tenant, meta.block).await? {
+                StoredMeta::Block(whole) => whole,
+                // The caller can still open the block, which then reports any damage.
+                _ => return Ok(Arc::clone(meta)),
+            },
+        };
+        let part = Part::Metas(Arc::new([Arc::clone(&whole)]));
+        self.caches.keep(key, part);
+        Ok(whole)
+    }
+
+    /// Returns the traces of a stripe, and opens it if it has no filter.
+    ///
+    /// # Errors
+    /// When the stripe is unreadable or damaged.
+    pub async fn filter(&self, meta: &Arc<Meta>) -> Result<TraceFilter, Error> {
+        if let Some(filter) = &self.with_filter(meta).await?.takt.filter {
+            return Ok(filter.clone());
+        }
+        let opened = self.opened(meta).await?;
+        Ok(takt_kit::spawn_blocking(move || TraceFilter::of(opened.trace_ids())).await?)
+    }
+
+    /// Returns parts of a block's `index` object, and caches them.
+    ///
+    /// # Errors
+    /// When one of them is unreadable or damaged.
+    pub async fn index_parts(&self, meta: &Meta, extents: &[Extent]) -> Result<Vec<Bytes>, Error> {
+        let parts = self.caches.extents(&meta.tenant, meta.block.0, extents);
+        let missing = self.extents(meta, &parts.missing()).await?;
+        Ok(parts.complete(missing))
+    }
+
+    pub(crate) async fn extent(&self, meta: &Meta, extent: Extent) -> Result<Bytes, Error> {
+        let mut parts = self.extents(meta, &[extent]).await?;
+        Ok(parts.pop().unwrap_or_default())
+    }
+
+    pub(crate) async fn extents(
+        &self,
+        meta: &Meta,
+        extents: &[Extent],
+    ) -> Result<Vec<Bytes>, Error> {
+        if extents.is_empty() {
+            return Ok(Vec::new());
+        }
+        let path = self.path(&meta.tenant, meta.block, INDEX);
+        let ranges: Vec<_> = extents.iter().map(Extent::range).collect();
+        let parts = match self.ranges(&path, &ranges).await {
+            Ok(parts) => parts,
+            Err(source) => {
+                // Only the block's own metadata has the length. Its head is read first, and is at the end.
+                let length = self.verify_length(meta, INDEX, meta.takt.index_size);
+                if meta.is_striped()
+                    && let Ok(Err(damaged @ Error::Block { .. })) =
+                        timeout(LENGTH_WITHIN, length).await
+                {
+                    return Err(damaged);
+                }
+                return Err(failed(&path, source));
+            }
+        };
+        for (extent, bytes) in extents.iter().zip(&parts) {
+            extent.check(bytes).map_err(damaged(meta))?;
+        }
+        Ok(parts)
+    }
+}
+
+pub(crate) fn damaged(meta: &Meta) -> impl Fn(takt_block::Error) -> Error + use<> {
+    let block = meta.block;
+    move |source| Error::Block { block, source }
+}
+
+/// The objects of a striped block that is being written.
+#[derive(Debug)]
+pub struct BlockUpload {
+    store: Store,
+    data: Upload,
+    index: Upload,
+}
+
+impl BlockUpload {
+    pub(crate) fn new(store: &Store, tenant: &TenantId, block: BlockId) -> Self {
+        let path = |object| store.path(tenant, block, object);
+        Self {
+            store: store.clone(),
+            data: Upload::new(store, path(DATA), store.merged.clone()),
+            index: Upload::new(store, path(INDEX), Attributes::default()),
+        }
+    }
+
+    /// # Errors
+    /// When the store rejects an object.
+    pub async fn write(&mut self, appended: &Appended) -> Result<(), Error> {
+        self.data.write(&appended.data).await?;
+        self.index.write(&appended.index).await.map(drop)
+    }
+
+    /// Stores both objects, and then the metadata.
+    ///
+    /// # Errors
+    /// When the store rejects an object.
+    pub async fn finish(self, meta: &Meta) -> Result<(), Error> {
+        self.data.finish().await?;
+        self.index.finish().await?;
+        self.store.put_meta(meta).await
+    }
+}
