@@ -36,7 +36,7 @@ pub(super) fn read(
             "trace_index_bytes",
             server.share(32),
             "a 32nd of `server.max_memory`",
-            "Memory for the index of which blocks contain which trace, about 25 bytes per stored trace. When this memory is full, a query may miss spans of a trace that are far outside the query's time range. The response then includes a warning.",
+            "Memory for finding traces whose spans are in several blocks and that the stored index does not list yet, 20 to 40 bytes per compared trace. If a tenant's traces do not all fit, queries compare only the blocks that are close in time. See docs/limits.md.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",

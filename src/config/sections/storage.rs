@@ -100,7 +100,7 @@ impl Storage {
                 "cache_bytes",
                 server.share(8),
                 "an eighth of `server.max_memory`",
-                "Memory for caching the indexes and columns of blocks.",
+                "Memory for caching the indexes and columns of blocks, and the parts of index partitions that queries read.",
             );
             let disk_cache = disk_cache(fields, server, data);
             let hedge_requests_at = fields.value(
