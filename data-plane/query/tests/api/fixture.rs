@@ -1,8 +1,12 @@
 //! A whole read path in a temporary directory, and spans to put into it.
 
+mod maintenance;
 mod policies;
+mod process;
+mod random;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +43,10 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 use tonic::transport::server::TcpIncoming;
 use tower::ServiceExt as _;
+
+pub(crate) use self::maintenance::{Maintenance, stripes_of};
+pub(crate) use self::process::{ObjectRead, Process};
+pub(crate) use self::random::Random;
 
 const WAIT: Duration = Duration::from_secs(10);
 /// So that the larger tests have blocks of several row groups.
@@ -472,18 +480,18 @@ impl Fixture {
 
     /// Writes spans to a block of dropped traces.
     pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
-        let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
-        let limits = DecodeLimits {
-            max_attribute_bytes,
-        };
-        let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
-        decoded.unwrap();
-        let block = takt_kit::ids::block(&SystemClock);
-        let spec = Spec::new(block, TenantId::new(tenant).unwrap());
-        let encoded = takt_block::write(&columns, &spec).unwrap();
-        let catalogue = &self.dropped.catalogue;
-        catalogue.store().put_block(&encoded).await.unwrap();
-        catalogue.add(encoded.meta);
+        store_block(&self.dropped.catalogue, tenant, spans).await;
+    }
+
+    /// Writes spans straight to a block, which is faster than sending them.
+    pub(crate) async fn store_spans(&self, tenant: &str, spans: &[Span]) {
+        store_block(&self.catalogue, tenant, spans).await;
+    }
+
+    /// Returns the file of one of the single tenant's objects.
+    pub(crate) fn object_path(&self, object: &str) -> PathBuf {
+        let blocks = self.dir.path().join("blocks");
+        blocks.join(TenantId::SINGLE).join(object)
     }
 
     /// Starts the task that restores the dropped parts of kept traces.
@@ -603,6 +611,20 @@ impl Fixture {
     }
 }
 
+async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span]) {
+    let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
+    let limits = DecodeLimits {
+        max_attribute_bytes,
+    };
+    let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
+    decoded.unwrap();
+    let block = takt_kit::ids::block(&SystemClock);
+    let spec = Spec::new(block, TenantId::new(tenant).unwrap());
+    let encoded = takt_block::write(&columns, &spec).unwrap();
+    catalogue.store().put_block(&encoded).await.unwrap();
+    catalogue.add(encoded.meta);
+}
+
 /// The pages of a frontend.
 pub(crate) fn pages_of(frontend: &Frontend) -> Router {
     takt_query::router(ApiState {
@@ -615,6 +637,12 @@ pub(crate) fn pages_of(frontend: &Frontend) -> Router {
 pub(crate) async fn ask_of(pages: &Router, path: &str) -> Asked {
     let request = Request::get(path).body(Body::empty()).unwrap();
     answer(pages.clone(), request).await
+}
+
+/// Requests a page for one tenant, or for several that are separated by `|`.
+pub(crate) async fn ask_as(pages: &Router, tenants: &str, path: &str) -> Asked {
+    let request = Request::get(path).header("x-scope-orgid", tenants);
+    answer(pages.clone(), request.body(Body::empty()).unwrap()).await
 }
 
 /// Requests a page in one format.
@@ -669,7 +697,7 @@ fn pages(registry: Arc<Mutex<Registry>>) -> Pages {
     }
 }
 
-fn catalogue(dir: std::path::PathBuf, cache_bytes: u64) -> Catalogue {
+fn catalogue(dir: PathBuf, cache_bytes: u64) -> Catalogue {
     let settings = takt_store::Settings {
         cache_bytes,
         ..takt_store::Settings::local(dir)

@@ -6,11 +6,16 @@
 )]
 
 mod broken;
+mod damage;
+mod differential;
 mod fixture;
+mod growth;
 mod mcp;
+mod orders;
 mod placements;
 mod queriers;
 mod queries;
+mod results;
 mod sampling;
 mod sight;
 mod streams;

@@ -1,10 +1,12 @@
 //! One table: the same spans in every place, and sent twice, must give the same answers.
 
 use serde_json::{Value, json};
+use takt_compact::Sizes;
 use takt_kit::{Clock as _, SystemClock};
 use takt_query::Settings;
 
-use crate::fixture::{Fixture, Span, span};
+use crate::fixture::{Fixture, Span, span, stripes_of};
+use crate::results::{Results, comparable, differences, partial_reason, trace_ids};
 use crate::{essence, shop, spans};
 
 /// What is done with the requests, one after the other.
@@ -16,9 +18,26 @@ enum Step {
     Store,
     /// Closes what is live, as if its block were being written.
     Seal,
+    /// Writes a partition for each block that has none.
+    Index,
+    /// Runs the steps that the index job would choose.
+    Maintain,
+    /// Merges all partitions into one.
+    MergePartitions,
+    /// Merges the blocks that have no stripes into a striped block.
+    Stripe,
+    /// Merges all blocks into a striped block.
+    StripeAll,
+    /// Merges all blocks with this many bytes of memory, which is too little to write a single block.
+    StripeInParts(usize),
 }
 
-use Step::{Seal, Send, Store};
+use Step::{Index, Maintain, MergePartitions, Seal, Send, Store, Stripe, StripeAll, StripeInParts};
+
+/// Gives each trace a stripe of its own.
+const SIZES: Sizes = stripes_of(1);
+/// With this much memory, a merge can still list the four traces as split.
+const LITTLE_MEMORY: usize = 2048;
 
 /// The shop, and a build of two hours of which no span covers the others.
 fn requests() -> Vec<Vec<Span>> {
@@ -47,14 +66,15 @@ fn requests() -> Vec<Vec<Span>> {
     requests
 }
 
-fn placements() -> Vec<(&'static str, Vec<Step>)> {
+type Placements = Vec<(&'static str, Vec<Step>)>;
+
+fn placements() -> Placements {
     let all = || (0..requests().len()).map(Send);
     let each_then = |step: Step| all().flat_map(move |send| [send, step]);
     let half = requests().len() / 2;
     let first = || all().take(half);
     let rest = || all().skip(half);
     vec![
-        ("live", all().collect()),
         ("sealed", all().chain([Seal]).collect()),
         ("each sealed", each_then(Seal).collect()),
         (
@@ -99,6 +119,84 @@ fn placements() -> Vec<(&'static str, Vec<Step>)> {
         (
             "a block each, and again in one",
             each_then(Store).chain(all()).chain([Store]).collect(),
+        ),
+    ]
+}
+
+/// Sends each of some requests, and then takes the same steps after each.
+fn each(requests: impl IntoIterator<Item = usize>, then: &[Step]) -> Vec<Step> {
+    let steps = |request| [Send(request)].into_iter().chain(then.iter().copied());
+    requests.into_iter().flat_map(steps).collect()
+}
+
+/// Placements in which partitions index all spans, and list all split traces.
+fn indexed_placements() -> Placements {
+    let all = || 0..requests().len();
+    let (sent, stored) = (each(all(), &[]), each(all(), &[Store]));
+    let (indexed, striped) = (each(all(), &[Store, Index]), each(all(), &[Store, Stripe]));
+    let then = |first: &[Step], more: &[Step]| [first, more].concat();
+    let one_striped = then(&sent, &[Store, Stripe]);
+    let (stored_twice, indexed_twice) = (stored.repeat(2), indexed.repeat(2));
+    let in_parts = [StripeInParts(LITTLE_MEMORY)];
+    vec![
+        ("a partition each", indexed.clone()),
+        (
+            "a partition each, the last first",
+            each(all().rev(), &[Store, Index]),
+        ),
+        ("indexed by the index job", then(&stored, &[Maintain])),
+        ("some partitions merged", then(&indexed, &[Maintain])),
+        ("all partitions merged", then(&indexed, &[MergePartitions])),
+        ("one block in stripes", one_striped.clone()),
+        ("merged into stripes", then(&stored, &[Stripe])),
+        ("indexed, then merged", then(&indexed, &[StripeAll])),
+        ("a striped block each", striped.clone()),
+        (
+            "striped blocks merged",
+            then(&striped, &[StripeAll, Maintain]),
+        ),
+        ("merged in parts", then(&stored, &in_parts)),
+        ("twice, a partition each", indexed_twice.clone()),
+        (
+            "twice, partitions merged",
+            then(&indexed_twice, &[MergePartitions]),
+        ),
+        ("twice, merged into stripes", then(&stored_twice, &[Stripe])),
+        ("twice, merged in parts", then(&stored_twice, &in_parts)),
+        ("twice, in two striped blocks", one_striped.repeat(2)),
+        ("striped and again indexed", then(&one_striped, &indexed)),
+    ]
+}
+
+/// Placements in which the query must find some of the split traces itself.
+fn partly_indexed_placements() -> Placements {
+    let all = || 0..requests().len();
+    let (sent, stored) = (each(all(), &[]), each(all(), &[Store]));
+    let striped = [&stored[..], &[Stripe]].concat();
+    // Each of the three has a part of the build.
+    let mixed = |step: Step| {
+        let indexed = [Send(0), Send(2), Send(4), Store, step];
+        [&indexed[..], &[Send(1), Send(5), Store, Send(3), Send(6)]].concat()
+    };
+    vec![
+        ("indexed, unindexed and live", mixed(Index)),
+        ("striped, unindexed and live", mixed(Stripe)),
+        ("striped and again live", [&striped[..], &sent[..]].concat()),
+        (
+            "striped and again unindexed",
+            [&striped[..], &stored[..]].concat(),
+        ),
+        (
+            "striped, and twice more",
+            [&striped[..], &stored[..], &sent[..]].concat(),
+        ),
+        (
+            "too many split traces to list",
+            [&stored[..], &[StripeInParts(1)]].concat(),
+        ),
+        (
+            "twice, too many to list",
+            [stored.repeat(2), vec![StripeInParts(1)]].concat(),
         ),
     ]
 }
@@ -170,66 +268,101 @@ fn escaped(query: &str) -> String {
 }
 
 async fn placed(requests: &[Vec<Span>], steps: &[Step]) -> Fixture {
-    let fixture = Fixture::open(Settings::default());
+    placed_with(Settings::default(), requests, steps).await
+}
+
+async fn placed_with(settings: Settings, requests: &[Vec<Span>], steps: &[Step]) -> Fixture {
+    let fixture = Fixture::open(settings);
+    let maintenance = fixture.maintenance("single-tenant", SIZES);
     for step in steps {
-        match step {
-            Send(request) => fixture.send("single-tenant", &requests[*request]).await,
+        match *step {
+            Send(request) => fixture.send("single-tenant", &requests[request]).await,
             Store => fixture.store_live("single-tenant").await,
             Seal => drop(fixture.seal("single-tenant")),
+            Index => maintenance.index_each_block().await,
+            Maintain => {
+                maintenance.run_due_steps().await;
+                maintenance.assert_all_indexed().await;
+            }
+            MergePartitions => maintenance.merge_all_partitions().await,
+            Stripe => maintenance.merge_new_blocks().await,
+            StripeAll => assert_eq!(maintenance.merge_all_blocks().await, 1),
+            StripeInParts(memory_bytes) => {
+                let sizes = Sizes {
+                    memory_bytes,
+                    ..SIZES
+                };
+                let maintenance = fixture.maintenance("single-tenant", sizes);
+                assert!(maintenance.merge_all_blocks().await > 1);
+            }
         }
     }
     fixture
 }
 
-#[tokio::test]
-async fn no_answer_depends_on_where_spans_are_or_how_often_they_were_sent() {
-    let mut expected: Vec<(String, Value)> = Vec::new();
-    let mut wrong = Vec::new();
-    for (placement, steps) in placements() {
-        let fixture = placed(&requests(), &steps).await;
-        let mut answers = Vec::new();
-        for (query, more, traces) in SEARCHES {
-            let path = format!("/api/search?spss=0&q={}{more}", escaped(query));
-            let answer = fixture.get(&path).await;
-            let found = answer.json()["traces"].clone();
-            let ids = found.as_array().into_iter().flatten();
-            let ids: Vec<&str> = ids.filter_map(|trace| trace["traceID"].as_str()).collect();
-            if ids != *traces {
-                wrong.push(format!("{placement}: {query} {more} finds {ids:?}"));
-            }
-            answers.push((format!("{query} {more}"), essence(&answer)));
+/// Runs the queries of the table. Adds each result that contradicts the table to `wrong`.
+async fn results(fixture: &Fixture, placement: &str, wrong: &mut Vec<String>) -> Results {
+    let mut results = Results::new();
+    for (query, more, traces) in SEARCHES {
+        let path = format!("/api/search?spss=0&q={}{more}", escaped(query));
+        let response = fixture.get(&path).await;
+        let ids = trace_ids(&response);
+        if ids != *traces {
+            wrong.push(format!("{placement}: {query} {more} finds {ids:?}"));
         }
-        for (query, value) in METRICS {
-            let path = format!("/api/metrics/query?start=60&end=9000&q={}", escaped(query));
-            let answer = fixture.get(&path).await.json();
-            let found = answer["series"][0]["value"].as_f64().unwrap_or_default();
-            if (found - value).abs() > 1e-6 {
-                wrong.push(format!("{placement}: {query} is {found}: {answer}"));
-            }
+        results.push((format!("{query} {more}"), comparable(&path, &response)));
+    }
+    for (query, value) in METRICS {
+        let path = format!("/api/metrics/query?start=60&end=9000&q={}", escaped(query));
+        let response = fixture.get(&path).await;
+        let body = response.json();
+        let found = body["series"][0]["value"].as_f64().unwrap_or_default();
+        if (found - value).abs() > 1e-6 {
+            wrong.push(format!("{placement}: {query} is {found}: {body}"));
         }
-        for path in OTHERS {
-            let answer = essence(&fixture.get(path).await);
-            // Resources of a trace in two places are two groups; only the spans count.
-            let answer = match path.contains("/traces/") {
-                true => json!([answer["status"], spans(&answer)]),
-                false => answer,
-            };
-            answers.push(((*path).to_owned(), answer));
-        }
-        if expected.is_empty() {
-            expected = answers;
-        } else {
-            for ((question, answer), (_, expected)) in answers.iter().zip(&expected) {
-                if answer != expected {
-                    wrong.push(format!(
-                        "{placement}: {question}\n   {answer}\n   {expected}"
-                    ));
-                }
-            }
-        }
+        let remarks = json!([partial_reason(&response), response.warning, body["message"]]);
+        results.push(((*query).to_owned(), remarks));
+    }
+    for path in OTHERS {
+        let response = fixture.get(path).await;
+        results.push(((*path).to_owned(), comparable(path, &response)));
+    }
+    results
+}
+
+/// Compares each placement with live spans. Warnings and reasons for partial results must be the same too.
+async fn check(settings: Settings, placements: Placements) {
+    let (requests, mut wrong) = (requests(), Vec::new());
+    let live = Box::pin(placed(&requests, &each(0..requests.len(), &[]))).await;
+    let expected = results(&live, "live", &mut wrong).await;
+    live.close().await;
+    for (placement, steps) in placements {
+        let fixture = Box::pin(placed_with(settings.clone(), &requests, &steps)).await;
+        let found = results(&fixture, placement, &mut wrong).await;
+        wrong.extend(differences(placement, &found, &expected));
         fixture.close().await;
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn no_answer_depends_on_where_spans_are_or_how_often_they_were_sent() {
+    Box::pin(check(Settings::default(), placements())).await;
+}
+
+#[tokio::test]
+async fn no_result_depends_on_stripes_or_partitions() {
+    let placements = [indexed_placements(), partly_indexed_placements()].concat();
+    Box::pin(check(Settings::default(), placements)).await;
+}
+
+#[tokio::test]
+async fn partitions_find_split_traces_when_a_query_has_no_memory_to_compare_stripes() {
+    let settings = Settings {
+        trace_index_bytes: 1,
+        ..Settings::default()
+    };
+    Box::pin(check(settings, indexed_placements())).await;
 }
 
 #[tokio::test]

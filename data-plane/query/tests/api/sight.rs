@@ -12,6 +12,7 @@
 
 mod ask;
 mod cases;
+mod indexed;
 mod sampled;
 mod tenants;
 
@@ -22,6 +23,7 @@ use std::time::Duration;
 use ask::{Caller, Question, question};
 use http::Extensions;
 use http::header::{CONTENT_LENGTH, VARY};
+use indexed::Layout;
 use serde_json::Value;
 use takt_model::TenantId;
 use takt_policy::selector::Selector;
@@ -29,7 +31,7 @@ use takt_policy::sight::{Mode, Redaction, Rule, Sight};
 use takt_query::{Frontend, QuerierService, Settings};
 use tonic::service::Routes;
 
-use crate::fixture::{Asked, Fixture, Span, Where, span};
+use crate::fixture::{Asked, Fixture, Random, Span, Where, span};
 use crate::{QUESTIONS, essence, sort};
 
 /// How many worlds are made, in each of so many threads, and how many random questions are asked in each, beside [`QUESTIONS`]:
@@ -45,18 +47,6 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const TRACES: usize = 6;
 /// Their spans are in the same traces.
 const TENANTS: [&str; 2] = ["a", "b"];
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        usize::try_from((z ^ (z >> 31)) >> 33).unwrap() % bound
-    }
-}
 
 /// What the rules of this test know of a span.
 #[derive(Debug, Clone)]
@@ -232,7 +222,7 @@ fn hidden_spans_might_as_well_not_be_there() {
         runtime.unwrap().block_on(async {
             let (mut asked, mut answered, mut wrong) = (0, 0, BTreeSet::new());
             for world in (u64::from(first)..worlds * u64::from(THREADS)).step_by(THREADS.into()) {
-                let found = Box::pin(differences(world)).await;
+                let found = Box::pin(differences(world, Layout::Plain)).await;
                 asked += found.asked;
                 answered += found.answered;
                 wrong.extend(found.wrong);
@@ -272,7 +262,7 @@ struct Differences {
 }
 
 /// Asks on behalf of somebody who sees a part of a world, and in the world that has only that part.
-async fn differences(world: u64) -> Differences {
+async fn differences(world: u64, layout: Layout) -> Differences {
     let mut random = Random(world);
     let tenants = &TENANTS[..1 + usize::from(world % 3 == 2)];
     let traces: Vec<Vec<Known>> = (0..TRACES)
@@ -288,9 +278,9 @@ async fn differences(world: u64) -> Differences {
         .map(|tenant| (*tenant, Shown::random(&mut random)));
     let shown: BTreeMap<&str, Shown> = shown.collect();
     let sees = |it: &&Known| shown[it.tenant].has(it);
-    let place = [Where::Live, Where::Blocks, Where::HalfAndHalf][random.below(3)];
+    let place = layout.place(&mut random);
     let is_sampled = world % 3 == 1;
-    let [full, other, twin] = fixtures(&traces, &sees, place, tenants, is_sampled).await;
+    let [full, other, twin] = fixtures(&traces, &sees, place, layout, tenants, is_sampled).await;
     let redaction = Redaction {
         mode: Mode::Spans,
         ..Redaction::default()
@@ -356,6 +346,7 @@ async fn fixtures(
     traces: &[Vec<Known>],
     sees: &dyn Fn(&&Known) -> bool,
     place: Where,
+    layout: Layout,
     tenants: &[&'static str],
     is_sampled: bool,
 ) -> [Fixture; 3] {
@@ -376,7 +367,7 @@ async fn fixtures(
             let of_tenant = |it: &&Known| it.tenant == *tenant && sees(it);
             let (stored, live) = traces.split_at(stored);
             let (stored, live) = (spans(stored, &of_tenant), spans(live, &of_tenant));
-            fixture.fill_for(tenant, &stored, Where::Blocks).await;
+            Box::pin(layout.store(&fixture, tenant, &stored)).await;
             fixture.fill_for(tenant, &live, Where::Live).await;
         }
         fixture

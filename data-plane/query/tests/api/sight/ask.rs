@@ -84,12 +84,6 @@ const MEASURES: &[&str] = &[
     "histogram_over_time(duration)",
 ];
 
-impl Random {
-    pub(super) fn of<'a>(&mut self, all: &[&'a str]) -> &'a str {
-        all[self.below(all.len())]
-    }
-}
-
 fn spansets(random: &mut Random, depth: usize) -> String {
     if depth > 0 && random.below(2) == 0 {
         let (left, right) = (spansets(random, depth - 1), spansets(random, depth - 1));
