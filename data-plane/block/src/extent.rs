@@ -46,7 +46,12 @@ impl Extent {
 }
 
 pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(raw, ZSTD_LEVEL).expect("compressing into memory does not fail")
+    let compressed = zstd::bulk::Compressor::new(ZSTD_LEVEL).and_then(|mut zstd| {
+        // No extent has the checksum of a block's head.
+        zstd.include_checksum(true)?;
+        zstd.compress(raw)
+    });
+    compressed.expect("compressing into memory does not fail")
 }
 
 pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, Error> {

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::partition::StripeId;
 use crate::vparquet::Dedicated;
-use crate::{Decision, Decisions, Error, Extent, Stripe, TraceFilter};
+use crate::{Decision, Decisions, Error, Stripe, TraceFilter};
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
@@ -173,7 +173,8 @@ pub struct Native {
     pub memory: Option<u64>,
     /// Bytes of `index`.
     pub index_size: u64,
-    /// Bytes at the end of `data.parquet` that a reader must have: page index and footer.
+    /// Bytes at the end of `data.parquet` that a reader must have: page index and footer. For a striped block: bytes of its
+    /// [head](Meta::head). The head has no key of its own, because release e206c8d0 drops unknown keys from the tenant's index.
     pub tail_size: u64,
     /// CRC-32 of all of `data.parquet`; early blocks have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -213,9 +214,6 @@ pub struct Native {
     /// Whether `filter` and `decisions` were left out to save memory, and can be read from the store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filter_omitted: bool,
-    /// For a striped block: the part of `index` that lists its stripes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub head: Option<Extent>,
     /// Set if this is the metadata of one stripe. All sizes, counts and times are then those of the stripe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stripe: Option<Box<Stripe>>,
@@ -246,7 +244,13 @@ impl Meta {
     /// Whether this is a block that can only be opened stripe by stripe.
     #[must_use]
     pub fn is_striped(&self) -> bool {
-        self.takt.head.is_some()
+        self.takt.version >= STRIPED_VERSION && self.takt.stripe.is_none()
+    }
+
+    /// Returns the bytes at the end of `index` that list the stripes of a striped block.
+    #[must_use]
+    pub fn head(&self) -> Range<u64> {
+        self.takt.index_size.saturating_sub(self.takt.tail_size)..self.takt.index_size
     }
 
     /// Whether it has a trace filter, in memory or in the store. Early blocks and Tempo's have none.

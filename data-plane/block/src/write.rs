@@ -344,7 +344,6 @@ impl Meta {
                 decisions: Decisions::of(columns, &filter),
                 filter: Some(filter),
                 is_filter_omitted: false,
-                head: None,
                 stripe: None,
             },
         })

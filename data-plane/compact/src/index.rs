@@ -66,7 +66,20 @@ impl Job<'_> {
     }
 
     async fn index_blocks(&self, blocks: &[Arc<Meta>]) -> Result<(), RewriteError> {
-        let (store, mut builder) = (self.catalogue.store().uncached(), Builder::new(*self));
+        let mut builder = Builder::new(*self);
+        if let Err(error) = Box::pin(self.add_blocks(blocks, &mut builder)).await {
+            builder.delete_spills().await;
+            return Err(error.into());
+        }
+        Box::pin(builder.commit(&Replacement::default())).await?
+    }
+
+    async fn add_blocks(
+        &self,
+        blocks: &[Arc<Meta>],
+        builder: &mut Builder<'_>,
+    ) -> Result<(), takt_store::Error> {
+        let store = self.catalogue.store().uncached();
         for meta in blocks {
             let mut groups = store.groups(meta).await?;
             while let Some(Group { stripe, spans, .. }) = groups.next().await? {
@@ -75,7 +88,7 @@ impl Job<'_> {
             }
             builder.finish_block(Arc::clone(meta)).await;
         }
-        Box::pin(builder.commit(&Replacement::default())).await?
+        Ok(())
     }
 
     async fn merge_partitions(&self, partitions: &[Arc<Partition>]) -> Result<(), RewriteError> {

@@ -46,10 +46,8 @@ impl Policy {
     fn is_small(&self, meta: &Meta) -> bool {
         let (load, limit) = self.load(meta);
         // Tempo has merged its own blocks. A merge that ran out of memory wrote the parts, and would do so again.
-        !meta.is_foreign()
-            && !(meta.takt.is_part && meta.is_striped())
-            && meta.takt.spans < self.target_spans() / 2
-            && 2 * load <= limit
+        let is_final = meta.is_foreign() || meta.takt.is_part && meta.is_striped();
+        !is_final && meta.takt.spans < self.target_spans() / 2 && 2 * load <= limit
     }
 }
 
@@ -59,6 +57,8 @@ const IN_MEMORY_SPANS: u64 = 1_000_000;
 const MOST_BLOCKS: usize = 256;
 /// This many tiny blocks are merged before their window is over.
 const MANY: usize = 30;
+/// A block of old spans waits this many times [`Policy::quiet`] for its merge, before it is indexed by itself.
+const LOAD_CYCLES: u32 = 3;
 /// How many windows of [`Policy::window`] the next larger one has.
 const LARGER: u32 = 24;
 /// A merge holds the spans as they are read, joined, once more in order, and a row group as arrays.
@@ -169,11 +169,19 @@ pub fn unindexed(blocks: &Blocks, store: &Store, policy: &Policy) -> Vec<Arc<Met
         .into_iter()
         .flatten();
     let merged: BTreeSet<BlockId> = merged.collect();
+    // During a bulk load of old spans, the next blocks soon complete a merge.
+    let is_loading = |meta: &Meta| {
+        let is_old = |window: Duration| complete(meta).since(meta.end) > window;
+        policy.window.is_some_and(is_old)
+            && policy.is_small(meta)
+            && policy.now.since(complete(meta)) < policy.quiet.saturating_mul(LOAD_CYCLES)
+    };
     // Tempo may still rewrite or delete the blocks that Takt has not adopted.
     let is_unindexed = |meta: &&Arc<Meta>| {
         store.owns(meta)
             && blocks.partitions.of(meta.block).is_none()
             && !merged.contains(&meta.block)
+            && !is_loading(meta)
     };
     blocks.metas.iter().filter(is_unindexed).cloned().collect()
 }

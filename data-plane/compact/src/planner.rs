@@ -50,6 +50,8 @@ enum Failure {
     #[error(transparent)]
     Store(#[from] takt_store::Error),
     #[error(transparent)]
+    Index(#[from] crate::RewriteError),
+    #[error(transparent)]
     Journal(#[from] takt_journal::OpenError),
     #[error("cannot submit jobs to the control plane: {0}")]
     Control(Box<Status>),
@@ -285,6 +287,11 @@ impl<S: Source> Planner<S> {
             catalogue.take_mended(tenant).await?;
             blocks = catalogue.refresh(tenant).await?;
         }
+        for suspect in catalogue.suspects(tenant) {
+            let job = self.parts.job(&self.settings, tenant);
+            Box::pin(job.verify_partition(&suspect)).await?;
+            blocks = catalogue.refresh(tenant).await?;
+        }
         let now = clock.now();
         if self.is_clock_confirmed {
             self.plan_retention(tenant, &blocks, now).await?;
@@ -292,8 +299,7 @@ impl<S: Source> Planner<S> {
         let policy = self.parts.policy(&self.settings, tenant);
         let backlog = self.plan_merges(tenant, &blocks, &policy).await?;
         let unindexed = plan::unindexed(&blocks, catalogue.store(), &policy);
-        let is_index_due = next_step(&blocks, &unindexed, &policy).is_some()
-            || !catalogue.suspects(tenant).is_empty();
+        let is_index_due = next_step(&blocks, &unindexed, &policy).is_some();
         if is_index_due {
             let index = Kind::Index(log::IndexJob {});
             self.control.plan(name, index, 3).await?;
@@ -304,11 +310,16 @@ impl<S: Source> Planner<S> {
             metrics.deleted.inc_by(tidied.deleted);
         }
         let waiting: u64 = unindexed.iter().map(|meta| meta.traces).sum();
-        let is_indexed = !blocks.partitions.all().is_empty();
+        let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
+        let lacks_index = |meta: &Arc<Meta>| {
+            catalogue.store().owns(meta) && blocks.partitions.of(meta.block).is_none()
+        };
+        let is_index_coming =
+            traces >= policy.sizes.min_indexed_traces() && blocks.metas.iter().any(lacks_index);
         let again = if is_index_due && waiting >= policy.sizes.stripe_traces() {
             // Every first query reads the filters of these blocks, so a large tenant must not collect many.
             self.settings.busy.min(LARGE_TENANT_CYCLE)
-        } else if is_changed || backlog.blocks > 0 || is_index_due || is_indexed && waiting > 0 {
+        } else if is_changed || backlog.blocks > 0 || is_index_due || is_index_coming {
             self.settings.busy
         } else {
             self.settings.idle

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use takt_block::Meta;
-use takt_store::Group;
+use takt_store::{Group, Store};
 use takt_trace::{SpanColumns, reorder};
 
 use self::output::Output;
-use self::survey::Survey;
+use self::survey::{LastParts, Survey};
 use crate::Job;
 use crate::rewrite::{RewriteError, Rewritten, Wanted};
 
@@ -41,11 +41,25 @@ impl Job<'_> {
             sources.extend(store.stripes(meta).await?.iter().cloned());
         }
         let Survey { keys, last_parts } = Survey::of(&store, &sources, choose.as_ref()).await?;
-        let (mut output, last_parts) = (
-            Output::new(*self, &blocks, wanted, keys),
-            Arc::new(last_parts),
-        );
-        let mut waiting = Waiting::default();
+        let mut output = Output::new(*self, &blocks, wanted, keys);
+        match Box::pin(self.copy(&store, &sources, last_parts, choose, &mut output)).await {
+            Ok(()) => Box::pin(output.commit()).await,
+            Err(error) => {
+                Box::pin(output.abandon()).await;
+                Err(error)
+            }
+        }
+    }
+
+    async fn copy(
+        &self,
+        store: &Store,
+        sources: &[Arc<Meta>],
+        last_parts: LastParts,
+        choose: Option<Choose>,
+        output: &mut Output<'_>,
+    ) -> Result<(), RewriteError> {
+        let (last_parts, mut waiting) = (Arc::new(last_parts), Waiting::default());
         for (at, source) in sources.iter().enumerate() {
             let (mut groups, arrived) = (store.groups(source).await?, source.takt.arrived);
             while let Some(Group { spans, .. }) = groups.next().await? {
@@ -68,7 +82,7 @@ impl Job<'_> {
                 output.add(joined(parts).await, arrived).await?;
             }
         }
-        Box::pin(output.commit()).await
+        Box::pin(output.finish()).await
     }
 }
 

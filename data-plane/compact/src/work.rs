@@ -194,7 +194,7 @@ impl<S: Source> Worker<S> {
             Some(Kind::Retention(_)) => self.expire(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.hold_restores(&tenant).await;
-                self.redact(&tenant, &redaction, progress).await
+                Box::pin(self.redact(&tenant, &redaction, progress)).await
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.hold_restores(&tenant).await;

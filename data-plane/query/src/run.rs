@@ -35,6 +35,7 @@ use takt_trace::TraceSummary;
 
 use self::job::{Done, Found, Job};
 use self::schedule::{Input, Schedule, Task, Work};
+use self::unindexed::Coverage;
 use crate::failure::Failure;
 use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::Question;
@@ -342,10 +343,30 @@ impl Run {
         Ok(schedule)
     }
 
+    /// Warns that the result may have parts of traces, unless all split traces are known.
+    pub(crate) fn warn_of_rootless(&mut self) {
+        if self
+            .schedule
+            .as_ref()
+            .is_some_and(|it| it.coverage != Coverage::All)
+        {
+            self.warn_of_parts();
+        }
+    }
+
+    fn warn_of_parts(&mut self) {
+        if !self.progress.warnings.iter().any(|it| it == LOOKED_NEAR) {
+            self.progress.warnings.push(LOOKED_NEAR.to_owned());
+        }
+    }
+
     /// Takes note of what the schedule has learned.
     fn update(&mut self, schedule: &Schedule) -> Result<(), Failure> {
-        if !schedule.is_complete && !self.progress.warnings.iter().any(|it| it == LOOKED_NEAR) {
-            self.progress.warnings.push(LOOKED_NEAR.to_owned());
+        match schedule.coverage {
+            Coverage::All => {}
+            // A search that judges spans one by one still finds them. It warns if it returns a part without its root.
+            Coverage::Nearby if self.question.is_span_local() => {}
+            Coverage::Nearby | Coverage::Partial => self.warn_of_parts(),
         }
         // A block counts as one job until it is expanded.
         let (blocks, tasks) = schedule.remaining();

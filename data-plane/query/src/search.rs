@@ -166,8 +166,11 @@ impl SearchRun {
             });
         }
         let mut next_page = next_page.map(|page| page.token(self.fingerprint));
-        self.warnings.append(&mut self.run.progress.warnings);
         let mut message = self.response(hits).await?;
+        if (message.traces.iter()).any(|it| it.root_service_name == respond::NO_ROOT) {
+            self.run.warn_of_rootless();
+        }
+        self.warnings.append(&mut self.run.progress.warnings);
         // Last, because completing the traces reads blocks too.
         missing.extend(self.run.missing()?);
         self.run.count_cost();

@@ -1,11 +1,12 @@
 //! Finds the stripes of blocks that a query has to read. A block without stripes counts as its only stripe.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use takt_block::partition::{IndexedBlock, Partition};
-use takt_block::{BlockKey, Meta, TraceFilter};
+use takt_block::{BlockKey, Meta, StripeKey, TraceFilter};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_store::{Blocks, Error, Partitions};
 
@@ -17,6 +18,8 @@ use crate::work::{QueryContext, in_order};
 pub(crate) const SMALL_READS: usize = 256;
 /// Number of concurrent requests for trace filters, which have up to a few megabytes.
 const FILTER_READS: usize = 8;
+/// With the sampling decisions.
+const FILTER_BYTES_PER_TRACE: u64 = 6;
 
 /// The partitions of each tenant of a query.
 #[derive(Debug, Clone, Default)]
@@ -77,14 +80,26 @@ impl Frontend {
         stripes
     }
 
-    /// Returns the same stripes with their trace filters.
+    /// Returns the stripes with their trace filters. Of the filters that must be read, it takes those that arrived last, up to
+    /// `max_bytes`, and leaves out the other stripes.
     ///
     /// # Errors
     /// When a filter cannot be read.
     pub(crate) async fn with_filters(
         &self,
         mut stripes: Vec<Arc<Meta>>,
+        max_bytes: usize,
     ) -> Result<Vec<Arc<Meta>>, Failure> {
+        let mut omitted = Vec::from_iter(stripes.iter().filter(|it| it.takt.is_filter_omitted));
+        omitted.sort_by_key(|meta| Reverse((meta.came(), meta.stripe_id())));
+        let mut bytes = 0;
+        let beyond = omitted.into_iter().skip_while(|meta| {
+            let fits = bytes <= max_bytes as u64;
+            bytes += FILTER_BYTES_PER_TRACE * meta.traces;
+            fits
+        });
+        let beyond: HashSet<StripeKey> = beyond.map(|meta| meta.stripe_key()).collect();
+        stripes.retain(|meta| beyond.is_empty() || !beyond.contains(&meta.stripe_key()));
         let omitted = stripes.iter_mut().filter(|it| it.takt.is_filter_omitted);
         let reads = omitted.map(|meta| {
             let read = async move {

@@ -276,6 +276,15 @@ impl Catalogue {
             let StoredMeta::Block(meta) = meta else {
                 continue;
             };
+            // Its sources are still active, so it was never committed. Adding it would duplicate their spans.
+            let (entry, sources) = (self.entry(tenant), &meta.takt.replaces);
+            if unread.contains(&meta.block)
+                && !sources.is_empty()
+                && sources.iter().all(|source| entry.has_meta(*source))
+            {
+                self.abandon(tenant, meta.block).await?;
+                continue;
+            }
             // Of those whose metas could not be read nothing else was found to be wrong.
             if !unread.contains(&meta.block) {
                 match self.store.verify(&meta).await {
@@ -335,13 +344,18 @@ impl Catalogue {
         // A removal time far in the future comes from a wrong clock, and must not keep a block until then.
         let is_past_grace = |at: UnixNano| now.since(at) >= grace || at.since(now) >= KEPT;
         let (begun, voided) = (now.minus(silent), now.minus(VOIDS_KEPT));
-        let mut tidied = Tidied::default();
+        let (mut tidied, uncounted) = (Tidied::default(), entry.uncounted(&found));
         for (block, is_over) in entry.leftovers(&found, is_past_grace, begun, voided) {
             // Who replaced one of Tempo's was allowed to.
             if !self.store.owns_id(block) && !entry.has_removed(block) {
                 continue;
             }
             if is_over {
+                let is_staged =
+                    !entry.has_removed(block) && uncounted.binary_search(&block).is_ok();
+                if is_staged && !self.abandon(tenant, block).await? {
+                    continue;
+                }
                 self.store.delete_block(tenant, block).await?;
                 for name in found.others.get(&block).into_iter().flatten() {
                     self.store

@@ -34,12 +34,9 @@ impl Store {
         for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
             store.verify_length(meta, object, expected).await?;
         }
-        let stripes = match meta.takt.head {
-            None => vec![meta.clone()],
-            Some(head) => {
-                let stripes = meta.decode_head(&store.extent(meta, head).await?);
-                stripes.map_err(damaged(meta))?
-            }
+        let stripes = match meta.is_striped() {
+            true => store.read_head(meta).await?,
+            false => vec![meta.clone()],
         };
         let is_intact = meta.takt.crc.is_some() && store.data_crc(meta).await? == meta.takt.crc;
         for stripe in &stripes {
@@ -60,9 +57,9 @@ impl Store {
         if meta.block_format() != BlockFormat::Native {
             self.verify_blooms(&opened).await?;
         }
+        // A damaged rollup is no reason to quarantine the block, because queries then read the spans.
         if let Some(stripe) = &meta.takt.stripe {
-            let extents = Vec::from_iter(stripe.rollup.into_iter().chain([stripe.filter]));
-            self.extents(meta, &extents).await?;
+            self.extent(meta, stripe.filter).await?;
         }
         // Opening leaves the heads of traces unread.
         let reader = Arc::clone(&opened);

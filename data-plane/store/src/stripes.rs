@@ -15,6 +15,8 @@ use crate::{DATA, Error, INDEX, Store, StoredMeta, failed};
 
 /// Maximum wait for an object's length after a read has failed. The length only improves the error.
 pub(crate) const LENGTH_WITHIN: Duration = Duration::from_millis(500);
+/// An empty object that marks a striped block while it is written. No listing shows an upload, and a redaction must wait for it.
+const UNFINISHED: &str = "unfinished";
 /// Stands for `meta.json` in a [`PartKey`].
 const META_OFFSET: u64 = u64::MAX;
 
@@ -24,18 +26,31 @@ impl Store {
     /// # Errors
     /// When the block's head is unreadable or damaged.
     pub async fn stripes(&self, meta: &Arc<Meta>) -> Result<Arc<[Arc<Meta>]>, Error> {
-        let Some(head) = meta.takt.head else {
+        if !meta.is_striped() {
             return Ok(Arc::new([Arc::clone(meta)]));
-        };
-        let key = PartKey::new(&meta.tenant, meta.block.0, head.offset);
+        }
+        let key = PartKey::new(&meta.tenant, meta.block.0, meta.head().start);
         if let Some(Part::Metas(stripes)) = self.caches.part(&key) {
             return Ok(stripes);
         }
-        let stripes = meta.decode_head(&self.extent(meta, head).await?);
-        let stripes = stripes.map_err(damaged(meta))?.into_iter();
+        let stripes = self.read_head(meta).await?.into_iter();
         let stripes: Arc<[Arc<Meta>]> = stripes.map(Arc::new).collect();
         self.caches.keep(key, Part::Metas(Arc::clone(&stripes)));
         Ok(stripes)
+    }
+
+    pub(crate) async fn read_head(&self, meta: &Meta) -> Result<Vec<Meta>, Error> {
+        let path = self.path(&meta.tenant, meta.block, INDEX);
+        match self.ranges(&path, &[meta.head()]).await {
+            Ok(head) => meta.decode_head(&head[0]).map_err(damaged(meta)),
+            Err(source) => {
+                let length = self.verify_length(meta, INDEX, meta.takt.index_size);
+                match timeout(LENGTH_WITHIN, length).await {
+                    Ok(Err(damaged @ Error::Block { .. })) => Err(damaged),
+                    _ => Err(failed(&path, source)),
+                }
+            }
+        }
     }
 
     /// Returns a stripe's metadata with its trace filter and sampling decisions, if it [has them](Meta::has_filter).
@@ -91,6 +106,15 @@ impl Store {
         Ok(parts.complete(missing))
     }
 
+    /// Deletes a striped block that was begun and will not be committed.
+    ///
+    /// # Errors
+    /// When the store is unreachable.
+    pub async fn abandon_block(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
+        self.delete_block(tenant, block).await?;
+        self.delete(&self.path(tenant, block, UNFINISHED)).await
+    }
+
     pub(crate) async fn extent(&self, meta: &Meta, extent: Extent) -> Result<Bytes, Error> {
         let mut parts = self.extents(meta, &[extent]).await?;
         Ok(parts.pop().unwrap_or_default())
@@ -106,20 +130,8 @@ impl Store {
         }
         let path = self.path(&meta.tenant, meta.block, INDEX);
         let ranges: Vec<_> = extents.iter().map(Extent::range).collect();
-        let parts = match self.ranges(&path, &ranges).await {
-            Ok(parts) => parts,
-            Err(source) => {
-                // Only the block's own metadata has the length. Its head is read first, and is at the end.
-                let length = self.verify_length(meta, INDEX, meta.takt.index_size);
-                if meta.is_striped()
-                    && let Ok(Err(damaged @ Error::Block { .. })) =
-                        timeout(LENGTH_WITHIN, length).await
-                {
-                    return Err(damaged);
-                }
-                return Err(failed(&path, source));
-            }
-        };
+        let parts = self.ranges(&path, &ranges).await;
+        let parts = parts.map_err(|source| failed(&path, source))?;
         for (extent, bytes) in extents.iter().zip(&parts) {
             extent.check(bytes).map_err(damaged(meta))?;
         }
@@ -141,13 +153,19 @@ pub struct BlockUpload {
 }
 
 impl BlockUpload {
-    pub(crate) fn new(store: &Store, tenant: &TenantId, block: BlockId) -> Self {
+    pub(crate) async fn begin(
+        store: &Store,
+        tenant: &TenantId,
+        block: BlockId,
+    ) -> Result<Self, Error> {
         let path = |object| store.path(tenant, block, object);
-        Self {
+        let marked = store.put(path(UNFINISHED), Bytes::new(), Attributes::default());
+        marked.await?;
+        Ok(Self {
             store: store.clone(),
             data: Upload::new(store, path(DATA), store.merged.clone()),
             index: Upload::new(store, path(INDEX), Attributes::default()),
-        }
+        })
     }
 
     /// # Errors
@@ -164,6 +182,8 @@ impl BlockUpload {
     pub async fn finish(self, meta: &Meta) -> Result<(), Error> {
         self.data.finish().await?;
         self.index.finish().await?;
-        self.store.put_meta(meta).await
+        self.store.put_meta(meta).await?;
+        let marker = self.store.path(&meta.tenant, meta.block, UNFINISHED);
+        self.store.delete(&marker).await
     }
 }

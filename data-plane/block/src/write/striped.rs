@@ -11,11 +11,11 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
-use takt_model::{TimeRange, UnixNano};
+use takt_model::TimeRange;
 use takt_trace::{SpanColumns, reorder};
 
 use super::schema::{KeyCounts, align};
-use super::{Encoded, all_rows, assemble, cut, place};
+use super::{Encoded, STRAY, all_rows, assemble, cut, place};
 use crate::extent::{compress, to_compressed_json};
 use crate::index::catalogue::{Catalogue, Key, Scope};
 use crate::meta::STRIPED_VERSION;
@@ -201,17 +201,11 @@ impl StripedWriter {
     }
 
     fn meta(self, stripes: &[Meta], head: Extent, footer: &[u8]) -> Result<Meta, Error> {
-        let union = |of: fn(&Meta) -> Option<TimeRange>| {
-            stripes.iter().filter_map(of).reduce(|all, next| TimeRange {
-                start: all.start.min(next.start),
-                end: all.end.max(next.end),
-            })
-        };
         let first = stripes.first().ok_or(Error::Empty)?;
-        let (start, end) = (UnixNano::MAX, UnixNano::MIN);
+        let (times, strays) = times(stripes).ok_or(Error::Empty)?;
         Ok(Meta {
-            start: stripes.iter().map(|it| it.start).fold(start, Ord::min),
-            end: stripes.iter().map(|it| it.end).fold(end, Ord::max),
+            start: times.start,
+            end: times.end,
             traces: stripes.iter().map(|it| it.traces).sum(),
             size: self.data_size,
             groups: stripes.iter().map(|it| it.groups).sum(),
@@ -221,19 +215,44 @@ impl StripedWriter {
                 spans: stripes.iter().map(|it| it.takt.spans).sum(),
                 memory: stripes.iter().map(|it| it.takt.memory).sum(),
                 index_size: self.index_size,
-                tail_size: footer.len() as u64,
+                tail_size: head.length,
                 crc: Some(self.data_crc.finalize()),
                 arrived: self.spec.arrived,
-                starts: union(|it| it.takt.starts),
-                strays: union(|it| it.takt.strays),
+                starts: union(stripes.iter().filter_map(|it| it.takt.starts)),
+                strays,
                 replaces: self.spec.replaces,
                 expires: self.spec.expires,
-                head: Some(head),
                 ..Native::default()
             },
             ..first.clone()
         })
     }
+}
+
+/// Returns the times of a block's traces, and of its [strays](Native::strays). A stripe of strays alone has their times as its own.
+fn times(stripes: &[Meta]) -> Option<(TimeRange, Option<TimeRange>)> {
+    let is_stray = |meta: &&Meta| {
+        let arrived = meta.takt.arrived;
+        arrived.is_some_and(|arrived| meta.start < arrived.start.minus(STRAY))
+    };
+    let of = |meta: &Meta| TimeRange {
+        start: meta.start,
+        end: meta.end,
+    };
+    let (strays, near): (Vec<&Meta>, Vec<&Meta>) = stripes.iter().partition(is_stray);
+    let within = stripes.iter().filter_map(|meta| meta.takt.strays);
+    let strays = union(strays.into_iter().map(of).chain(within));
+    match union(near.into_iter().map(of)) {
+        Some(near) => Some((near, strays)),
+        None => Some((strays?, None)),
+    }
+}
+
+fn union(ranges: impl Iterator<Item = TimeRange>) -> Option<TimeRange> {
+    ranges.reduce(|all, next| TimeRange {
+        start: all.start.min(next.start),
+        end: all.end.max(next.end),
+    })
 }
 
 fn begin(first: &ParquetMetaData) -> Result<SerializedFileWriter<Vec<u8>>, ParquetError> {

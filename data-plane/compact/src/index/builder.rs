@@ -221,8 +221,7 @@ impl<'a> Builder<'a> {
                 adds: Some(partition),
                 removes: self.replaced.iter().map(|it| it.partition.id).collect(),
                 compared_with: self
-                    .replaced
-                    .is_empty()
+                    .has_uncompared()
                     .then(|| Arc::clone(&blocks.partitions)),
             };
             let (staged, removes) = (replacement.staged.clone(), replacement.removes.clone());
@@ -239,6 +238,12 @@ impl<'a> Builder<'a> {
             }
         }
         Ok(Err(RewriteError::Contended))
+    }
+
+    /// Whether the partition has blocks that other new partitions are not compared with.
+    fn has_uncompared(&self) -> bool {
+        let mut replaced = self.replaced.iter();
+        self.replaced.is_empty() || replaced.any(|it| it.partition.compared == Compared::Nothing)
     }
 
     /// Whether each block is still there, and still indexed as it was when it was added.

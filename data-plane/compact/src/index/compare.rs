@@ -65,10 +65,6 @@ impl<'a> Comparison<'a> {
             known: BTreeMap::new(),
             found: BTreeMap::new(),
         };
-        if replaced.iter().any(|it| it.compared == Compared::Nothing) {
-            this.compared = Compared::Nothing;
-            return Ok(this);
-        }
         if replaced.is_empty() || replaced.iter().any(|it| it.compared != Compared::All) {
             this.choose_others(blocks, own, replaced);
         }
@@ -272,10 +268,14 @@ impl<'a> Comparison<'a> {
         for (id, mut numbers) in by_stripe {
             numbers.sort_unstable();
             let stripes = self.store.stripes(&self.blocks[&id.block]).await?;
-            let opened = self
-                .store
-                .opened_whole(&stripes[id.number as usize])
-                .await?;
+            let Some(stripe) = stripes.get(id.number as usize) else {
+                let source = takt_block::Error::NoGroup(id.number as usize);
+                return Err(Error::Block {
+                    block: id.block,
+                    source,
+                });
+            };
+            let opened = self.store.opened_whole(stripe).await?;
             let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
             for (_, located) in opened.numbered(&numbers) {
                 by_group

@@ -128,7 +128,7 @@ fn rewrite(blocks: &Blocks, now: UnixNano) -> Option<Step> {
         let all: u64 = partition.blocks.iter().map(|it| it.traces).sum();
         let live = blocks.partitions.blocks_of(partition);
         let live: u64 = live.map(|it| it.traces).sum();
-        let is_stale = live < all || partition.compared == Compared::Overlapping;
+        let is_stale = live < all || partition.compared != Compared::All;
         2 * live < all || is_stale && now.since(partition.created()) >= MAX_STALE
     };
     let due = blocks.partitions.all().iter().find(is_due)?;

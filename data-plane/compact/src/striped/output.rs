@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use takt_block::{KeyCounts, Meta, StripedWriter};
-use takt_model::TimeRange;
+use takt_model::{BlockId, TimeRange};
 use takt_store::{BlockUpload, Disposal};
 use takt_trace::{SpanColumns, reorder};
 
@@ -21,6 +21,7 @@ pub(super) struct Output<'a> {
     buffer: Vec<SpanColumns>,
     arrivals: Vec<Option<TimeRange>>,
     open: Option<Box<OpenBlock>>,
+    begun: Vec<BlockId>,
     staged: Vec<Meta>,
     index: Builder<'a>,
 }
@@ -48,6 +49,7 @@ impl<'a> Output<'a> {
             buffer: Vec::new(),
             arrivals: Vec::new(),
             open: None,
+            begun: Vec::new(),
             staged: Vec::new(),
             index: Builder::new(job),
         }
@@ -135,6 +137,7 @@ impl<'a> Output<'a> {
 
     async fn begin_block(&mut self) -> Result<Box<OpenBlock>, RewriteError> {
         let spec = spec(self.job.clock, self.job.tenant, self.sources, self.wanted);
+        self.begun.push(spec.block);
         Ok(Box::new(OpenBlock {
             upload: self.job.catalogue.stage_striped(&spec).await?,
             writer: StripedWriter::new(spec, &self.keys),
@@ -161,9 +164,25 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    pub(super) async fn commit(mut self) -> Result<Rewritten, RewriteError> {
+    /// Stores the last stripe and the last block.
+    pub(super) async fn finish(&mut self) -> Result<(), RewriteError> {
         Box::pin(self.write_stripe()).await?;
-        Box::pin(self.finish_block(false)).await?;
+        Box::pin(self.finish_block(false)).await
+    }
+
+    /// Deletes what was written. If that fails, a later cleanup deletes it.
+    pub(super) async fn abandon(mut self) {
+        self.open = None;
+        let (store, tenant) = (self.job.catalogue.store(), self.job.tenant);
+        for block in std::mem::take(&mut self.begun) {
+            if let Err(error) = store.abandon_block(tenant, block).await {
+                tracing::warn!(%tenant, %block, %error, "cannot delete an unfinished block");
+            }
+        }
+        self.index.delete_spills().await;
+    }
+
+    pub(super) async fn commit(mut self) -> Result<Rewritten, RewriteError> {
         let mut done = Rewritten {
             bytes_read: self.sources.iter().map(|meta| stored(meta)).sum(),
             ..Rewritten::default()

@@ -20,11 +20,7 @@ impl<S: Source> Worker<S> {
         tenant: &TenantId,
         progress: &Progress,
     ) -> Result<log::JobResult, Failure> {
-        let (catalogue, job) = (&self.parts.catalogue, self.job(tenant));
-        catalogue.refresh(tenant).await?;
-        for partition in catalogue.suspects(tenant) {
-            job.verify_partition(&partition).await?;
-        }
+        let catalogue = &self.parts.catalogue;
         progress.of(MAX_STEPS);
         for _ in 0..MAX_STEPS {
             let blocks = catalogue.refresh(tenant).await?;

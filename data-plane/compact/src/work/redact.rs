@@ -56,9 +56,7 @@ impl<S: Source> Worker<S> {
                 place.present(tenant, &asked, only).await?
             } else {
                 let selector = Selector::new(&job.query, window).map_err(Failure::Wrong)?;
-                place
-                    .found(tenant, Arc::new(selector), window, only, progress)
-                    .await?
+                Box::pin(place.found(tenant, Arc::new(selector), window, only, progress)).await?
             });
         }
         let mut result = log::JobResult {

@@ -49,6 +49,20 @@ impl<'a> Requests<'a> {
     }
 }
 
+/// Returns the memory that a block's rollup or split traces take once they are read, roughly.
+pub(super) fn memory(meta: &Meta, partitions: &TenantPartitions, wanted: Wanted) -> u64 {
+    /// A decoded split trace takes this many times its stored size.
+    const GROWTH: u64 = 16;
+    let Some(of_tenant) = partitions.0.get(&meta.tenant) else {
+        return 0;
+    };
+    let lists = of_tenant.split_lists(meta.block);
+    let lists = lists.filter_map(|(_, lists)| wanted.extent(lists));
+    let rollup = partitions.of(meta).and_then(|(_, indexed)| indexed.rollup);
+    let rollup = rollup.filter(|_| wanted == Wanted::Copied);
+    GROWTH * lists.map(|it| it.length).sum::<u64>() + rollup.map_or(0, |it| it.length)
+}
+
 /// The split traces of some blocks.
 #[derive(Default)]
 pub(super) struct SplitLists {
@@ -69,10 +83,7 @@ pub(super) async fn split_lists(
             continue;
         };
         for (partition, lists) in of_tenant.split_lists(meta.block) {
-            let extent = match wanted {
-                Wanted::All => Some(lists.all),
-                Wanted::Copied => lists.copied,
-            };
+            let extent = wanted.extent(lists);
             if let Some(extent) = extent.filter(|_| !ignored.contains(&partition.id)) {
                 requests.add(partition, meta, extent);
             }

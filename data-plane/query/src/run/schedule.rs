@@ -9,12 +9,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use takt_block::partition::{Compared, PartitionId, SplitTrace};
 use takt_block::{BlockKey, Meta};
-use takt_model::{TenantId, UnixNano};
+use takt_model::{TenantId, TimeRange, UnixNano};
 
 use super::candidates::Candidates;
 use super::places::{Place, Places, Source};
 use super::splits::{Split, Splits, Wanted};
-use super::unindexed::Unindexed;
+use super::unindexed::{Coverage, Unindexed};
 use super::{gather, prefetch};
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -26,6 +26,8 @@ use crate::work::QueryContext;
 
 /// Maximum number of blocks that are expanded together.
 const MAX_BATCH: usize = 256;
+/// Maximum memory for their rollups and split traces, roughly.
+const MAX_BATCH_BYTES: u64 = 32 << 20;
 
 /// What a query reads, before anything is known about it.
 #[derive(Debug, Clone)]
@@ -76,8 +78,7 @@ pub(super) struct Schedule {
     ready: Vec<Task>,
     /// Split traces that the query has not been told about.
     new_splits: Vec<Split>,
-    /// False if some split traces may be evaluated part by part.
-    pub(super) is_complete: bool,
+    pub(super) coverage: Coverage,
 }
 
 impl Schedule {
@@ -129,7 +130,7 @@ impl Schedule {
             batch: if input.may_settle { 2 } else { MAX_BATCH },
             ready: Vec::new(),
             new_splits: Vec::new(),
-            is_complete: true,
+            coverage: Coverage::All,
             input: Arc::clone(&input),
         };
         if question.is_about_traces() && input.live.len() + input.blocks.len() > 1 {
@@ -172,7 +173,7 @@ impl Schedule {
         let keys = Vec::from_iter(needed.iter().map(|meta| meta.stripe_key()));
         let index = frontend.trace_index(&input.tenants, needed, others, window, context);
         let (index, is_complete) = index.await?;
-        self.is_complete &= chosen.is_complete && is_complete;
+        self.coverage = chosen.coverage.min(Coverage::all_if(is_complete));
         self.splits.use_index(index);
         let live = self.splits.of_live(input.live.clone(), &self.places);
         let live = frontend.workers().run(context, move |_| Ok(live())).await?;
@@ -212,11 +213,26 @@ impl Schedule {
         (self.unexpanded.len(), &self.ready)
     }
 
+    fn next_batch(&mut self) -> Vec<Arc<Meta>> {
+        let (wanted, mut bytes) = (self.splits.wanted(), 0);
+        let fits = |meta: &&Arc<Meta>| {
+            let fits = bytes <= MAX_BATCH_BYTES;
+            bytes += prefetch::memory(meta, &self.input.partitions, wanted);
+            fits
+        };
+        let count = self
+            .unexpanded
+            .iter()
+            .take(self.batch)
+            .take_while(fits)
+            .count();
+        self.batch = MAX_BATCH.min(2 * self.batch);
+        self.unexpanded.drain(..count).collect()
+    }
+
     /// Turns the next blocks into tasks.
     pub(super) async fn expand(&mut self) {
-        let count = self.batch.min(self.unexpanded.len());
-        let blocks = Vec::from_iter(self.unexpanded.drain(..count));
-        self.batch = MAX_BATCH.min(2 * self.batch);
+        let blocks = self.next_batch();
         let input = Arc::clone(&self.input);
         let (frontend, question, partitions) =
             (&input.frontend, &input.question, &input.partitions);
@@ -242,7 +258,9 @@ impl Schedule {
             Box::pin(prefetch::block_rollups(store, &whole, partitions)),
             Box::pin(frontend.stripes(&scanned, &|_| true)),
         );
-        self.is_complete &= lists.unreadable.is_empty();
+        if !lists.unreadable.is_empty() {
+            self.coverage = Coverage::Partial;
+        }
         self.ignored.extend(lists.unreadable);
         Box::pin(self.add_listed(lists.traces)).await;
         let with_splits = self.splits.blocks(&self.places);
@@ -285,8 +303,30 @@ impl Schedule {
             let places = stripes.filter_map(|it| self.places.find(&(tenant.clone(), it)));
             (trace.number, places.collect::<Vec<Place>>())
         });
-        self.splits
-            .add(splits.filter(|(_, places)| places.len() > 1));
+        let splits = Vec::from_iter(splits.filter(|(_, places)| self.is_relevant(places)));
+        self.splits.add(splits.into_iter());
+    }
+
+    /// Whether a trace with spans in these places is split, and can be part of the result.
+    fn is_relevant(&self, places: &[Place]) -> bool {
+        let stripes = || places.iter().map(|place| self.places.stripe(*place));
+        let window = self.input.question.window();
+        let begins = |meta: &Arc<Meta>| {
+            meta.overlaps(TimeRange {
+                start: UnixNano::MIN,
+                ..window
+            })
+        };
+        let ends = |meta: &Arc<Meta>| {
+            meta.overlaps(TimeRange {
+                end: UnixNano::MAX,
+                ..window
+            })
+        };
+        places.len() > 1
+            && stripes().any(|it| it.is_none_or(|meta| self.candidates.may_anchor(meta)))
+            && stripes().any(|it| it.is_none_or(begins))
+            && stripes().any(|it| it.is_none_or(ends))
     }
 
     async fn add_stripes(&mut self, blocks: &[Arc<Meta>]) {
@@ -294,7 +334,8 @@ impl Schedule {
         let (question, window) = (&input.question, input.question.window());
         let stripes = input.frontend.stripes(blocks, &|_| true).await;
         let mut stripes = stripes.or_skip(&input.context);
-        stripes.retain(|meta| meta.overlaps(window));
+        // The window can lie between the parts of a split trace, so the stripes outside it are visited too.
+        stripes.retain(|meta| meta.overlaps(window) || self.splits.wanted() == Wanted::All);
         let places = Vec::from_iter(stripes.iter().map(|meta| self.places.add(meta)));
         let countable = stripes.iter().zip(&places).filter(|(meta, place)| {
             question.on_rollups(meta).is_some() && !self.splits.has_any_at(**place)
@@ -307,7 +348,9 @@ impl Schedule {
                     self.splits.close(place);
                     Work::Rollup(rollup)
                 }
-                None if self.candidates.may_match(&meta) => Work::Scan(place),
+                None if meta.overlaps(window) && self.candidates.may_match(&meta) => {
+                    Work::Scan(place)
+                }
                 None => Work::FindSplits(place),
             };
             self.ready.push(Task { meta, work });
@@ -337,15 +380,11 @@ impl Schedule {
 
     /// Takes the split traces of a place out of all their places, if they can be part of the result.
     fn take_splits(&mut self, place: Place) {
-        let (window, mut taken) = (self.input.question.window(), Vec::new());
+        let mut taken = Vec::new();
         for (trace, mut places) in self.splits.at(place, &self.places) {
             let stripe = |place: &Place| self.places.stripe(*place);
             places.retain(|it| stripe(it).is_none_or(|meta| !self.rolled_up.contains(&meta.key())));
-            let may_match = (places.iter().map(stripe))
-                .any(|it| it.is_none_or(|meta| self.candidates.may_anchor(meta)));
-            let is_in_window =
-                (places.iter().map(stripe)).any(|it| it.is_none_or(|meta| meta.overlaps(window)));
-            if places.len() > 1 && may_match && is_in_window {
+            if self.is_relevant(&places) {
                 taken.push((trace, places));
             }
         }

@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use takt_block::{BlockKey, StripeKey};
+use takt_block::partition::SplitLists;
+use takt_block::{BlockKey, Extent, StripeKey};
 
 use super::places::{Place, Places};
 use crate::question::Question;
@@ -27,6 +28,14 @@ impl Wanted {
         match question {
             Question::Metrics(_) if question.is_span_local() => Self::Copied,
             _ => Self::All,
+        }
+    }
+
+    /// Returns the list of the wanted traces, if there are any.
+    pub(super) fn extent(self, lists: &SplitLists) -> Option<Extent> {
+        match self {
+            Self::All => Some(lists.all),
+            Self::Copied => lists.copied,
         }
     }
 }
@@ -69,7 +78,7 @@ impl Splits {
 
     /// Adds split traces. The places of a trace that is added twice are united.
     pub(super) fn add(&mut self, splits: impl Iterator<Item = Split>) {
-        for (trace, places) in splits {
+        for (trace, places) in splits.filter(|(trace, _)| !self.taken.contains(trace)) {
             let known = self.listed.entry(trace).or_default();
             for place in places {
                 if !known.contains(&place) {
@@ -155,6 +164,7 @@ impl Splits {
     pub(super) fn leave_out(&mut self, splits: &[Split]) {
         for (trace, places) in splits {
             self.taken.insert(*trace);
+            self.listed.remove(trace);
             for place in places {
                 self.left_out.entry(*place).or_default().push(*trace);
             }
@@ -164,6 +174,7 @@ impl Splits {
     /// Returns the traces that a place must leave out, in ascending order. No more can be added.
     pub(super) fn close(&mut self, place: Place) -> Vec<Number> {
         self.closed.insert(place);
+        self.listed_at.remove(&place);
         let mut traces = self.left_out.remove(&place).unwrap_or_default();
         traces.sort_unstable();
         traces

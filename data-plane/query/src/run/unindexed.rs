@@ -17,8 +17,10 @@ use crate::stripes::TenantPartitions;
 use crate::trace_index::around;
 use crate::work::QueryContext;
 
-/// Spans that arrive within this time of each other are always compared.
-const ARRIVAL_MARGIN: Duration = Duration::from_mins(1);
+/// Spans that arrive within this time of each other are compared. OpenTelemetry's exporters retry for this long.
+const RETRY_MARGIN: Duration = Duration::from_mins(5);
+/// The margin if not all of those stripes fit in memory.
+const MIN_MARGIN: Duration = Duration::from_mins(1);
 
 /// The sources of a query, by whether partitions list their split traces.
 pub(super) struct Unindexed<'a> {
@@ -30,10 +32,30 @@ pub(super) struct Unindexed<'a> {
     pub(super) window: TimeRange,
 }
 
-/// The stripes to compare, and whether that finds every split trace that the query depends on.
+/// The stripes to compare.
 pub(super) struct Chosen {
     pub(super) stripes: Vec<Arc<Meta>>,
-    pub(super) is_complete: bool,
+    pub(super) coverage: Coverage,
+}
+
+/// Which of the split traces that matter to a query it knows of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Coverage {
+    /// Any may be unknown.
+    Partial,
+    /// Those whose parts are close in time. A part that arrived much later than the rest is not joined yet.
+    Nearby,
+    All,
+}
+
+impl Coverage {
+    pub(super) fn all_if(is_complete: bool) -> Self {
+        if is_complete {
+            Self::All
+        } else {
+            Self::Partial
+        }
+    }
 }
 
 impl Unindexed<'_> {
@@ -58,31 +80,37 @@ impl Unindexed<'_> {
             chosen.stripes.extend(all.or_skip(context));
             return chosen;
         }
-        let (nearby, arrivals, times) = (around(window), self.arrivals(), self.times());
-        let is_neighbour = |meta: &Meta| {
-            let arrived = meta.takt.arrived;
-            let overlaps = |it: TimeRange| arrivals.iter().any(|at| at.overlaps(it.start, it.end));
-            meta.overlaps(nearby) && arrived.is_some_and(overlaps)
+        let (nearby, times, retries) = (around(window), self.times(), self.arrivals(RETRY_MARGIN));
+        let arrived_in = |meta: &Meta, times: &[TimeRange]| {
+            let overlaps = |it: TimeRange| times.iter().any(|at| at.overlaps(it.start, it.end));
+            meta.takt.arrived.is_some_and(overlaps)
         };
-        let is_near = |meta: &Meta| {
-            is_neighbour(meta) || meta.overlaps(nearby) && times.iter().any(|it| meta.overlaps(*it))
-        };
+        let overlaps = |meta: &Meta| times.iter().any(|it| meta.overlaps(*it));
+        let is_near =
+            |meta: &Meta| meta.overlaps(nearby) && (arrived_in(meta, &retries) || overlaps(meta));
         let mut near = frontend
             .stripes(&self.listed, &is_near)
             .await
             .or_skip(context);
         if traces(&near) > room {
-            // One long span makes recent data overlap many older stripes.
-            near.retain(|meta| is_neighbour(meta));
+            let neighbours = self.arrivals(MIN_MARGIN);
+            let is_left = |meta: &Arc<Meta>| !arrived_in(meta, &neighbours);
+            let left = Vec::from_iter(near.extract_if(.., |meta| is_left(meta)));
+            // One long span makes recent data overlap many older stripes, and each could have a copy of it.
+            let may_have_copies = left.iter().any(|meta| overlaps(meta));
+            if self.wanted == Wanted::Copied && may_have_copies {
+                chosen.coverage = Coverage::Partial;
+            }
         }
         chosen.stripes.extend(near);
-        if self.wanted == Wanted::All {
-            // Tempo's blocks have never been compared beyond their time, and results do not say so.
-            let is_exact = self.listed.iter().all(|meta| meta.is_foreign())
-                || !(self.listed.iter().any(|meta| is_near(meta))
-                    || self.unlisted.iter().any(|meta| meta.overlaps(nearby))
-                    || self.uncompared().any(|meta| meta.overlaps(nearby)));
-            chosen.is_complete &= is_exact;
+        // Tempo's blocks have never been compared beyond their time, and results do not say so.
+        if self.wanted == Wanted::All && !self.listed.iter().all(|meta| meta.is_foreign()) {
+            let mut uncompared = self.unlisted.iter().chain(self.uncompared());
+            if self.listed.iter().any(|meta| is_near(meta))
+                || uncompared.any(|it| it.overlaps(nearby))
+            {
+                chosen.coverage = chosen.coverage.min(Coverage::Nearby);
+            }
         }
         chosen
     }
@@ -111,7 +139,7 @@ impl Unindexed<'_> {
         let is_wanted = |meta: &Meta| self.wanted == Wanted::All || meta.overlaps(window);
         Chosen {
             stripes: frontend.stripes(&blocks, &is_wanted).await.or_skip(context),
-            is_complete: blocks.len() == count,
+            coverage: Coverage::all_if(blocks.len() == count),
         }
     }
 
@@ -124,7 +152,7 @@ impl Unindexed<'_> {
     }
 
     /// Returns when the unindexed spans arrived, with a margin. Live spans arrived after the indexed ones.
-    fn arrivals(&self) -> Vec<TimeRange> {
+    fn arrivals(&self, margin: Duration) -> Vec<TimeRange> {
         let listed = self.listed.iter().filter_map(|meta| meta.takt.arrived);
         let newest = listed.map(|arrived| arrived.end).max();
         let live = newest
@@ -135,8 +163,8 @@ impl Unindexed<'_> {
             });
         let blocks = self.unlisted.iter().filter_map(|meta| meta.takt.arrived);
         merged(blocks.chain(live).map(|it| TimeRange {
-            start: it.start.minus(ARRIVAL_MARGIN),
-            end: it.end.plus(ARRIVAL_MARGIN),
+            start: it.start.minus(margin),
+            end: it.end.plus(margin),
         }))
     }
 

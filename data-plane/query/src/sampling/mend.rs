@@ -100,12 +100,19 @@ impl Frontend {
             return Ok(compared);
         }
         let mut stripes = Vec::new();
-        for listed in blocks {
-            let place = if listed.is_kept { self } else { &dropped };
-            let (block, is_wanted) = ([listed.meta], |meta: &Meta| is_recent(meta, now));
-            let found = place.stripes(&block, &is_wanted).await.or_fail()?;
-            let found = place.with_filters(found).await?.into_iter();
-            stripes.extend(found.map(|meta| Listed { meta, ..listed }));
+        for (place, is_kept) in [(&dropped, false), (self, true)] {
+            let side = Vec::from_iter(blocks.iter().filter(|it| it.is_kept == is_kept));
+            let metas = Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));
+            let new = side.iter().filter(|it| it.is_new).map(|it| it.meta.block);
+            let new: BTreeSet<BlockId> = new.collect();
+            let is_wanted = |meta: &Meta| is_recent(meta, now);
+            let found = place.stripes(&metas, &is_wanted).await.or_fail()?;
+            let found = place.with_filters(found, 2 * self.settings().trace_index_bytes);
+            stripes.extend(found.await?.into_iter().map(|meta| Listed {
+                is_new: new.contains(&meta.block),
+                meta,
+                is_kept,
+            }));
         }
         let found = takt_kit::blocking(move || in_both(&stripes)).await;
         let ends = Instant::now() + LONGEST_TURN;

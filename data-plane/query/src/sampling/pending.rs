@@ -92,7 +92,9 @@ impl Side {
         let now = frontend.now();
         let is_wanted = |meta: &Meta| is_recent(meta, now) && meta.overlaps(within);
         let stripes = frontend.stripes(&all.blocks, &is_wanted).await.or_fail()?;
-        let stripes = frontend.with_filters(stripes).await?;
+        // Spans wait for minutes at most, so the newest matter. So many filters stay in the store's cache.
+        let max_bytes = frontend.settings().trace_index_bytes / 4;
+        let stripes = frontend.with_filters(stripes, max_bytes).await?;
         let live = all.recent.iter().cloned().map(Source::Live);
         Ok(Self {
             sources: live.chain(stripes.into_iter().map(Source::Block)).collect(),
@@ -146,13 +148,7 @@ impl Frontend {
             let Some(dropped) = dropped else {
                 continue;
             };
-            if !dropped.missing.is_empty() {
-                // Not a partial result: nothing is known to be missing, and alerts must not depend on the dropped traces.
-                sources.warnings.push(format!(
-                    "could not check whether sampling dropped some spans of the returned traces, because not all dropped traces could be read: {}",
-                    dropped.missing.join("; ")
-                ));
-            }
+            let mut unchecked = dropped.missing;
             let sides = async {
                 let dropped = Side::new(dropped.frontend, &dropped.sources, within).await?;
                 if dropped.sources.is_empty() {
@@ -162,9 +158,16 @@ impl Frontend {
                 Ok(Some((kept, dropped)))
             };
             let sides = Box::pin(sides).await.unwrap_or_else(|error: Failure| {
-                running.lacks(format!("{INCOMPLETE}: {error}"));
+                unchecked.push(error.to_string());
                 None
             });
+            if !unchecked.is_empty() {
+                // Not a partial result: nothing is known to be missing, and alerts must not depend on the dropped traces.
+                sources.warnings.push(format!(
+                    "could not check whether sampling dropped some spans of the returned traces, because not all dropped traces could be read: {}",
+                    unchecked.join("; ")
+                ));
+            }
             let Some((kept, dropped)) = sides else {
                 continue;
             };

@@ -209,7 +209,7 @@ async fn damage_block(fixture: &Fixture, maintenance: &Maintenance, damage: Bloc
     let path = |object: &str| fixture.object_path(&format!("{}/{object}", block.block));
     match damage {
         BlockDamage::Head => {
-            flip_bit(&path("index"), block.takt.head.unwrap().range());
+            flip_bit(&path("index"), block.head());
             return block.traces;
         }
         BlockDamage::StripeIndex => flip_bit(&path("index"), first.index.range()),

@@ -36,6 +36,8 @@ pub enum Disposal {
 pub(super) struct Precondition {
     pub(super) active: Vec<BlockId>,
     pub(super) expired: Vec<BlockId>,
+    /// Blocks that must not have been committed, or removed as abandoned.
+    pub(super) staged: Vec<BlockId>,
     /// See [`Indexing::compared_with`].
     pub(super) compared_with: Option<Arc<Partitions>>,
 }
@@ -138,7 +140,7 @@ impl Catalogue {
     pub async fn stage_striped(&self, spec: &Spec) -> Result<BlockUpload, Error> {
         self.removable(&spec.tenant, &spec.replaces)?;
         self.ensure_index(&spec.tenant).await?;
-        Ok(BlockUpload::new(&self.store, &spec.tenant, spec.block))
+        BlockUpload::begin(&self.store, &spec.tenant, spec.block).await
     }
 
     /// The metas of some blocks, as far as they are known.
@@ -223,6 +225,7 @@ impl Catalogue {
                 Precondition::expired(removes)
             }
         };
+        precondition.staged = staged.iter().map(|meta| meta.block).collect();
         precondition.compared_with = indexing.compared_with;
         let shown = change.adds.clone();
         let made = self.try_make(tenant, change, precondition).await;
@@ -234,7 +237,8 @@ impl Catalogue {
             }
             // Nobody will ever count them; what cannot be deleted now is swept up later.
             Err(CommitError::Gone(_)) => {
-                for meta in &staged {
+                let entry = self.entry(tenant);
+                for meta in Vec::from_iter(staged.iter().filter(|it| !entry.has_meta(it.block))) {
                     let _swept = self.store.delete_block(tenant, meta.block).await;
                 }
             }
@@ -255,6 +259,25 @@ impl Catalogue {
             }
         }
         Ok(())
+    }
+
+    /// Removes a block that was staged and never committed, so that a slow writer cannot commit it any more. Returns false if the
+    /// writer was faster.
+    pub(super) async fn abandon(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
+        let change = Change {
+            at: self.clock.now(),
+            removes: vec![block],
+            ..Change::default()
+        };
+        let precondition = Precondition {
+            staged: vec![block],
+            ..Precondition::default()
+        };
+        match self.make(tenant, change, precondition).await {
+            Ok(()) => Ok(true),
+            Err(CommitError::Gone(_)) => Ok(false),
+            Err(CommitError::Store(error)) => Err(error),
+        }
     }
 
     /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
@@ -304,7 +327,10 @@ impl Catalogue {
             let (active, expired) = (&precondition.active, &precondition.expired);
             let inactive = active.iter().find(|block| !entry.has(**block));
             let purged = expired.iter().find(|block| !entry.is_expired(**block));
-            if let Some(gone) = inactive.or(purged) {
+            let mut staged = precondition.staged.iter();
+            let decided =
+                staged.find(|block| entry.has_meta(**block) || entry.has_removed(**block));
+            if let Some(gone) = inactive.or(purged).or(decided) {
                 return Err(CommitError::Gone(*gone));
             }
             if !partitions_are_current(&entry.blocks(), &change, &precondition) {

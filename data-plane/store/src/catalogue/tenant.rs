@@ -210,6 +210,11 @@ impl Entry {
         state.metas.contains_key(&block) || state.unreadable.contains_key(&block)
     }
 
+    /// Whether a block is active and its metadata is readable.
+    pub(super) fn has_meta(&self, block: BlockId) -> bool {
+        self.state.lock().metas.contains_key(&block)
+    }
+
     pub(super) fn is_expired(&self, block: BlockId) -> bool {
         self.state.lock().expired.contains(&block)
     }
