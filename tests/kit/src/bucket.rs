@@ -1,7 +1,7 @@
 //! A bucket on loopback that speaks the XML API of S3 and of Google Cloud Storage, strictly, and fails when told to. Or the same
 //! failures before a real server.
 //!
-//! Only what an object store client of ours asks for: put, also if absent, get with ranges, head, list, delete.
+//! Only what an object store client of ours asks for: put, also if absent, multipart uploads, get with ranges, head, list, delete.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -25,6 +25,8 @@ use tokio::task::JoinHandle;
 
 /// Names on one page of a list.
 const PAGE: usize = 100;
+/// Minimum size of each part of a multipart upload, except the last.
+const MIN_PART_BYTES: usize = 5 << 20;
 
 /// Serves until dropped.
 #[derive(Debug)]
@@ -38,6 +40,9 @@ pub struct Bucket {
 struct Objects {
     /// Each with when it was stored: what seems old and unfinished is swept up.
     objects: Mutex<BTreeMap<String, (Bytes, DateTime<Utc>)>>,
+    /// The parts of the multipart uploads that are in progress, by upload id and part number.
+    uploads: Mutex<BTreeMap<String, BTreeMap<u32, Bytes>>>,
+    uploads_begun: AtomicU64,
     requests: AtomicUsize,
     is_away: AtomicBool,
     /// Takes "if absent" and does not keep it.
@@ -79,6 +84,8 @@ impl Bucket {
     ) -> std::io::Result<Self> {
         let state = Arc::new(Objects {
             objects: Mutex::default(),
+            uploads: Mutex::default(),
+            uploads_begun: AtomicU64::default(),
             requests: AtomicUsize::new(0),
             fails: fails.into(),
             behind,
@@ -136,6 +143,11 @@ impl Bucket {
         let objects = self.state.objects.lock().await;
         let found = objects.iter().filter(|(key, _)| key.ends_with(name));
         found.map(|(_, (object, _))| object.clone()).collect()
+    }
+
+    /// Returns the number of multipart uploads that are neither completed nor aborted.
+    pub async fn open_uploads(&self) -> usize {
+        self.state.uploads.lock().await.len()
     }
 
     /// Requests so far.
@@ -238,6 +250,10 @@ impl Objects {
         let key = key.filter(|key| !key.is_empty());
         let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
         match (parts.method, key) {
+            (Method::POST, Some(_)) if query.contains_key("uploads") => self.begin_upload().await,
+            (method, Some(key)) if query.contains_key("uploadId") => {
+                self.continue_upload(method, key, query, body).await
+            }
             (Method::PUT, Some(key)) => self.put(key, &parts.headers, body).await,
             (Method::GET | Method::HEAD, Some(key)) => self.get(&key, &parts.headers).await,
             (Method::DELETE, Some(key)) => {
@@ -247,6 +263,70 @@ impl Objects {
             }
             (Method::GET, None) => self.list(query).await,
             (Method::POST, None) if query.contains_key("delete") => self.delete(&body).await,
+            _ => said(StatusCode::NOT_IMPLEMENTED, ""),
+        }
+    }
+
+    async fn begin_upload(&self) -> Response {
+        let id = self
+            .uploads_begun
+            .fetch_add(1, Ordering::SeqCst)
+            .to_string();
+        let text = format!(
+            "<InitiateMultipartUploadResult><UploadId>{id}</UploadId></InitiateMultipartUploadResult>"
+        );
+        self.uploads.lock().await.insert(id, BTreeMap::new());
+        said(StatusCode::OK, &text)
+    }
+
+    /// Adds a part to a multipart upload, completes it or aborts it.
+    async fn continue_upload(
+        &self,
+        method: Method,
+        key: String,
+        query: &BTreeMap<String, String>,
+        body: Bytes,
+    ) -> Response {
+        let (id, mut uploads) = (&query["uploadId"], self.uploads.lock().await);
+        let Some(parts) = uploads.get_mut(id) else {
+            return said(
+                StatusCode::NOT_FOUND,
+                "<Error><Code>NoSuchUpload</Code></Error>",
+            );
+        };
+        let number = query.get("partNumber").and_then(|it| it.parse().ok());
+        match (method, number) {
+            (Method::PUT, Some(number)) => {
+                let now = DateTime::from_timestamp_nanos(SystemClock.now().0.cast_signed());
+                let response = described(said(StatusCode::OK, ""), &tag(&body), now);
+                parts.insert(number, body);
+                response
+            }
+            (Method::POST, None) => {
+                if parts
+                    .values()
+                    .rev()
+                    .skip(1)
+                    .any(|it| it.len() < MIN_PART_BYTES)
+                {
+                    return said(
+                        StatusCode::BAD_REQUEST,
+                        "<Error><Code>EntityTooSmall</Code></Error>",
+                    );
+                }
+                let object = Bytes::from(Vec::from_iter(parts.values().map(|it| &it[..])).concat());
+                uploads.remove(id);
+                let text = format!(
+                    "<CompleteMultipartUploadResult><ETag>{}</ETag></CompleteMultipartUploadResult>",
+                    tag(&object)
+                );
+                let stored = self.put(key, &HeaderMap::new(), object).await;
+                stored.map(|_| Body::from(text))
+            }
+            (Method::DELETE, None) => {
+                uploads.remove(id);
+                said(StatusCode::NO_CONTENT, "")
+            }
             _ => said(StatusCode::NOT_IMPLEMENTED, ""),
         }
     }

@@ -234,8 +234,12 @@ impl World {
             let blocks = catalogue.refresh(tenant).await?;
             ensure!(blocks.unreadable.is_empty(), "{:?}", blocks.unreadable);
             let mut found = BTreeMap::<u64, usize>::new();
+            let mut stripes = Vec::new();
             for meta in &blocks.metas {
-                let opened = catalogue.store().opened(meta).await?;
+                stripes.extend(catalogue.store().stripes(meta).await?.iter().cloned());
+            }
+            for stripe in &stripes {
+                let opened = catalogue.store().opened(stripe).await?;
                 for group in 0..opened.groups() {
                     let ids = Projection::only([Column::SpanId]);
                     let spans = catalogue.store().columns(
