@@ -4,9 +4,12 @@
 
 mod spans;
 
+use std::fs;
+use std::path::Path;
+
 use bytes::Bytes;
 use parquet::file::metadata::ParquetMetaDataReader;
-use spans::{flat, opened, read, shop, spec};
+use spans::{flat, opened, read, read_stripes, shop, shop_stripes, spec, write_striped};
 use takt_block::{Encoded, Meta, Spec, write};
 use takt_trace::Projection;
 
@@ -53,6 +56,47 @@ fn the_writer_still_makes_what_the_corpus_holds() {
         assert_eq!(
             flat(&read(&opened(&block), &block, &Projection::All)),
             flat(&read(&opened(&stored), &stored, &Projection::All))
+        );
+    }
+}
+
+/// Returns the striped block of the corpus. If `TAKT_RECORD_CORPUS` is set and the block is missing, `written` is stored first.
+fn stored_striped(written: &Encoded) -> Encoded {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus/3");
+    if std::env::var_os("TAKT_RECORD_CORPUS").is_some() && !directory.exists() {
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("data.parquet"), &written.data).unwrap();
+        fs::write(directory.join("index"), &written.index).unwrap();
+        fs::write(directory.join("meta.json"), written.meta.to_json()).unwrap();
+    }
+    let file = |name: &str| fs::read(directory.join(name)).expect("the corpus has version 3");
+    Encoded {
+        meta: Meta::from_json(&file("meta.json")).unwrap(),
+        data: file("data.parquet").into(),
+        index: file("index").into(),
+        blooms: Vec::new(),
+    }
+}
+
+#[test]
+fn version_3_is_read_and_the_writer_still_makes_it() {
+    let (stripes, keys) = shop_stripes(TRACES);
+    let written = write_striped(&stripes, &keys);
+    let stored = stored_striped(&written);
+    assert_eq!(stored.meta.takt.version, 3);
+    assert_eq!(columns(&written), columns(&stored));
+    let (then, now) = (
+        read_stripes(&stored).unwrap(),
+        read_stripes(&written).unwrap(),
+    );
+    assert_eq!(then.len(), stripes.len());
+    for ((then, now), spans) in then.iter().zip(&now).zip(&stripes) {
+        assert_eq!(flat(&then.spans), flat(spans));
+        assert_eq!(then.opened.summary(0).unwrap().root_service, "web");
+        assert_eq!(then.meta.takt.filter, now.meta.takt.filter);
+        assert_eq!(
+            then.rollup.as_ref().unwrap().cells,
+            now.rollup.as_ref().unwrap().cells
         );
     }
 }

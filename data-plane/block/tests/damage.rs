@@ -9,7 +9,9 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use spans::{flat, footer, opened, read, shop, spec};
+use spans::{
+    extent, flat, footer, opened, read, read_stripes, shop, shop_stripes, spec, write_striped,
+};
 use takt_block::{Encoded, Error, Fetched, Meta, Opened, Scope, write};
 use takt_trace::Projection;
 
@@ -155,4 +157,64 @@ fn an_index_of_another_block_is_refused() {
         error.to_string(),
         "the index is damaged in `header`: it belongs to another block"
     );
+}
+
+static STRIPED: LazyLock<Encoded> = LazyLock::new(|| {
+    let (stripes, keys) = shop_stripes(20);
+    write_striped(&stripes, &keys)
+});
+
+#[test]
+fn damage_anywhere_in_the_index_of_a_striped_block_is_an_error() {
+    let length = STRIPED.index.len();
+    assert_eq!(read_stripes(&STRIPED).unwrap().len(), 2);
+    for at in (0..length).step_by(29).chain([length - 1]) {
+        let mut flipped = STRIPED.index.to_vec();
+        flipped[at] ^= 1 << (at % 8);
+        for index in [flipped.into(), STRIPED.index.slice(..at)] {
+            let block = Encoded {
+                index,
+                ..STRIPED.clone()
+            };
+            let error = read_stripes(&block).unwrap_err();
+            assert!(matches!(error, Error::Extent(_)), "byte {at}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_head_is_rejected_if_it_is_truncated_or_does_not_match_the_metadata() {
+    let meta = &STRIPED.meta;
+    let head = extent(&STRIPED, meta.takt.head.unwrap()).unwrap();
+    assert!((0..head.len()).all(|length| meta.decode_head(&head[..length]).is_err()));
+    let other_block = Meta {
+        block: takt_model::BlockId(uuid::Uuid::nil()),
+        ..meta.clone()
+    };
+    let more_stripes = Meta {
+        groups: meta.groups + 1,
+        ..meta.clone()
+    };
+    for meta in [other_block, more_stripes] {
+        assert_eq!(
+            meta.decode_head(&head).unwrap_err().to_string(),
+            "the index is damaged in `head`: it does not match the metadata"
+        );
+    }
+}
+
+#[test]
+fn a_damaged_page_of_a_later_stripe_is_an_error() {
+    let last = read_stripes(&STRIPED).unwrap().pop().unwrap();
+    let projection = Projection::only([takt_trace::Column::Name]);
+    let range = last.opened.ranges(0, &projection, None).unwrap().remove(0);
+    let base = last.meta.takt.stripe.unwrap().base;
+    let mut data = STRIPED.data.to_vec();
+    data[usize::try_from(base + range.start).unwrap() + 30] ^= 1;
+    let block = Encoded {
+        data: data.into(),
+        ..STRIPED.clone()
+    };
+    let error = read_stripes(&block).unwrap_err();
+    assert!(matches!(error, Error::Page { .. }), "{error}");
 }

@@ -13,10 +13,14 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 use proptest::prelude::*;
 use prost::Message as _;
-use takt_block::{Encoded, Fetched, JournalRange, Opened, Spec};
+use takt_block::{
+    Encoded, Error, Extent, Fetched, JournalRange, KeyCounts, Meta, Opened, Spec, Stripe,
+    StripedWriter, rollup,
+};
 use takt_model::{BlockId, TenantId};
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{AttrTable, Projection, SpanColumns};
+use takt_trace::rollup::Rollup;
+use takt_trace::{AttrTable, Projection, SpanColumns, reorder};
 
 pub(crate) fn spec() -> Spec {
     let block = BlockId(uuid::Uuid::from_u128(7));
@@ -44,6 +48,80 @@ pub(crate) fn read(opened: &Opened, block: &Encoded, projection: &Projection) ->
     assert_eq!(opened.groups(), 1);
     let whole = Fetched::whole(block.data.clone());
     opened.decode(0, projection, None, &whole).unwrap()
+}
+
+/// Writes a striped block whose attribute columns are chosen from `keys`.
+pub(crate) fn write_striped(stripes: &[SpanColumns], keys: &KeyCounts) -> Encoded {
+    let spec = Spec {
+        compaction_level: 1,
+        journal: None,
+        ..spec()
+    };
+    let (mut writer, mut parts) = (StripedWriter::new(spec, keys), Vec::new());
+    for spans in stripes {
+        let rollup = Rollup::of(spans, spans.len()).map(|it| rollup::encode(&it));
+        parts.push(writer.add(spans, None, rollup).unwrap());
+    }
+    let (last, meta) = writer.finish().unwrap();
+    parts.push(last);
+    let (mut data, mut index) = (Vec::new(), Vec::new());
+    for part in parts {
+        data.extend_from_slice(&part.data);
+        index.extend_from_slice(&part.index);
+    }
+    Encoded {
+        meta,
+        data: data.into(),
+        index: index.into(),
+        blooms: Vec::new(),
+    }
+}
+
+/// Returns a part of a striped block's index, as far as it exists, after checking it.
+pub(crate) fn extent(block: &Encoded, extent: Extent) -> Result<Bytes, Error> {
+    let within = |offset: u64| usize::try_from(offset).unwrap().min(block.index.len());
+    let range = extent.range();
+    let bytes = block.index.slice(within(range.start)..within(range.end));
+    extent.check(&bytes).map(|()| bytes)
+}
+
+/// Everything that a striped block stores about one stripe.
+#[derive(Debug)]
+pub(crate) struct ReadStripe {
+    /// Includes the trace filter.
+    pub(crate) meta: Meta,
+    pub(crate) opened: Opened,
+    pub(crate) spans: SpanColumns,
+    pub(crate) rollup: Option<Rollup>,
+}
+
+pub(crate) fn read_stripes(block: &Encoded) -> Result<Vec<ReadStripe>, Error> {
+    let head = extent(block, block.meta.takt.head.unwrap())?;
+    let mut stripes = Vec::new();
+    for meta in block.meta.decode_head(&head)? {
+        let stripe = meta.takt.stripe.clone().unwrap();
+        let tail = Stripe::decode_tail(&extent(block, stripe.tail)?)?;
+        let opened = Opened::parse(meta.clone(), &extent(block, stripe.index)?, &tail)?;
+        assert_eq!(opened.groups(), 1);
+        let data = Fetched::whole(block.data.slice(usize::try_from(stripe.base).unwrap()..));
+        let rollup = stripe.rollup.map(|it| rollup::decode(&extent(block, it)?));
+        stripes.push(ReadStripe {
+            meta: meta.with_stored_filter(&extent(block, stripe.filter)?)?,
+            spans: opened.decode(0, &Projection::All, None, &data)?,
+            rollup: rollup.transpose()?,
+            opened,
+        });
+    }
+    Ok(stripes)
+}
+
+/// Divides the traces of [`shop`] into stripes of ten, and counts their keys.
+pub(crate) fn shop_stripes(traces: u8) -> (Vec<SpanColumns>, KeyCounts) {
+    let (spans, mut keys) = (shop(traces), KeyCounts::default());
+    keys.add_spans(&spans);
+    let traces = Vec::from_iter(0..u32::from(traces));
+    let stripes = traces.chunks(10).map(|it| reorder::select(&spans, it));
+    (stripes.collect(), keys)
 }
 
 pub(crate) fn decoded(requests: &[ExportTraceServiceRequest]) -> SpanColumns {
