@@ -15,16 +15,19 @@ use std::time::Duration;
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use takt_block::{Encoded, Rows, Spec};
+use takt_block::partition::{Compared, Partition, Run, RunWriter};
+use takt_block::{Encoded, KeyCounts, Rows, Spec, StripedWriter};
 use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
 use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_store::catalogue::{self, CommitError};
-use takt_store::{Azure, Backend, Blocks, Catalogue, Gcs, Metrics, S3, Settings, Store};
-use takt_testkit::{Bucket, Shim};
+use takt_store::{
+    Azure, Backend, Blocks, Catalogue, Disposal, Error, Gcs, Metrics, S3, Settings, Store,
+};
+use takt_testkit::{Bucket, Shim, eventually};
 use takt_trace::{Column, Projection};
 
-use fixture::{block, block_of};
+use fixture::{block, block_of, spans};
 
 /// What every store must do. Ids and tenants are fixed, so a store is given once.
 async fn suite(store: Store) {
@@ -83,6 +86,87 @@ async fn suite(store: Store) {
     assert!(!store.has_block(&tenant, id).await.unwrap());
     assert_eq!(catalogue.refresh(&tenant).await.unwrap().metas.len(), 0);
     replaced(&store, &second).await;
+    Box::pin(striped(&store)).await;
+}
+
+/// Writes a block stripe by stripe, and reads each stripe by range.
+async fn striped(store: &Store) {
+    let tenant = TenantId::new("a").unwrap();
+    let spec = Spec {
+        compaction_level: 1,
+        ..Spec::new(BlockId(uuid::Uuid::from_u128(30)), tenant.clone())
+    };
+    let writing = catalogue(store);
+    let mut upload = Box::pin(writing.stage_striped(&spec)).await.unwrap();
+    let mut writer = StripedWriter::new(spec, &KeyCounts::default());
+    for traces in [1..=3, 4..=9] {
+        let appended = writer.add(&spans(traces), None, None).unwrap();
+        upload.write(&appended).await.unwrap();
+    }
+    let (appended, meta) = writer.finish().unwrap();
+    upload.write(&appended).await.unwrap();
+    upload.finish(&meta).await.unwrap();
+    let commit = writing.commit(&tenant, vec![meta.clone()], Vec::new(), Disposal::Delete);
+    Box::pin(commit).await.unwrap();
+
+    let listed = catalogue(store).refresh(&tenant).await.unwrap();
+    assert_eq!(*listed.metas[0], meta);
+    let stripes = store.stripes(&listed.metas[0]).await.unwrap();
+    assert_eq!(stripes.len(), 2);
+    let (trace, last) = (TraceId([7; 16]), &stripes[1]);
+    assert!(store.filter(last).await.unwrap().may_hold(trace));
+    let opened = store.opened(last).await.unwrap();
+    let rows = Rows::Of(vec![opened.find(trace).unwrap().rows]);
+    let read = store.read(&opened, 0, &Projection::All, rows);
+    let read = read.await.unwrap();
+    assert_eq!((read.len(), read.names.text(read.name[0])), (1, "span 7"));
+    assert_eq!(Box::pin(store.spans(&meta)).await.unwrap().len(), 9);
+    Box::pin(store.verify(&meta)).await.unwrap();
+}
+
+/// Uploads two objects that need several parts. The first is finished and the second is dropped.
+async fn multipart_uploads(store: &Store) {
+    let tenant = TenantId::new("a").unwrap();
+    // Chunk 7 crosses the end of the first part.
+    let chunks = Vec::from_iter((0..9).map(|n| format!("chunk {n} ").repeat(140_000)));
+    let [finished, dropped] = [1, 2].map(uuid::Uuid::from_u128);
+    let mut uploads = [finished, dropped].map(|id| store.upload_partition(&tenant, id));
+    let mut extents = Vec::new();
+    for upload in &mut uploads {
+        for chunk in &chunks {
+            extents.push(upload.write(chunk.as_bytes()).await.unwrap());
+        }
+    }
+    let [first, second] = uploads;
+    let object = first.finish().await.unwrap();
+    drop(second);
+    assert!(object.length > 8 << 20);
+
+    let (_, run) = RunWriter::new(0, Run::TRACE_BITS, 0).finish();
+    let mut partition = Partition {
+        id: finished,
+        size: object.length,
+        crc: object.crc,
+        blocks: Vec::new(),
+        traces: run,
+        values: run,
+        compared: Compared::All,
+        splits: Vec::new(),
+    };
+    let reader = store.partition(&tenant, &partition);
+    reader.verify().await.unwrap();
+    let wanted = [8, 0, 7];
+    let read = reader.extents(&wanted.map(|n| extents[n])).await.unwrap();
+    assert!(read.iter().eq(wanted.map(|n| &chunks[n])));
+
+    partition.id = dropped;
+    let error = store
+        .partition(&tenant, &partition)
+        .verify()
+        .await
+        .unwrap_err();
+    assert!(matches!(error, Error::Partition { .. }), "{error}");
+    assert!(error.to_string().contains("is missing"), "{error}");
 }
 
 fn catalogue(store: &Store) -> Catalogue {
@@ -162,26 +246,19 @@ fn endpoint(variable: &str) -> Option<String> {
 
 #[tokio::test]
 async fn memory() {
-    suite(Store::over(
-        Arc::new(InMemory::new()),
-        Path::from("some/prefix"),
-        1 << 20,
-        Metrics::default(),
-    ))
-    .await;
+    let (objects, prefix) = (Arc::new(InMemory::new()), Path::from("some/prefix"));
+    let store = Store::over(objects, prefix, 1 << 20, Metrics::default());
+    Box::pin(suite(store.clone())).await;
+    multipart_uploads(&store).await;
 }
 
 #[tokio::test]
 async fn a_directory() {
     let dir = tempfile::tempdir().unwrap();
-    suite(
-        Store::open(
-            &Settings::local(dir.path().join("blocks")),
-            Metrics::default(),
-        )
-        .unwrap(),
-    )
-    .await;
+    let settings = Settings::local(dir.path().join("blocks"));
+    let store = Store::open(&settings, Metrics::default()).unwrap();
+    Box::pin(suite(store.clone())).await;
+    multipart_uploads(&store).await;
 }
 
 /// With a static key, as `make test` starts them.
@@ -210,6 +287,8 @@ async fn with_and_without_faults(endpoint: &str, backend: impl Fn(&str, &str) ->
         suite(Store::open(&settings, Metrics::default()).unwrap()).await;
         assert!(proxy.requests() > 50);
     }
+    let direct = settings(backend(endpoint, "takt-conformance"));
+    multipart_uploads(&Store::open(&direct, Metrics::default()).unwrap()).await;
 }
 
 /// What a cluster asks of a store: one of many creates an object, so a journal has one writer.
@@ -302,13 +381,22 @@ async fn a_strict_bucket_and_one_that_fails() {
             service_account_file: Some(account),
         });
         for backend in [s3, gcs] {
+            let patient = settings(backend);
             let settings = Settings {
                 try_timeout: Duration::from_secs(1),
-                ..settings(backend)
+                ..patient.clone()
             };
             suite(Store::open(&settings, Metrics::default()).unwrap()).await;
+            if fails == 0 {
+                multipart_uploads(&Store::open(&patient, Metrics::default()).unwrap()).await;
+            }
         }
         assert!(bucket.requests() > 100);
+        let aborted = eventually(Duration::from_secs(30), || async {
+            anyhow::ensure!(bucket.open_uploads().await == 0, "an upload is open");
+            Ok(())
+        });
+        aborted.await.unwrap();
     }
 }
 
