@@ -23,6 +23,8 @@ mod rewrite;
 mod select;
 mod sizes;
 mod striped;
+#[cfg(test)]
+mod tests;
 mod work;
 
 use std::sync::Arc;

@@ -1,0 +1,263 @@
+//! The steps of the index job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::ObjectStoreExt as _;
+use takt_block::Spec;
+use takt_block::partition::{Compared, Partition};
+use takt_model::{BlockFormat, BlockId};
+use takt_store::Disposal;
+
+use super::snapshot::distinct;
+use super::{HOUR, Tenant, spans};
+use crate::index::Step;
+use crate::plan::merges;
+
+#[tokio::test]
+async fn a_small_tenant_gets_no_partition() {
+    let tenant = Tenant::new();
+    tenant.put(0, &spans(0..39, 1)).await;
+    assert_eq!(tenant.settle().await, 0);
+    tenant.put(0, &spans(39..40, 1)).await;
+    assert_eq!(tenant.settle().await, 1);
+    assert!(tenant.checked().await.is_complete());
+}
+
+#[tokio::test]
+async fn the_tenant_index_has_no_trace_filter_of_an_indexed_block() {
+    let tenant = Tenant::new();
+    let count_filters = async || {
+        tenant.tidy().await;
+        let index = zstd::decode_all(&tenant.object("takt/index").await[..]).unwrap();
+        String::from_utf8(index)
+            .unwrap()
+            .matches("\"filter\":")
+            .count()
+    };
+    let indexed = tenant.put(0, &spans(0..20, 1)).await;
+    tenant.put(1, &spans(20..40, 1)).await;
+    assert_eq!(count_filters().await, 2);
+    tenant.take(&Step::Index(vec![Arc::clone(&indexed)])).await;
+    assert_eq!(count_filters().await, 1);
+
+    // The filter is still in the block's own metadata.
+    let (blocks, catalogue) = (tenant.blocks().await, tenant.catalogue());
+    let listed = &blocks.metas[1];
+    assert!(listed.takt.filter.is_none() && listed.has_filter());
+    let whole = catalogue.store().with_filter(listed).await.unwrap();
+    assert_eq!(whole.takt.filter, indexed.takt.filter);
+}
+
+#[tokio::test]
+async fn spilling_gives_the_same_partition_and_leaves_no_objects() {
+    let (mut tenant, mut blocks) = (Tenant::new(), Vec::new());
+    for first in (0..5).map(|block| 595 * block) {
+        blocks.push(tenant.put(0, &spans(first..first + 600, first + 1)).await);
+    }
+    let (step, mut partitions, mut requests) = (Step::Index(blocks), Vec::new(), Vec::new());
+    // The second limit allows 16 KiB of hashes, and each block has 9,600 bytes of them.
+    for memory_bytes in [64 << 20, 64 << 10] {
+        tenant.sizes.memory_bytes = memory_bytes;
+        let tenant = tenant.fork();
+        let shim = tenant.shim(Duration::ZERO);
+        let catalogue = tenant.catalogue_over(shim.clone());
+        Box::pin(tenant.job(&catalogue).index(&step)).await.unwrap();
+        requests.push(shim.requests());
+        let stored = tenant.checked().await;
+        assert!(stored.is_complete());
+        assert_eq!(stored.split_traces().len(), 20);
+        assert_eq!(tenant.names("takt/partitions").await.len(), 1);
+        partitions.push(Partition {
+            id: uuid::Uuid::nil(),
+            ..Partition::clone(&stored.partitions()[0])
+        });
+    }
+    assert!(requests[0] < requests[1], "nothing was spilled");
+    // This compares the checksums of the objects too.
+    assert_eq!(partitions[0], partitions[1]);
+}
+
+#[tokio::test]
+async fn split_and_copied_traces_stay_listed_when_partitions_and_blocks_are_merged() {
+    let tenant = Tenant::new();
+    let first = tenant.put_indexed(0, &spans(0..12, 1)).await;
+    let second = tenant.put_indexed(0, &spans(10..22, 2)).await;
+    tenant
+        .put_indexed(0, &[spans(0..2, 1), spans(11..12, 3)].concat())
+        .await;
+    tenant.put_indexed(0, &spans(21..30, 2)).await;
+    let mut expected = BTreeMap::from([(0, true), (1, true), (10, false), (11, false), (21, true)]);
+    // The snapshot compares the lists with the spans.
+    for merged in [1..3, 0..3, 0..1] {
+        let stored = tenant.checked().await;
+        assert!(stored.is_complete());
+        assert_eq!(stored.split_traces(), expected);
+        tenant
+            .take(&Step::Merge(stored.partitions()[merged].to_vec()))
+            .await;
+    }
+    assert_eq!(tenant.checked().await.partitions().len(), 1);
+
+    tenant.merge(&[first, second], None).await;
+    expected.remove(&10);
+    assert_eq!(tenant.checked().await.split_traces(), expected);
+    assert_eq!(tenant.settle().await, 1);
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.split_traces(), expected);
+}
+
+#[tokio::test]
+async fn a_distant_partition_is_compared_after_a_day() {
+    let tenant = Tenant::new();
+    tenant.put_indexed(0, &spans(0..400, 1)).await;
+    tenant.put_indexed(50, &spans(0..1, 2)).await;
+    assert_eq!(tenant.settle().await, 0);
+    assert_eq!(
+        tenant.checked().await.partitions()[1].compared,
+        Compared::Overlapping
+    );
+    tenant.clock.advance(25 * HOUR);
+    assert_eq!(tenant.settle().await, 1);
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.split_traces(), BTreeMap::from([(0, false)]));
+}
+
+#[tokio::test]
+async fn too_many_split_traces_are_not_listed() {
+    let mut tenant = Tenant::new();
+    // A partition then lists at most 32 traces.
+    tenant.sizes.memory_bytes = 16 << 10;
+    tenant.put_indexed(0, &spans(0..40, 1)).await;
+    tenant.put_indexed(0, &spans(0..40, 2)).await;
+    assert_eq!(tenant.settle().await, 0);
+    let stored = tenant.checked().await;
+    let last = &stored.partitions()[1];
+    assert!(last.compared == Compared::Nothing && last.splits.is_empty());
+}
+
+#[tokio::test]
+async fn a_restored_block_is_indexed_again() {
+    let tenant = Tenant::new();
+    let expired = tenant.put(0, &spans(0..20, 1)).await;
+    tenant.put(0, &spans(20..60, 1)).await;
+    tenant.settle().await;
+    let catalogue = tenant.catalogue();
+    let expire = catalogue.commit(
+        &tenant.id,
+        Vec::new(),
+        vec![expired.block],
+        Disposal::Expire,
+    );
+    Box::pin(expire).await.unwrap();
+    // This block's partition is not compared with the expired block.
+    tenant.put_indexed(0, &spans(19..21, 2)).await;
+    assert_eq!(
+        tenant.checked().await.split_traces(),
+        BTreeMap::from([(20, false)])
+    );
+
+    let restored = [Arc::clone(&expired)];
+    Box::pin(catalogue.restore(&tenant.id, &restored))
+        .await
+        .unwrap();
+    assert!(!tenant.checked().await.is_indexed(expired.block));
+    assert_eq!(tenant.settle().await, 1);
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(
+        stored.split_traces(),
+        BTreeMap::from([(19, false), (20, false)])
+    );
+
+    // Two of these partitions have an entry for the block.
+    tenant
+        .take(&Step::Merge(stored.partitions().to_vec()))
+        .await;
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.partitions()[0].blocks.len(), 3);
+}
+
+#[tokio::test]
+async fn a_damaged_or_missing_partition_is_rebuilt() {
+    for is_missing in [false, true] {
+        let tenant = Tenant::new();
+        tenant.put_indexed(0, &spans(0..40, 1)).await;
+        let damaged = tenant.blocks().await.partitions.all()[0].id;
+        let name = format!("takt/partitions/{damaged}");
+        let (path, mut bytes) = (tenant.path(&name), tenant.object(&name).await);
+        bytes[0] ^= 1;
+        tenant.objects.put(&path, bytes.into()).await.unwrap();
+        if is_missing {
+            tenant.objects.delete(&path).await.unwrap();
+        }
+        // The comparison with the next block finds the damage.
+        tenant.put(0, &spans(39..50, 2)).await;
+        assert_eq!(tenant.settle().await, 2);
+        let stored = tenant.checked().await;
+        assert!(stored.is_complete());
+        assert_eq!(stored.split_traces(), BTreeMap::from([(39, false)]));
+        assert!(stored.partitions().iter().all(|it| it.id != damaged));
+    }
+}
+
+#[tokio::test]
+async fn the_number_of_partitions_grows_logarithmically() {
+    let (tenant, mut contents, mut steps) = (Tenant::new(), Vec::new(), 0);
+    for hour in 0..40 {
+        let first = 20 * u64::from(hour);
+        let keys = spans(first..first + 20, 1);
+        tenant.put(hour, &keys).await;
+        contents.push(keys);
+        steps += tenant.settle().await;
+        // Three sizes have at most three partitions each. The newest partition waits until it has settled.
+        let partitions = tenant.blocks().await.partitions.all().len();
+        assert!(partitions <= 10, "{partitions} partitions in hour {hour}");
+        tenant.tidy().await;
+    }
+    assert!(steps <= 40 + 40 / 3, "{steps} steps");
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(stored.spans(), distinct(&contents));
+}
+
+#[tokio::test]
+async fn tempos_blocks_are_indexed_once_adopted_and_are_not_rewritten() {
+    let (mut tenant, mut before) = (Tenant::new(), Vec::new());
+    for (byte, format) in [(1, BlockFormat::Vparquet4), (2, BlockFormat::Vparquet5)] {
+        let id = BlockId(uuid::Builder::from_random_bytes([byte; 16]).into_uuid());
+        let spec = Spec {
+            format,
+            ..Spec::new(id, tenant.id.clone())
+        };
+        let first = 22 * u64::from(byte);
+        assert!(
+            tenant
+                .put_as(&spec, 0, &spans(first..first + 24, 1))
+                .await
+                .is_foreign()
+        );
+        for name in tenant.names(&id.to_string()).await {
+            before.push((tenant.object(&name).await, name));
+        }
+    }
+    assert_eq!(tenant.settle().await, 0);
+    tenant.adopts = true;
+    assert_eq!(tenant.settle().await, 1);
+    tenant.tidy().await;
+
+    let stored = tenant.checked().await;
+    assert!(stored.is_complete());
+    assert_eq!(
+        stored.split_traces(),
+        BTreeMap::from([(44, true), (45, true)])
+    );
+    assert!(merges(&stored.blocks.metas, &tenant.policy(Some(HOUR))).is_empty());
+    for (bytes, name) in before {
+        assert!(tenant.object(&name).await == bytes, "{name} has changed");
+    }
+}

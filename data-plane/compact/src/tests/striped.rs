@@ -1,0 +1,135 @@
+//! Streaming merges.
+
+use std::sync::Arc;
+
+use takt_block::TraceFilter;
+use takt_block::partition::Run;
+use takt_engine::terms;
+use takt_trace::{SpanColumns, reorder};
+
+use super::snapshot::distinct;
+use super::{HOUR, Tenant, spans, trace_id};
+use crate::index::Step;
+use crate::plan::merges;
+use crate::{Choose, Sizes};
+
+#[tokio::test]
+async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
+    let (tenant, mut sources) = (Tenant::new(), Vec::new());
+    let contents = [
+        spans(0..30, 1),
+        spans(20..50, 2),
+        [spans(10..25, 1), spans(45..60, 3)].concat(),
+    ];
+    for keys in &contents {
+        sources.push(tenant.put(0, keys).await);
+    }
+    tenant.merge(&sources, None).await;
+
+    let stored = tenant.checked().await;
+    assert_eq!(stored.spans(), distinct(&contents));
+    assert!(stored.is_complete() && stored.partitions()[0].splits.is_empty());
+    assert_eq!(stored.blocks.metas.len(), 1);
+    let merged = &stored.blocks.metas[0];
+    assert!(merged.is_striped() && !merged.takt.is_part);
+    assert_eq!((merged.traces, merged.takt.spans), (60, 75));
+    assert!(stored.groups.iter().all(|(_, it)| it.traces.len() <= 10));
+    assert!(stored.partitions()[0].blocks[0].rollup.is_some());
+}
+
+#[tokio::test]
+async fn a_striped_block_is_merged_again_and_its_partition_is_removed() {
+    let tenant = Tenant::new();
+    let contents = [spans(0..15, 1), spans(15..30, 1), spans(5..35, 2)];
+    let first = tenant.put(0, &contents[0]).await;
+    let second = tenant.put(0, &contents[1]).await;
+    tenant.merge(&[first, second], None).await;
+    tenant.put(0, &contents[2]).await;
+    tenant.merge(&tenant.blocks().await.metas, None).await;
+    assert_eq!(tenant.settle().await, 1);
+
+    let stored = tenant.checked().await;
+    assert_eq!(stored.spans(), distinct(&contents));
+    assert_eq!(
+        (stored.blocks.metas.len(), stored.partitions().len()),
+        (1, 1)
+    );
+    assert!(stored.is_complete());
+}
+
+#[tokio::test]
+async fn a_merge_that_runs_out_of_memory_writes_blocks_that_are_not_merged_again() {
+    // Each of the first two sources has 600 kB of spans, and 400 kB may wait.
+    let tenant = Tenant {
+        sizes: Sizes {
+            block_spans: 1 << 20,
+            memory_bytes: 1_200_000,
+        },
+        padding: 10_000,
+        ..Tenant::new()
+    };
+    let contents = [spans(0..60, 1), spans(0..60, 2), spans(60..80, 1)];
+    for keys in &contents {
+        tenant.put(0, keys).await;
+    }
+    let (sources, policy) = (tenant.blocks().await, tenant.policy(Some(HOUR)));
+    assert_eq!(merges(&sources.metas, &policy).len(), 1);
+    tenant.merge(&sources.metas, None).await;
+
+    let stored = tenant.checked().await;
+    assert_eq!(stored.spans(), distinct(&contents));
+    let metas = &stored.blocks.metas;
+    assert!(metas.len() > 1 && metas.iter().all(|meta| meta.is_striped()));
+    assert_eq!(metas.iter().filter(|meta| !meta.takt.is_part).count(), 1);
+    assert!(stored.is_complete());
+    assert_eq!(stored.split_traces().len(), 60);
+    assert!(merges(metas, &policy).is_empty());
+}
+
+#[tokio::test]
+async fn a_removed_trace_leaves_no_hash_in_any_partition() {
+    let (tenant, removed) = (Tenant::new(), trace_id(7));
+    let redacted = tenant.put(0, &spans(0..25, 1)).await;
+    let other = tenant.put(0, &spans(20..45, 2)).await;
+    tenant
+        .take(&Step::Index(vec![Arc::clone(&redacted), other]))
+        .await;
+    let value = terms::of_spans(&tenant.columns(0, &spans(7..8, 1)))[0];
+    let hashes = [
+        Run::truncate(TraceFilter::hash(removed), Run::TRACE_BITS),
+        Run::truncate(value, Run::VALUE_BITS),
+    ];
+    let count_hashes = async || {
+        let (stored, mut count) = (tenant.checked().await, 0);
+        for partition in stored.partitions() {
+            for run in [partition.traces, partition.values] {
+                let postings = stored.postings(partition, run).await;
+                count += postings.iter().filter(|it| hashes.contains(&it.0)).count();
+            }
+        }
+        count
+    };
+    assert_eq!(count_hashes().await, 2);
+
+    let choose: Choose = Arc::new(move |spans: SpanColumns| {
+        let kept = (0..)
+            .zip(&spans.traces.id)
+            .filter(|(_, id)| **id != removed);
+        let kept: Vec<u32> = kept.map(|(trace, _)| trace).collect();
+        reorder::select(&spans, &kept)
+    });
+    tenant.merge(&[redacted], Some(choose)).await;
+    let step = Step::of_removed_blocks(&tenant.blocks().await).unwrap();
+    tenant.take(&step).await;
+    tenant.tidy().await;
+
+    assert_eq!(count_hashes().await, 0);
+    let stored = tenant.checked().await;
+    let left = [spans(0..7, 1), spans(8..25, 1), spans(20..45, 2)];
+    assert_eq!(stored.spans(), distinct(&left));
+    assert!(stored.is_complete() && Step::of_removed_blocks(&stored.blocks).is_none());
+    assert_eq!(
+        tenant.names("takt/partitions").await.len(),
+        stored.partitions().len()
+    );
+}
