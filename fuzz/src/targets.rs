@@ -6,6 +6,7 @@ mod generator;
 mod journal;
 mod otlp;
 mod otlp_json;
+mod partition;
 mod rollup;
 mod traceql;
 
@@ -44,6 +45,7 @@ pub(crate) fn all(golden: &Path) -> anyhow::Result<Vec<Target>> {
         block::stored(golden)?,
         block::index(golden)?,
         rollup::target(golden)?,
+        partition::target()?,
     ])
 }
 

@@ -1,0 +1,59 @@
+//! Partitions: any bytes are decoded or rejected, both as a list of split traces and as a bucket of a sorted run.
+//!
+//! The target adds the bucket's directory and checksum, so that mutations reach the parser.
+
+use bytes::Bytes;
+use takt_block::partition::{
+    Buckets, Posting, Run, RunWriter, SplitTrace, StripeId, decode_splits, encode_splits,
+};
+use takt_model::BlockId;
+
+use super::{Effect, Target, effect};
+
+pub(super) fn target() -> anyhow::Result<Target> {
+    let block: BlockId = "01a2c35a-5ec8-7f0a-b834-36e445e1358a".parse()?;
+    let stripe = |number| StripeId { block, number };
+    let trace = SplitTrace {
+        number: 1 << 39,
+        is_copied: true,
+        stripes: vec![stripe(0), stripe(300)],
+    };
+    let postings = [1, 2, 200].map(|stripe: u32| Posting {
+        hash: u64::from(stripe) << 56,
+        stripe,
+    });
+    let bucket = one_bucket().write(&(0..=u64::MAX), &postings);
+    Ok(Target {
+        name: "partition",
+        seeds: vec![encode_splits(&[&trace, &trace]), bucket],
+        words: &[
+            b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+            b"\xff\xff\xff\xff\x0f",
+            b"\x00",
+        ],
+        run,
+    })
+}
+
+fn one_bucket() -> RunWriter {
+    RunWriter::new(0, Run::TRACE_BITS, 1)
+}
+
+fn run(input: &[u8]) -> Effect {
+    let traces = decode_splits(input).map(|traces| {
+        std::hint::black_box(encode_splits(&Vec::from_iter(&traces)));
+        traces.len().min(8)
+    });
+    // The bucket's number and its offset are both 0.
+    let zero = 0_u64.to_le_bytes();
+    let crc = crc32fast::hash(&[&zero[..], input].concat()).to_le_bytes();
+    let end = (input.len() as u64).to_le_bytes();
+    let bucket = Buckets {
+        run: one_bucket().finish().1,
+        numbers: 0..1,
+        directory: [&zero[..], &crc[..], &end[..]].concat().into(),
+        data: Bytes::copy_from_slice(input),
+    };
+    let stripes = bucket.find(1 << 56).map(|stripes| stripes.len().min(8));
+    effect(&format!("{traces:?} {stripes:?}"))
+}
