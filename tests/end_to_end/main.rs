@@ -17,6 +17,7 @@ mod maintenance;
 mod migrate;
 mod operator;
 mod outage;
+mod partitions;
 mod receivers;
 mod restart;
 mod routing;
