@@ -139,6 +139,7 @@ impl World {
             retention_grace: Duration::from_secs(3600),
             ask: Duration::from_millis(5),
             verify_within: DAY,
+            ..takt_compact::Settings::default()
         };
         let parts = takt_compact::Parts {
             catalogue: catalogue_over(&self.shim, &self.clock),
