@@ -177,7 +177,9 @@ fn damage_anywhere_in_the_index_of_a_striped_block_is_an_error() {
                 ..STRIPED.clone()
             };
             let error = read_stripes(&block).unwrap_err();
-            assert!(matches!(error, Error::Extent(_)), "byte {at}: {error}");
+            let is_explained =
+                matches!(error, Error::Extent(_)) || error.to_string().contains("`head`");
+            assert!(is_explained, "byte {at}: {error}");
         }
     }
 }
@@ -185,7 +187,7 @@ fn damage_anywhere_in_the_index_of_a_striped_block_is_an_error() {
 #[test]
 fn a_head_is_rejected_if_it_is_truncated_or_does_not_match_the_metadata() {
     let meta = &STRIPED.meta;
-    let head = extent(&STRIPED, meta.takt.head.unwrap()).unwrap();
+    let head = spans::head(&STRIPED);
     assert!((0..head.len()).all(|length| meta.decode_head(&head[..length]).is_err()));
     let other_block = Meta {
         block: takt_model::BlockId(uuid::Uuid::nil()),

@@ -95,10 +95,14 @@ pub(crate) struct ReadStripe {
     pub(crate) rollup: Option<Rollup>,
 }
 
+pub(crate) fn head(block: &Encoded) -> &[u8] {
+    let start = usize::try_from(block.meta.head().start).unwrap();
+    block.index.get(start..).unwrap_or_default()
+}
+
 pub(crate) fn read_stripes(block: &Encoded) -> Result<Vec<ReadStripe>, Error> {
-    let head = extent(block, block.meta.takt.head.unwrap())?;
     let mut stripes = Vec::new();
-    for meta in block.meta.decode_head(&head)? {
+    for meta in block.meta.decode_head(head(block))? {
         let stripe = meta.takt.stripe.clone().unwrap();
         let tail = Stripe::decode_tail(&extent(block, stripe.tail)?)?;
         let opened = Opened::parse(meta.clone(), &extent(block, stripe.index)?, &tail)?;

@@ -24,6 +24,9 @@ use crate::{Error, Metrics, Store, StoredMeta};
 const UNTIDY: usize = 10;
 /// So many metas are read at once.
 const AT_ONCE: usize = 32;
+/// Once a tenant has partitions, its index holds at most this many bytes of trace filters. The index is written in every cycle and
+/// read by every process, so it must stay small when indexing falls behind.
+const BACKLOG_FILTER_BYTES: usize = 4 << 20;
 /// Clocks may differ by this, and a block may be stored so long after its id was made, and still be found by what
 /// is newer than the index. Later ones are found when the index is written anew.
 pub(super) const MARGIN: Duration = Duration::from_secs(900);
@@ -417,7 +420,8 @@ impl Entry {
         let reads: Vec<_> = newer.into_iter().rev().map(read).collect();
         let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
         let (mut newer, mut refused) = (BTreeMap::new(), BTreeSet::new());
-        let mut budget = self.filter_bytes;
+        let is_indexed = (index.as_ref()).is_some_and(|(_, index)| !index.partitions.is_empty());
+        let mut budget = self.filter_budget(is_indexed);
         while let Some((block, mut meta, is_refused)) = reads.next().await {
             if let StoredMeta::Block(meta) = &mut meta {
                 limit_filter(meta, &mut budget);
@@ -569,9 +573,17 @@ impl Entry {
         }
     }
 
+    fn filter_budget(&self, is_indexed: bool) -> usize {
+        if is_indexed {
+            self.filter_bytes.min(BACKLOG_FILTER_BYTES)
+        } else {
+            self.filter_bytes
+        }
+    }
+
     fn publish(&self, state: &mut State) {
         let partitions = Arc::new(Partitions::new(&state.partitions, &state.metas));
-        let mut budget = self.filter_bytes;
+        let mut budget = self.filter_budget(!state.partitions.is_empty());
         for meta in state.metas.values_mut().rev() {
             match partitions.of(meta.block) {
                 Some(_) => limit_filter(meta, &mut 0),
