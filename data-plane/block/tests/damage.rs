@@ -9,9 +9,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use spans::{
-    extent, flat, footer, opened, read, read_stripes, shop, shop_stripes, spec, write_striped,
-};
+use spans::{flat, footer, opened, read, read_stripes, shop, shop_stripes, spec, write_striped};
 use takt_block::{Encoded, Error, Fetched, Meta, Opened, Scope, write};
 use takt_trace::Projection;
 
@@ -199,7 +197,7 @@ fn a_head_is_rejected_if_it_is_truncated_or_does_not_match_the_metadata() {
     };
     for meta in [other_block, more_stripes] {
         assert_eq!(
-            meta.decode_head(&head).unwrap_err().to_string(),
+            meta.decode_head(head).unwrap_err().to_string(),
             "the index is damaged in `head`: it does not match the metadata"
         );
     }

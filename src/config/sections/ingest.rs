@@ -23,7 +23,7 @@ pub(crate) struct Ingest {
 impl Ingest {
     pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, is_cluster: bool) -> Self {
         fields.section("ingest", "Controls when recent spans are flushed to a block.", |fields| {
-            let kafka = super::kafka::read(fields, server);
+            let uses_kafka = fields.has("kafka.address");
             let ingest = Self {
                 max_block_age: fields.value_or(
                     "max_block_age",
@@ -48,7 +48,7 @@ impl Ingest {
                 ),
                 max_live_bytes: fields.value_or(
                     "max_live_bytes",
-                    server.share(if kafka.is_some() { 2 } else { 4 }),
+                    server.share(if uses_kafka { 2 } else { 4 }),
                     "a quarter of `server.max_memory`; half with Kafka",
                     "Memory limit for spans that are not yet in a block. Takt can reach this limit when it cannot write blocks. Newer spans then wait in the journal and become searchable later.",
                 ),
@@ -62,7 +62,7 @@ impl Ingest {
                     "2m",
                     "Maximum time that tail sampling waits for the missing root span of a trace. This longer wait applies only if similar traces had late root spans. To disable it, set a value below 2 * `decision_wait` + 2s.",
                 ),
-                kafka,
+                kafka: super::kafka::read(fields, server),
             };
             if ingest.max_block_spans == 0 {
                 fields.refuse("max_block_spans", "must be greater than zero");

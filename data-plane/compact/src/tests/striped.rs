@@ -119,7 +119,7 @@ async fn a_removed_trace_leaves_no_hash_in_any_partition() {
         reorder::select(&spans, &kept)
     });
     tenant.merge(&[redacted], Some(choose)).await;
-    let step = Step::of_removed_blocks(&tenant.blocks().await).unwrap();
+    let step = Step::of_removed_blocks(&*tenant.blocks().await).unwrap();
     tenant.take(&step).await;
     tenant.tidy().await;
 
