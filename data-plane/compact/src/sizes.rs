@@ -13,7 +13,7 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// Maximum number of spans in a stripe. A single larger trace still gets one stripe.
+    /// Target number of spans in a stripe. A stripe can have an eighth more, and a trace is never cut.
     pub(crate) fn stripe_spans(&self) -> u64 {
         (self.block_spans / 8).clamp(4, 128 << 10)
     }

@@ -81,15 +81,15 @@ impl Frontend {
     }
 
     /// Returns the stripes with their trace filters. Of the filters that must be read, it takes those that arrived last, up to
-    /// `max_bytes`, and leaves out the other stripes.
+    /// `max_bytes`. The stripes that it leaves out are returned second.
     ///
     /// # Errors
     /// When a filter cannot be read.
     pub(crate) async fn with_filters(
         &self,
-        mut stripes: Vec<Arc<Meta>>,
+        stripes: Vec<Arc<Meta>>,
         max_bytes: usize,
-    ) -> Result<Vec<Arc<Meta>>, Failure> {
+    ) -> Result<(Vec<Arc<Meta>>, Vec<Arc<Meta>>), Failure> {
         let mut omitted = Vec::from_iter(stripes.iter().filter(|it| it.takt.is_filter_omitted));
         omitted.sort_by_key(|meta| Reverse((meta.came(), meta.stripe_id())));
         let mut bytes = 0;
@@ -99,7 +99,8 @@ impl Frontend {
             fits
         });
         let beyond: HashSet<StripeKey> = beyond.map(|meta| meta.stripe_key()).collect();
-        stripes.retain(|meta| beyond.is_empty() || !beyond.contains(&meta.stripe_key()));
+        let fits = |meta: &Arc<Meta>| beyond.is_empty() || !beyond.contains(&meta.stripe_key());
+        let (mut stripes, left_out): (Vec<_>, Vec<_>) = stripes.into_iter().partition(fits);
         let omitted = stripes.iter_mut().filter(|it| it.takt.is_filter_omitted);
         let reads = omitted.map(|meta| {
             let read = async move {
@@ -111,7 +112,7 @@ impl Frontend {
         in_order(reads.collect(), FILTER_READS)
             .try_collect::<()>()
             .await?;
-        Ok(stripes)
+        Ok((stripes, left_out))
     }
 
     /// Returns the stripes that may have a trace, the newest block first. If a partition cannot be read, the filters of its blocks are.

@@ -108,7 +108,11 @@ impl Frontend {
             let is_wanted = |meta: &Meta| is_recent(meta, now);
             let found = place.stripes(&metas, &is_wanted).await.or_fail()?;
             let found = place.with_filters(found, 2 * self.settings().trace_index_bytes);
-            stripes.extend(found.await?.into_iter().map(|meta| Listed {
+            let (found, left_out) = found.await?;
+            if left_out.iter().any(|meta| new.contains(&meta.block)) {
+                tracing::warn!(%tenant, stripes = left_out.len(), "the scan for partly kept traces skipped the oldest stripes; increase `query.trace_index_bytes`");
+            }
+            stripes.extend(found.into_iter().map(|meta| Listed {
                 is_new: new.contains(&meta.block),
                 meta,
                 is_kept,

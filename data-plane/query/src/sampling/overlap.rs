@@ -24,8 +24,12 @@ pub(super) struct Overlap {
 
 /// Whether a block received spans within [`LOOK_BACK`].
 pub(super) fn is_recent(meta: &Meta, now: UnixNano) -> bool {
+    last_arrival(meta) >= now.minus(LOOK_BACK)
+}
+
+pub(super) fn last_arrival(meta: &Meta) -> UnixNano {
     let arrived = meta.takt.arrived.map(|arrived| arrived.end);
-    arrived.unwrap_or_else(|| takt_store::catalogue::cut(meta.block)) >= now.minus(LOOK_BACK)
+    arrived.unwrap_or_else(|| takt_store::catalogue::cut(meta.block))
 }
 
 /// Returns the traces that are on both sides, sorted by number. Takes time in proportion to the number of all traces.

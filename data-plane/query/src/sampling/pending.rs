@@ -16,7 +16,7 @@ use takt_model::{TenantId, TimeRange};
 use takt_trace::{Projection, SpanColumns, reorder};
 use tokio::time::Instant;
 
-use super::overlap::{LOOK_BACK, Overlap, is_recent, overlaps};
+use super::overlap::{LOOK_BACK, Overlap, is_recent, last_arrival, overlaps};
 use super::restore::spans_to_join;
 use crate::failure::Failure;
 use crate::frontend::Frontend;
@@ -30,6 +30,8 @@ use crate::work::{QueryContext, RunningQuery};
 const MAX_TRACES: usize = 4096;
 /// Maximum wait for the live store of dropped traces, whose lag must not slow down queries for kept ones.
 const MAX_WAIT: Duration = Duration::from_millis(500);
+/// The repair normally compares a block within this time after its last span arrived.
+const REPAIR_TIME: Duration = Duration::from_mins(2);
 /// Maximum size of [`Settled`].
 const SETTLED_BYTES: u64 = 16 << 20;
 
@@ -87,14 +89,23 @@ struct Side {
 }
 
 impl Side {
-    /// Reads the trace filters of the recent blocks that overlap `within`.
-    async fn new(frontend: Frontend, all: &Sources, within: TimeRange) -> Result<Self, Failure> {
+    /// Reads the trace filters of the recent blocks that overlap `within`. Adds a reason to `unchecked` if it skips new ones.
+    async fn new(
+        frontend: Frontend,
+        all: &Sources,
+        within: TimeRange,
+        unchecked: &mut Vec<String>,
+    ) -> Result<Self, Failure> {
         let now = frontend.now();
         let is_wanted = |meta: &Meta| is_recent(meta, now) && meta.overlaps(within);
         let stripes = frontend.stripes(&all.blocks, &is_wanted).await.or_fail()?;
         // Spans wait for minutes at most, so the newest matter. So many filters stay in the store's cache.
         let max_bytes = frontend.settings().trace_index_bytes / 4;
-        let stripes = frontend.with_filters(stripes, max_bytes).await?;
+        let (stripes, left_out) = frontend.with_filters(stripes, max_bytes).await?;
+        if (left_out.iter()).any(|meta| last_arrival(meta) >= now.minus(REPAIR_TIME)) {
+            unchecked
+                .push("the newest traces exceed a quarter of `query.trace_index_bytes`".into());
+        }
         let live = all.recent.iter().cloned().map(Source::Live);
         Ok(Self {
             sources: live.chain(stripes.into_iter().map(Source::Block)).collect(),
@@ -150,11 +161,12 @@ impl Frontend {
             };
             let mut unchecked = dropped.missing;
             let sides = async {
-                let dropped = Side::new(dropped.frontend, &dropped.sources, within).await?;
+                let dropped =
+                    Side::new(dropped.frontend, &dropped.sources, within, &mut unchecked).await?;
                 if dropped.sources.is_empty() {
                     return Ok(None);
                 }
-                let kept = Side::new(self.open(), sources, TimeRange::ALL).await?;
+                let kept = Side::new(self.open(), sources, TimeRange::ALL, &mut unchecked).await?;
                 Ok(Some((kept, dropped)))
             };
             let sides = Box::pin(sides).await.unwrap_or_else(|error: Failure| {
