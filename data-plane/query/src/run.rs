@@ -51,7 +51,7 @@ pub(crate) use splits::Split;
 /// Found traces are there as they were found, as a message, and as its text, which is longer.
 const COPIES: usize = 5;
 
-const LOOKED_NEAR: &str = "a trace whose spans are far apart in time may appear as several traces: its spans can be in different blocks, and Takt has not yet checked all blocks for such spans";
+const LOOKED_NEAR: &str = "a trace whose spans are far apart in time may appear as several traces, and spans that were sent twice may be counted twice: Takt has not yet checked all blocks for such spans";
 
 /// A query under way.
 #[derive(Debug)]
