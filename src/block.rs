@@ -46,7 +46,7 @@ enum Command {
     List(show::List),
     /// Show a block's metadata and the size of each column.
     Inspect(show::Inspect),
-    /// Read blocks completely to check them; exit 1 if one is damaged.
+    /// Read blocks completely to check them; exit 1 if one is damaged. Index partitions are not checked.
     Verify(Selection),
     /// Rewrite blocks in another format, replacing the originals. If interrupted, run it again to continue.
     Convert(convert::Args),

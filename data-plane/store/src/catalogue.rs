@@ -379,7 +379,9 @@ impl Catalogue {
             &mut tidied,
         )
         .await?;
-        self.store.sweep_staged(tenant, silent).await?;
+        for id in self.store.sweep_staged(tenant, silent).await? {
+            tidied.unfinished_partitions.push((id, cut(BlockId(id))));
+        }
         Ok(tidied)
     }
 

@@ -416,20 +416,34 @@ impl Store {
             self.delete(&object).await?;
         }
         // Nothing of it is being written any more.
-        self.sweep_staged(tenant, Duration::ZERO).await
+        self.sweep_staged(tenant, Duration::ZERO).await?;
+        Ok(())
     }
 
-    /// Deletes what local puts left unfinished so long ago: the client stages files under names that it does not list.
-    pub(crate) async fn sweep_staged(&self, tenant: &TenantId, age: Duration) -> Result<(), Error> {
+    /// Deletes what local puts left unfinished so long ago: the client stages files under names that it does not list. Returns the
+    /// partitions that are still staged.
+    pub(crate) async fn sweep_staged(
+        &self,
+        tenant: &TenantId,
+        age: Duration,
+    ) -> Result<Vec<PartitionId>, Error> {
         let Some(files) = &self.files else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let path = files
             .path
             .join(self.prefix.clone().join(tenant.as_str()).as_ref());
         let swept = path.clone();
         let swept = takt_kit::blocking(move || open::sweep_staged(&swept, age)).await;
-        swept.map_err(|source| Error::Directory { path, source })
+        let remaining = swept.map_err(|source| Error::Directory { path, source })?;
+        let partition = |object: &PathBuf| {
+            let id = object.file_name()?.to_str()?.parse().ok()?;
+            object
+                .parent()?
+                .ends_with(objects::PARTITIONS)
+                .then_some(id)
+        };
+        Ok(remaining.iter().filter_map(partition).collect())
     }
 
     async fn put(&self, path: Path, bytes: Bytes, attributes: Attributes) -> Result<(), Error> {

@@ -207,32 +207,37 @@ fn identity(path: &std::path::Path) -> std::io::Result<(u64, u64)> {
     Ok((found.dev(), found.ino()))
 }
 
-/// Deletes staged files, `<object>#<number>`, that were last written to so long ago, and directories that are empty then.
-pub(crate) fn sweep_staged(dir: &std::path::Path, age: Duration) -> std::io::Result<()> {
+/// Deletes staged files, `<object>#<number>`, that were last written to so long ago, and directories that are empty then. Returns
+/// the objects whose staged files remain.
+pub(crate) fn sweep_staged(dir: &std::path::Path, age: Duration) -> std::io::Result<Vec<PathBuf>> {
+    let mut remaining = Vec::new();
     let entries = match std::fs::read_dir(dir) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(remaining),
         entries => entries?,
     };
     for entry in entries {
         let path = entry?.path();
         if path.is_dir() {
-            sweep_staged(&path, age)?;
+            remaining.extend(sweep_staged(&path, age)?);
             continue;
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_staged = name.rsplit_once('#').is_some_and(|(_, number)| {
+        let Some((object, _)) = name.rsplit_once('#').filter(|(_, number)| {
             !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
-        });
+        }) else {
+            continue;
+        };
         let written = || path.metadata()?.modified();
         // One that is gone by now was finished.
-        let is_old = || written().is_ok_and(|at| at.elapsed().is_ok_and(|past| past >= age));
-        if is_staged && is_old() {
+        if written().is_ok_and(|at| at.elapsed().is_ok_and(|past| past >= age)) {
             std::fs::remove_file(&path)?;
+        } else {
+            remaining.push(dir.join(object));
         }
     }
     // Fails unless it is empty.
     let _kept = std::fs::remove_dir(dir);
-    Ok(())
+    Ok(remaining)
 }
 
 fn s3(s3: &S3, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_store::Error> {

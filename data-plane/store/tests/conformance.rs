@@ -261,6 +261,24 @@ async fn a_directory() {
     multipart_uploads(&store).await;
 }
 
+/// A redaction must wait for such a partition, but a listing does not show it.
+#[tokio::test]
+async fn a_partition_that_a_killed_process_left_in_a_directory_is_unfinished() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(&Settings::local(dir.path().into()), Metrics::default()).unwrap();
+    let stored = block(1, "a", 3);
+    store.put_block(&stored).await.unwrap();
+    let id = takt_kit::ids::block(&SystemClock);
+    let partitions = dir.path().join("a/takt/partitions");
+    std::fs::create_dir_all(&partitions).unwrap();
+    std::fs::write(partitions.join(format!("{id}#1")), "hashes").unwrap();
+
+    let catalogue = catalogue(&store);
+    let tidied = catalogue.tidy(&stored.meta.tenant, Duration::ZERO).await;
+    let unfinished = tidied.unwrap().unfinished_partitions;
+    assert_eq!(unfinished, [(id.0, catalogue::cut(id))]);
+}
+
 /// With a static key, as `make test` starts them.
 fn s3_at(endpoint: &str, bucket: &str) -> Backend {
     let key = Some("takt-test".to_owned());
