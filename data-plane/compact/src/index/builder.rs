@@ -20,8 +20,10 @@ use crate::rewrite::RewriteError;
 
 /// Number of postings that are sorted in memory at a time.
 const SLICE_POSTINGS: u64 = 512 << 10;
-/// Spans get a rollup if it has at most one cell for this many of them, plus a few.
+/// A rollup is stored if it has at most one cell for this many spans, plus a few for each stripe.
 const SPANS_PER_CELL: usize = 64;
+/// The stripes of a block share many cells, so a stripe's rollup may be larger if it only goes into the block's.
+const SPANS_PER_SHARED_CELL: usize = 16;
 const EXTRA_CELLS: usize = 16;
 /// How often a partition is written again because another job has indexed blocks in the meantime.
 const ATTEMPTS: usize = 4;
@@ -33,7 +35,8 @@ const MAX_STAGED: Duration = Duration::from_mins(5);
 pub(crate) struct Digest {
     /// Sorted hashes for each [`Kind`] of run.
     hashes: [Vec<u64>; 2],
-    pub(crate) rollup: Option<Rollup>,
+    rollup: Option<Rollup>,
+    spans: usize,
 }
 
 impl Digest {
@@ -45,8 +48,20 @@ impl Digest {
         values.shrink_to_fit();
         Self {
             hashes: [traces, values],
-            rollup: Rollup::of(spans, spans.len() / SPANS_PER_CELL + EXTRA_CELLS),
+            rollup: Rollup::of(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
+            spans: spans.len(),
         }
+    }
+
+    /// Returns the rollup, if it is small enough to be stored with the stripe.
+    pub(crate) fn stripe_rollup(&self) -> Option<&Rollup> {
+        self.rollup
+            .as_ref()
+            .filter(|it| it.cells() <= self.max_stored_cells())
+    }
+
+    fn max_stored_cells(&self) -> usize {
+        self.spans / SPANS_PER_CELL + EXTRA_CELLS
     }
 }
 
@@ -101,6 +116,8 @@ pub(crate) struct Builder<'a> {
     stripes: Vec<StripeId>,
     /// The rollup of the block that is being added, unless a part of it has none.
     rollup: Option<Rollup>,
+    /// That rollup is stored if it has at most this many cells.
+    max_cells: usize,
     /// The hashes that are not spilled yet, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
     spills: Vec<Input>,
@@ -115,6 +132,7 @@ impl<'a> Builder<'a> {
             blocks: Vec::new(),
             stripes: Vec::new(),
             rollup: Some(Rollup::default()),
+            max_cells: 0,
             hashes: Vec::new(),
             spills: Vec::new(),
             replaced: Vec::new(),
@@ -124,6 +142,7 @@ impl<'a> Builder<'a> {
     /// Adds spans of a stripe of the block that is [finished](Self::finish_block) next.
     pub(crate) async fn add_spans(&mut self, stripe: u32, digest: Digest) -> Result<(), Error> {
         let (stripe, max_bytes) = (self.next_stripe() + stripe, self.job.sizes.hash_bytes());
+        self.max_cells += digest.max_stored_cells();
         self.hashes.push((stripe, digest.hashes));
         if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
             let merge = move || {
@@ -143,7 +162,9 @@ impl<'a> Builder<'a> {
     }
 
     pub(crate) async fn finish_block(&mut self, meta: Arc<Meta>) {
+        let max_cells = std::mem::take(&mut self.max_cells);
         let all = self.rollup.replace(Rollup::default());
+        let all = all.filter(|it| it.cells() <= max_cells);
         let encode = move || all.map(|it| [rollup::encode(&it), rollup::encode_detail(&it)]);
         let encoded = takt_kit::blocking(encode).await;
         self.add_block(meta, BlockRollup::New(encoded));

@@ -121,7 +121,7 @@ impl<'a> Output<'a> {
             drop(buffer);
             reorder::unite(&mut spans);
             let digest = Digest::of(&spans);
-            let rollup = digest.rollup.as_ref().map(takt_block::rollup::encode);
+            let rollup = digest.stripe_rollup().map(takt_block::rollup::encode);
             let appended = open.writer.add(&spans, arrived, rollup);
             (open, appended, digest)
         };

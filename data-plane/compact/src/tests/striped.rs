@@ -38,6 +38,20 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
 }
 
 #[tokio::test]
+async fn a_block_has_a_rollup_if_its_stripes_share_their_cells() {
+    // Each trace has a span in 17 different minutes, which is one cell too many for the rollup of a stripe.
+    let (tenant, mut sources) = (Tenant::new(), Vec::new());
+    for hour in 0..17 {
+        sources.push(tenant.put(hour, &spans(1..10, u64::from(hour) + 1)).await);
+    }
+    tenant.merge(&sources, None).await;
+
+    let stored = tenant.checked().await;
+    assert!(stored.groups.len() > 1);
+    assert!(stored.partitions()[0].blocks[0].rollup.is_some());
+}
+
+#[tokio::test]
 async fn a_striped_block_is_merged_again_and_its_partition_is_removed() {
     let tenant = Tenant::new();
     let contents = [spans(0..15, 1), spans(15..30, 1), spans(5..35, 2)];
