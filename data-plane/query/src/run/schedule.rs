@@ -29,7 +29,7 @@ const MAX_BATCH: usize = 256;
 /// Maximum memory for their rollups and split traces, roughly.
 const MAX_BATCH_BYTES: u64 = 32 << 20;
 
-/// What a query reads, before anything is known about it.
+/// A query and its data sources, before planning.
 #[derive(Debug, Clone)]
 pub(super) struct Input {
     pub(super) frontend: Frontend,
