@@ -35,7 +35,7 @@ pub use self::tenant::{Blocks, Unreadable};
 
 use self::change::Precondition;
 use self::tenant::Entry;
-use crate::objects::Names;
+use crate::listing::Names;
 use crate::tempo::COMPACTED;
 use crate::{Error, META, Metrics, Store, StoredMeta};
 

@@ -13,6 +13,7 @@
 mod cache;
 pub mod catalogue;
 mod groups;
+mod listing;
 mod metrics;
 mod objects;
 mod open;
@@ -126,6 +127,7 @@ pub struct Store {
     objects: Arc<dyn ObjectStore>,
     /// The client for [`Store::uncached`].
     uncached_objects: Arc<dyn ObjectStore>,
+    lister: Option<listing::DirectoryLister>,
     prefix: Path,
     /// Where the objects are, if they are files.
     files: Option<open::Files>,
@@ -160,8 +162,9 @@ impl Store {
     /// # Errors
     /// When the settings do not make a client, or the directory cannot be used.
     pub fn open(settings: &Settings, metrics: Metrics) -> Result<Self, Error> {
-        let (objects, prefix) = open::open(settings)?;
-        let mut store = Self::over(objects, prefix, settings.cache_bytes, metrics);
+        let client = open::Client::new(settings)?;
+        let mut store = Self::over(client.objects, client.prefix, settings.cache_bytes, metrics);
+        store.lister = client.lister;
         match &settings.backend {
             Backend::Local { path } => store.files = Some(open::Files::new(path)?),
             _ => store = store.with_ranged_reads(settings),
@@ -187,6 +190,7 @@ impl Store {
         Self {
             uncached_objects: Arc::clone(&objects),
             objects,
+            lister: None,
             prefix,
             files: None,
             merged: Attributes::default(),

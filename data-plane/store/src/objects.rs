@@ -1,60 +1,21 @@
 //! The objects that the catalogue reads and writes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
-use takt_block::Meta;
-use takt_block::partition::PartitionId;
-use takt_block::vparquet::tenant_index;
-use takt_model::{BlockId, TenantId, UnixNano};
+use takt_model::{TenantId, UnixNano};
 
 use crate::catalogue::{Change, Index, NoIndex};
-use crate::tempo::COMPACTED;
-use crate::{DATA, Error, META, Store, failed};
+use crate::{Error, Store, failed};
 
 /// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
 pub(crate) const OURS: &str = "takt";
-const INDEX: &str = "index";
-const CHANGES: &str = "changes";
+pub(crate) const INDEX: &str = "index";
+pub(crate) const CHANGES: &str = "changes";
 pub(crate) const PARTITIONS: &str = "partitions";
 /// To store what must not be there yet, and to delete.
 const ATTEMPTS: u32 = 3;
-
-/// The names below a tenant, from some block on.
-#[derive(Debug, Default)]
-pub(crate) struct Names {
-    /// Those with a `meta.json`.
-    pub(crate) blocks: BTreeSet<BlockId>,
-    /// When that was stored.
-    pub(crate) metas: BTreeMap<BlockId, UnixNano>,
-    /// Those with anything, and when that was written last.
-    pub(crate) objects: BTreeMap<BlockId, UnixNano>,
-    /// The objects of each that a native block does not have.
-    pub(crate) others: BTreeMap<BlockId, Vec<String>>,
-    /// Those that Tempo takes for merged or deleted.
-    pub(crate) compacted: BTreeSet<BlockId>,
-    /// Whether there is a list of blocks for Tempo.
-    pub(crate) has_tenant_index: bool,
-    /// Which version of the index is there.
-    pub(crate) index: Option<String>,
-    pub(crate) changes: Vec<ChangeName>,
-    pub(crate) partitions: BTreeMap<PartitionId, ListedObject>,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ListedObject {
-    pub(crate) size: u64,
-    pub(crate) modified: UnixNano,
-}
-
-#[derive(Debug)]
-pub(crate) struct ChangeName {
-    pub(crate) number: u64,
-    pub(crate) modified: UnixNano,
-}
 
 impl Store {
     pub(crate) fn tenant(&self, tenant: &TenantId) -> Path {
@@ -65,36 +26,9 @@ impl Store {
         self.tenant(tenant).join(OURS).join(INDEX)
     }
 
-    fn change_path(&self, tenant: &TenantId, number: u64) -> Path {
+    pub(crate) fn change_path(&self, tenant: &TenantId, number: u64) -> Path {
         let name = format!("{number:020}");
         self.tenant(tenant).join(OURS).join(CHANGES).join(name)
-    }
-
-    /// What a tenant has; of blocks, those whose ids come after `from`.
-    pub(crate) async fn names(
-        &self,
-        tenant: &TenantId,
-        from: Option<BlockId>,
-    ) -> Result<Names, Error> {
-        self.ensure_there()?;
-        let dir = self.tenant(tenant);
-        let list = || async {
-            let mut listed = match from {
-                Some(from) => {
-                    let offset = dir.clone().join(from.to_string());
-                    self.objects.list_with_offset(Some(&dir), &offset)
-                }
-                None => self.objects.list(Some(&dir)),
-            };
-            let mut names = Names::default();
-            while let Some(object) = listed.try_next().await? {
-                names.enter(&dir, &object);
-            }
-            Ok(names)
-        };
-        let mut names = persist(&dir, list).await?;
-        names.changes.sort_by_key(|change| change.number);
-        Ok(names)
     }
 
     /// The index and its version, if there is one. A damaged one is as good as none: it is made anew from the blocks.
@@ -220,62 +154,6 @@ fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
     *attempts < ATTEMPTS && matches!(error, object_store::Error::Generic { .. })
 }
 
-impl Names {
-    /// Whether a foreign block was written anew since its meta was read. Some stores tell no more than the second.
-    pub(crate) fn outdates(&self, meta: &Meta) -> bool {
-        let both = meta.takt.stored.zip(self.metas.get(&meta.block));
-        both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
-    }
-
-    /// Whether a Tempo may be at work here, of whose merges no change tells.
-    pub(crate) fn is_shared(&self) -> bool {
-        self.has_tenant_index || self.objects.keys().any(|block| block.is_foreign())
-    }
-
-    fn enter(&mut self, dir: &Path, object: &ObjectMeta) {
-        let Some(parts) = object.location.prefix_match(dir) else {
-            return;
-        };
-        let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let modified = modified(object);
-        match parts[..] {
-            [OURS, INDEX] => self.index = Some(version(object)),
-            [OURS, CHANGES, number] => {
-                if let Ok(number) = number.parse() {
-                    self.changes.push(ChangeName { number, modified });
-                }
-            }
-            [OURS, PARTITIONS, id] => {
-                if let Ok(id) = id.parse() {
-                    let size = object.size;
-                    self.partitions.insert(id, ListedObject { size, modified });
-                }
-            }
-            [block, name] => {
-                let Ok(block) = block.parse::<BlockId>() else {
-                    return;
-                };
-                let newest = self.objects.entry(block).or_insert(modified);
-                *newest = modified.max(*newest);
-                match name {
-                    META => {
-                        self.blocks.insert(block);
-                        self.metas.insert(block, modified);
-                    }
-                    DATA | crate::INDEX => {}
-                    _ => self.others.entry(block).or_default().push(name.to_owned()),
-                }
-                if name == COMPACTED {
-                    self.compacted.insert(block);
-                }
-            }
-            [name] => self.has_tenant_index |= tenant_index::NAMES.contains(&name),
-            _ => {}
-        }
-    }
-}
-
 pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
     let nanos = object.last_modified.timestamp_nanos_opt();
     UnixNano(
@@ -286,7 +164,7 @@ pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
 }
 
 /// What tells an object from the one that it replaced.
-fn version(object: &ObjectMeta) -> String {
+pub(crate) fn version(object: &ObjectMeta) -> String {
     object.e_tag.clone().unwrap_or_else(|| {
         let modified = object.last_modified.timestamp_nanos_opt();
         format!("{}-{}", modified.unwrap_or(0), object.size)

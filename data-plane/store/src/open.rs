@@ -6,14 +6,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
+use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
 
 use crate::Error;
+use crate::listing::DirectoryLister;
 
 /// Where blocks are and how to get there; the names are Tempo's.
 #[derive(Debug, Clone)]
@@ -134,29 +136,41 @@ impl fmt::Debug for Azure {
 /// # Errors
 /// When the settings do not make one.
 pub fn open(settings: &Settings) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
-    match &settings.backend {
-        Backend::Local { path } => local(path, settings.read_only),
-        Backend::S3(s3) => Ok((
-            self::s3(s3, settings).map_err(Error::Open)?,
-            prefix(s3.prefix.as_deref()),
-        )),
-        Backend::Gcs(gcs) => Ok((
-            self::gcs(gcs, settings).map_err(Error::Open)?,
-            prefix(gcs.prefix.as_deref()),
-        )),
-        Backend::Azure(azure) => Ok((
-            self::azure(azure, settings).map_err(Error::Open)?,
-            prefix(azure.prefix.as_deref()),
-        )),
+    let client = Client::new(settings)?;
+    Ok((client.objects, client.prefix))
+}
+
+pub(crate) struct Client {
+    pub(crate) objects: Arc<dyn ObjectStore>,
+    pub(crate) lister: Option<DirectoryLister>,
+    pub(crate) prefix: Path,
+}
+
+impl Client {
+    pub(crate) fn new(settings: &Settings) -> Result<Self, Error> {
+        match &settings.backend {
+            Backend::Local { path } => local(path, settings.read_only),
+            Backend::S3(it) => Self::of_bucket(s3(it, settings), it.prefix.as_deref()),
+            Backend::Gcs(it) => Self::of_bucket(gcs(it, settings), it.prefix.as_deref()),
+            Backend::Azure(it) => Self::of_bucket(azure(it, settings), it.prefix.as_deref()),
+        }
+    }
+
+    fn of_bucket<T: ObjectStore + PaginatedListStore>(
+        bucket: Result<T, object_store::Error>,
+        prefix: Option<&str>,
+    ) -> Result<Self, Error> {
+        let bucket = Arc::new(bucket.map_err(Error::Open)?);
+        Ok(Self {
+            objects: Arc::<T>::clone(&bucket),
+            lister: Some(DirectoryLister(bucket)),
+            prefix: Path::from(prefix.unwrap_or_default()),
+        })
     }
 }
 
-fn prefix(prefix: Option<&str>) -> Path {
-    Path::from(prefix.unwrap_or_default())
-}
-
 /// Written files and their directories are synced: the journal forgets what the store says it has.
-fn local(path: &std::path::Path, read_only: bool) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+fn local(path: &std::path::Path, read_only: bool) -> Result<Client, Error> {
     let exists = match read_only {
         true => std::fs::read_dir(path).map(drop),
         false => std::fs::create_dir_all(path),
@@ -167,7 +181,11 @@ fn local(path: &std::path::Path, read_only: bool) -> Result<(Arc<dyn ObjectStore
     })?;
     let files = LocalFileSystem::new_with_prefix(path).map_err(Error::Open)?;
     let files = files.with_fsync(true).with_automatic_cleanup(true);
-    Ok((Arc::new(files), Path::default()))
+    Ok(Client {
+        objects: Arc::new(files),
+        lister: None,
+        prefix: Path::default(),
+    })
 }
 
 /// A directory of this machine, and not whatever else may stand in its place one day.
@@ -240,7 +258,7 @@ pub(crate) fn sweep_staged(dir: &std::path::Path, age: Duration) -> std::io::Res
     Ok(remaining)
 }
 
-fn s3(s3: &S3, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_store::Error> {
+fn s3(s3: &S3, settings: &Settings) -> Result<AmazonS3, object_store::Error> {
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&s3.bucket)
         .with_region(s3.region.as_deref().unwrap_or("us-east-1"))
@@ -256,10 +274,10 @@ fn s3(s3: &S3, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_store
     if let Some(token) = &s3.session_token {
         builder = builder.with_token(token);
     }
-    Ok(Arc::new(builder.build()?))
+    builder.build()
 }
 
-fn gcs(gcs: &Gcs, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_store::Error> {
+fn gcs(gcs: &Gcs, settings: &Settings) -> Result<GoogleCloudStorage, object_store::Error> {
     let insecure = gcs
         .endpoint
         .as_deref()
@@ -274,10 +292,10 @@ fn gcs(gcs: &Gcs, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_st
     if let Some(file) = &gcs.service_account_file {
         builder = builder.with_service_account_path(file.to_string_lossy());
     }
-    Ok(Arc::new(builder.build()?))
+    builder.build()
 }
 
-fn azure(azure: &Azure, settings: &Settings) -> Result<Arc<dyn ObjectStore>, object_store::Error> {
+fn azure(azure: &Azure, settings: &Settings) -> Result<MicrosoftAzure, object_store::Error> {
     let insecure = azure
         .endpoint
         .as_deref()
@@ -293,7 +311,7 @@ fn azure(azure: &Azure, settings: &Settings) -> Result<Arc<dyn ObjectStore>, obj
     if let Some(key) = &azure.storage_account_key {
         builder = builder.with_access_key(key);
     }
-    Ok(Arc::new(builder.build()?))
+    builder.build()
 }
 
 /// The client takes an endpoint as it is, so a bucket that belongs into the host name is put there.

@@ -10,7 +10,7 @@ use takt_block::{Encoded, Fetched, Meta, Reader};
 use takt_model::{BlockFormat, BlockId, TenantId, TraceId, UnixNano};
 
 use crate::catalogue::Index;
-use crate::objects::Names;
+use crate::listing::Names;
 use crate::shared::{Key, Role};
 use crate::stripes::damaged;
 use crate::{Error, META, Store, failed};

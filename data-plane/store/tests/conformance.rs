@@ -16,13 +16,13 @@ use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use takt_block::partition::{Compared, Partition, Run, RunWriter};
-use takt_block::{Encoded, KeyCounts, Rows, Spec, StripedWriter};
+use takt_block::{Encoded, Extent, KeyCounts, Rows, Spec, StripedWriter};
 use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
 use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
 use takt_model::{BlockId, TenantId, TraceId, UnixNano};
 use takt_store::catalogue::{self, CommitError};
 use takt_store::{
-    Azure, Backend, Blocks, Catalogue, Disposal, Error, Gcs, Metrics, S3, Settings, Store,
+    Azure, Backend, Blocks, Catalogue, Disposal, Error, Gcs, Indexing, Metrics, S3, Settings, Store,
 };
 use takt_testkit::{Bucket, Shim, eventually};
 use takt_trace::{Column, Projection};
@@ -87,6 +87,54 @@ async fn suite(store: Store) {
     assert_eq!(catalogue.refresh(&tenant).await.unwrap().metas.len(), 0);
     replaced(&store, &second).await;
     Box::pin(striped(&store)).await;
+    Box::pin(indexed(&store)).await;
+}
+
+/// A tenant with a partition is listed in another way. Readers still find what is newer than its index.
+async fn indexed(store: &Store) {
+    let (tenant, writer) = (TenantId::new("c").unwrap(), catalogue(store));
+    let old = block(40, "c", 3);
+    store.put_block(&old).await.unwrap();
+    let mut upload = store.upload_partition(&tenant, uuid::Uuid::from_u128(41));
+    upload.write(b"postings").await.unwrap();
+    let indexing = Indexing {
+        adds: Some(partition(41, upload.finish().await.unwrap())),
+        ..Indexing::default()
+    };
+    let commit = writer.commit_indexed(&tenant, Vec::new(), Vec::new(), Disposal::Delete, indexing);
+    assert!(Box::pin(commit).await.unwrap());
+    writer.tidy(&tenant, Duration::ZERO).await.unwrap();
+
+    let fresh = Spec::new(takt_kit::ids::block(&SystemClock), tenant.clone());
+    store.put_block(&block_of(&fresh, 3)).await.unwrap();
+    let unfinished = Spec::new(takt_kit::ids::block(&SystemClock), tenant.clone());
+    drop(Box::pin(writer.stage_striped(&unfinished)).await.unwrap());
+    let removal = writer.replace(&tenant, None, vec![old.meta.block]);
+    Box::pin(removal).await.unwrap();
+
+    let reader = catalogue(store);
+    let found = reader.refresh(&tenant).await.unwrap();
+    assert_eq!(ids(&found), [fresh.block]);
+    assert_eq!(
+        (found.partitions.all().len(), found.unreadable.len()),
+        (1, 0)
+    );
+    assert_eq!(reader.suspects(&tenant), []);
+}
+
+/// Returns the entry of a partition without postings.
+fn partition(id: u128, object: Extent) -> Partition {
+    let (_, run) = RunWriter::new(0, Run::TRACE_BITS, 0).finish();
+    Partition {
+        id: uuid::Uuid::from_u128(id),
+        size: object.length,
+        crc: object.crc,
+        blocks: Vec::new(),
+        traces: run,
+        values: run,
+        compared: Compared::All,
+        splits: Vec::new(),
+    }
 }
 
 /// Writes a block stripe by stripe, and reads each stripe by range.
@@ -142,17 +190,7 @@ async fn multipart_uploads(store: &Store) {
     drop(second);
     assert!(object.length > 8 << 20);
 
-    let (_, run) = RunWriter::new(0, Run::TRACE_BITS, 0).finish();
-    let mut partition = Partition {
-        id: finished,
-        size: object.length,
-        crc: object.crc,
-        blocks: Vec::new(),
-        traces: run,
-        values: run,
-        compared: Compared::All,
-        splits: Vec::new(),
-    };
+    let mut partition = partition(finished.as_u128(), object);
     let reader = store.partition(&tenant, &partition);
     reader.verify().await.unwrap();
     let wanted = [8, 0, 7];
@@ -277,6 +315,30 @@ async fn a_partition_that_a_killed_process_left_in_a_directory_is_unfinished() {
     let tidied = catalogue.tidy(&stored.meta.tenant, Duration::ZERO).await;
     let unfinished = tidied.unwrap().unfinished_partitions;
     assert_eq!(unfinished, [(id.0, catalogue::cut(id))]);
+}
+
+#[tokio::test]
+async fn a_reader_loses_no_block_when_the_index_that_it_has_read_is_damaged() {
+    let objects = Arc::new(InMemory::new());
+    let store = Store::over(
+        objects.clone(),
+        Path::default(),
+        1 << 20,
+        Metrics::default(),
+    );
+    let (stored, reader) = (block(1, "a", 3), catalogue(&store));
+    let tenant = &stored.meta.tenant;
+    store.put_block(&stored).await.unwrap();
+    catalogue(&store)
+        .tidy(tenant, Duration::ZERO)
+        .await
+        .unwrap();
+    reader.refresh(tenant).await.unwrap();
+
+    let index = Path::from("a/takt/index");
+    objects.put(&index, "damaged".into()).await.unwrap();
+    let found = reader.refresh(tenant).await.unwrap();
+    assert_eq!(ids(&found), [stored.meta.block]);
 }
 
 /// With a static key, as `make test` starts them.

@@ -10,7 +10,7 @@ use takt_model::{BlockId, TenantId, UnixNano};
 
 use super::{Catalogue, Change, Tidied};
 use crate::Error;
-use crate::objects::Names;
+use crate::listing::Names;
 
 /// The partitions of a tenant, as its index stores them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

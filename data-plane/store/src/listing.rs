@@ -1,0 +1,204 @@
+//! Lists the objects of a tenant.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use object_store::ObjectMeta;
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
+use object_store::path::{DELIMITER, Path};
+use takt_block::Meta;
+use takt_block::partition::PartitionId;
+use takt_block::vparquet::tenant_index;
+use takt_model::{BlockId, TenantId, UnixNano};
+
+use crate::catalogue::Index;
+use crate::objects::{CHANGES, INDEX, OURS, PARTITIONS, modified, persist, version};
+use crate::tempo::COMPACTED;
+use crate::{DATA, Error, META, Store};
+
+/// The names below a tenant, from some block on.
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    /// Those with a `meta.json`.
+    pub(crate) blocks: BTreeSet<BlockId>,
+    /// When that was stored.
+    pub(crate) metas: BTreeMap<BlockId, UnixNano>,
+    /// Those with anything, and when that was written last.
+    pub(crate) objects: BTreeMap<BlockId, UnixNano>,
+    /// The objects of each that a native block does not have.
+    pub(crate) others: BTreeMap<BlockId, Vec<String>>,
+    /// Those that Tempo takes for merged or deleted.
+    pub(crate) compacted: BTreeSet<BlockId>,
+    /// Whether there is a list of blocks for Tempo.
+    pub(crate) has_tenant_index: bool,
+    /// Which version of the index is there.
+    pub(crate) index: Option<String>,
+    pub(crate) changes: Vec<ChangeName>,
+    pub(crate) partitions: BTreeMap<PartitionId, ListedObject>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ListedObject {
+    pub(crate) size: u64,
+    pub(crate) modified: UnixNano,
+}
+
+#[derive(Debug)]
+pub(crate) struct ChangeName {
+    pub(crate) number: u64,
+    pub(crate) modified: UnixNano,
+}
+
+/// A client that can list the directories after an offset. Only buckets have one.
+#[derive(Clone)]
+pub(crate) struct DirectoryLister(pub(crate) Arc<dyn PaginatedListStore>);
+
+impl fmt::Debug for DirectoryLister {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("DirectoryLister")
+    }
+}
+
+impl DirectoryLister {
+    /// Lists the blocks of `dir` from the id `from` on, and assumes that each has a `meta.json`.
+    async fn blocks(&self, dir: &Path, from: BlockId) -> Result<Names, object_store::Error> {
+        let (prefix, mut names) = (format!("{dir}{DELIMITER}"), Names::default());
+        let mut options = PaginatedListOptions {
+            offset: Some(format!("{prefix}{from}")),
+            delimiter: Some(DELIMITER.into()),
+            ..PaginatedListOptions::default()
+        };
+        loop {
+            let page = self.0.list_paginated(Some(&prefix), options.clone());
+            let page = page.await?;
+            for object in &page.result.objects {
+                names.enter(dir, object);
+            }
+            let directories = page.result.common_prefixes.iter();
+            for block in directories.filter_map(|it| it.filename()?.parse().ok()) {
+                names.blocks.insert(block);
+                names.objects.insert(block, UnixNano::MIN);
+            }
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() {
+                return Ok(names);
+            }
+        }
+    }
+}
+
+impl Store {
+    /// Lists a tenant's objects. With `from`, it skips the blocks that have lower ids.
+    pub(crate) async fn names(
+        &self,
+        tenant: &TenantId,
+        from: Option<BlockId>,
+    ) -> Result<Names, Error> {
+        let dir = self.tenant(tenant);
+        let offset = from.map(|from| dir.clone().join(from.to_string()));
+        self.list(&dir, offset.as_ref()).await
+    }
+
+    /// Lists at least the blocks and changes that `index` lacks, and all partitions.
+    ///
+    /// Change records are kept for a day, and a large tenant has thousands. They sort between the blocks and the partitions, so it
+    /// takes two requests to skip them.
+    pub(crate) async fn names_since(
+        &self,
+        tenant: &TenantId,
+        index: &Index,
+    ) -> Result<Names, Error> {
+        let is_large = !index.partitions.is_empty();
+        let lister = self.lister.as_ref().filter(|_| is_large);
+        let Some((lister, last_change)) = lister.zip(index.next_change.checked_sub(1)) else {
+            return self.names(tenant, Some(index.listed)).await;
+        };
+        let (dir, offset) = (self.tenant(tenant), self.change_path(tenant, last_change));
+        let (blocks, rest) = futures::try_join!(
+            persist(&dir, || lister.blocks(&dir, index.listed)),
+            self.list(&dir, Some(&offset)),
+        )?;
+        Ok(Names {
+            blocks: blocks.blocks,
+            objects: blocks.objects,
+            has_tenant_index: blocks.has_tenant_index,
+            ..rest
+        })
+    }
+
+    async fn list(&self, dir: &Path, offset: Option<&Path>) -> Result<Names, Error> {
+        self.ensure_there()?;
+        let list = || async {
+            let mut listed = match offset {
+                Some(offset) => self.objects.list_with_offset(Some(dir), offset),
+                None => self.objects.list(Some(dir)),
+            };
+            let mut names = Names::default();
+            while let Some(object) = listed.try_next().await? {
+                names.enter(dir, &object);
+            }
+            Ok(names)
+        };
+        let mut names = persist(dir, list).await?;
+        names.changes.sort_by_key(|change| change.number);
+        Ok(names)
+    }
+}
+
+impl Names {
+    /// Whether a foreign block was written anew since its meta was read. Some stores tell no more than the second.
+    pub(crate) fn outdates(&self, meta: &Meta) -> bool {
+        let both = meta.takt.stored.zip(self.metas.get(&meta.block));
+        both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
+    }
+
+    /// Whether a Tempo may be at work here, of whose merges no change tells.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.has_tenant_index || self.objects.keys().any(|block| block.is_foreign())
+    }
+
+    fn enter(&mut self, dir: &Path, object: &ObjectMeta) {
+        let Some(parts) = object.location.prefix_match(dir) else {
+            return;
+        };
+        let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
+        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let modified = modified(object);
+        match parts[..] {
+            [OURS, INDEX] => self.index = Some(version(object)),
+            [OURS, CHANGES, number] => {
+                if let Ok(number) = number.parse() {
+                    self.changes.push(ChangeName { number, modified });
+                }
+            }
+            [OURS, PARTITIONS, id] => {
+                if let Ok(id) = id.parse() {
+                    let size = object.size;
+                    self.partitions.insert(id, ListedObject { size, modified });
+                }
+            }
+            [block, name] => {
+                let Ok(block) = block.parse::<BlockId>() else {
+                    return;
+                };
+                let newest = self.objects.entry(block).or_insert(modified);
+                *newest = modified.max(*newest);
+                match name {
+                    META => {
+                        self.blocks.insert(block);
+                        self.metas.insert(block, modified);
+                    }
+                    DATA | crate::INDEX => {}
+                    _ => self.others.entry(block).or_default().push(name.to_owned()),
+                }
+                if name == COMPACTED {
+                    self.compacted.insert(block);
+                }
+            }
+            [name] => self.has_tenant_index |= tenant_index::NAMES.contains(&name),
+            _ => {}
+        }
+    }
+}
