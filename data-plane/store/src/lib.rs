@@ -12,6 +12,7 @@
 
 mod cache;
 pub mod catalogue;
+mod columns;
 mod groups;
 mod listing;
 mod metrics;
