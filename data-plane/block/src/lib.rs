@@ -40,7 +40,7 @@ pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};
 pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, StripeKey, VERSION};
-pub use read::{Fetched, Located, Opened};
+pub use read::{Fetched, Located, Opened, ReadPlan};
 pub use reader::{Reader, Rows};
 pub use stripe::Stripe;
 pub use write::{Appended, Encoded, KeyCounts, StripedWriter, write, write_groups};

@@ -7,6 +7,7 @@ mod columns;
 mod decode;
 mod fetch;
 mod needs;
+mod reuse;
 mod times;
 mod unpack;
 mod values;
@@ -30,6 +31,7 @@ use crate::layout::Layout;
 use crate::meta::Meta;
 use crate::{Error, pages};
 pub use fetch::Fetched;
+pub use reuse::ReadPlan;
 
 /// A block ready to be asked.
 #[derive(Debug)]

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
+#[path = "round_trip/reuse.rs"]
+mod reuse;
 mod spans;
 #[path = "round_trip/striped.rs"]
 mod striped;

@@ -18,6 +18,15 @@ use crate::Error;
 /// Stripe, row group, rows and columns.
 type ColumnsKey = (StripeKey, usize, Rows, BTreeSet<Column>);
 
+/// Stripe and row group.
+type GroupKey = (StripeKey, usize);
+
+/// The sets of columns with which a whole row group was read, newest first. Their columns may have been evicted since.
+type ColumnSets = Vec<Arc<BTreeSet<Column>>>;
+
+/// Maximum number of [`ColumnSets`] for one row group.
+const MAX_COLUMN_SETS: usize = 32;
+
 /// What an entry takes beside its values, its key included: of a single trace, that is most of it.
 const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 
@@ -90,11 +99,13 @@ impl CachedExtents<'_> {
 }
 
 /// Opened blocks get a quarter of the bytes, the parts that are read before a block is opened an eighth, and columns the rest.
+/// The share of the columns includes `column_sets`, which is an index to them.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
     opened: Cache<StripeKey, Arc<Reader>>,
     parts: moka::sync::Cache<PartKey, Part>,
     columns: Cache<ColumnsKey, Arc<SpanColumns>>,
+    column_sets: moka::sync::Cache<GroupKey, ColumnSets>,
 }
 
 impl Caches {
@@ -112,19 +123,29 @@ impl Caches {
         // often would keep yesterday's columns and turn today's away.
         let columns = Cache::builder()
             .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(bytes - bytes / 4 - bytes / 8)
-            .weigher(|(_, _, rows, _): &ColumnsKey, columns: &Arc<SpanColumns>| {
-                let rows = match rows {
-                    Rows::All => 0,
-                    Rows::Of(each) => size_of_val(&each[..]),
-                };
-                weight(ENTRY_BYTES + rows + columns.memory())
+            .max_capacity(bytes - bytes / 4 - bytes / 8 - bytes / 64)
+            .weigher(
+                |(_, _, rows, set): &ColumnsKey, columns: &Arc<SpanColumns>| {
+                    let rows = match rows {
+                        Rows::All => 0,
+                        Rows::Of(each) => size_of_val(&each[..]),
+                    };
+                    weight(ENTRY_BYTES + rows + set_memory(set) + columns.memory())
+                },
+            )
+            .build();
+        let column_sets = moka::sync::Cache::builder()
+            .eviction_policy(EvictionPolicy::lru())
+            .max_capacity(bytes / 64)
+            .weigher(|_, sets: &ColumnSets| {
+                weight(256 + sets.iter().map(|set| set_memory(set)).sum::<usize>())
             })
             .build();
         Self {
             opened,
             parts,
             columns,
+            column_sets,
         }
     }
 
@@ -176,6 +197,18 @@ impl Caches {
         self.columns.invalidate_all();
     }
 
+    /// Records that a whole row group is being read with `set`, and returns the other sets with which it was read.
+    pub(crate) fn record_column_set(&self, group: GroupKey, set: &BTreeSet<Column>) -> ColumnSets {
+        let entry = self.column_sets.entry(group).and_upsert_with(|entry| {
+            let mut sets = entry.map(moka::Entry::into_value).unwrap_or_default();
+            sets.retain(|it| **it != *set);
+            sets.insert(0, Arc::new(set.clone()));
+            sets.truncate(MAX_COLUMN_SETS);
+            sets
+        });
+        entry.into_value().split_off(1)
+    }
+
     pub(crate) async fn columns_at_hand(&self, key: &ColumnsKey) -> Option<Arc<SpanColumns>> {
         self.columns.get(key).await
     }
@@ -190,6 +223,15 @@ impl Caches {
             .await
             .map_err(Error::Shared)
     }
+}
+
+/// Estimates the memory of a set. A tree node has 11 slots and is at least about half full.
+fn set_memory(set: &BTreeSet<Column>) -> usize {
+    let key_bytes = |column: &Column| match column {
+        Column::Attr(key) | Column::EventAttr(key) | Column::LinkAttr(key) => key.len(),
+        _ => 0,
+    };
+    (11 + 2 * set.len()) * size_of::<Column>() + set.iter().map(key_bytes).sum::<usize>()
 }
 
 fn weight(bytes: usize) -> u32 {

@@ -1,16 +1,19 @@
 //! Reads the columns of a row group through the column cache.
+//!
+//! A cache entry has exactly the columns that one query named, so a repeated query uses it without copying. A query that names other
+//! columns gets a new entry. It copies the columns that existing entries have, and fetches and decodes only the rest.
 
 use std::sync::Arc;
 
-use takt_block::{Fetched, Reader, Rows};
+use takt_block::{Fetched, ReadPlan, Reader, Rows};
 use takt_trace::{Projection, SpanColumns};
 use tokio::task::JoinError;
 
 use crate::{Decode, Decoded, Error, Store};
 
 impl Store {
-    /// Spans of a row group, or of some of its `rows`. Columns that were named are kept in memory for the
-    /// next query; all columns are read again. `worker` runs the decoding on a thread that may block.
+    /// Returns the spans of a row group, or of some of its `rows`, and caches them unless the projection is [`Projection::All`].
+    /// `worker` runs the decoding on a thread that may block.
     ///
     /// # Errors
     /// When they cannot be read or are damaged.
@@ -25,17 +28,23 @@ impl Store {
     where
         F: Future<Output = Result<Decoded, JoinError>>,
     {
-        let read = self.read_columns(opened, group, projection, rows.clone(), worker);
-        match projection {
-            Projection::Only(columns) => {
-                let key = (opened.meta().stripe_key(), group, rows, columns.clone());
-                self.caches.columns(key, read).await
+        let key = match projection {
+            Projection::All => None,
+            Projection::Only(set) => {
+                Some((opened.meta().stripe_key(), group, rows.clone(), set.clone()))
             }
-            Projection::All => read.await,
+        };
+        // The future is allocated only on a cache miss.
+        let read = async move {
+            Box::pin(self.read_missing(opened, group, projection, rows, worker)).await
+        };
+        match key {
+            Some(key) => self.caches.columns(key, read).await,
+            None => read.await,
         }
     }
 
-    /// A whole row group, if it is in memory with just these columns.
+    /// Returns a whole row group if it is cached with exactly these columns.
     pub async fn at_hand(
         &self,
         opened: &Reader,
@@ -56,6 +65,7 @@ impl Store {
         }
     }
 
+    /// Reads columns without the column cache.
     pub(crate) async fn read_columns<F>(
         &self,
         opened: &Arc<Reader>,
@@ -67,15 +77,68 @@ impl Store {
     where
         F: Future<Output = Result<Decoded, JoinError>>,
     {
+        let plan = ReadPlan::new(projection);
+        self.read_planned(opened, group, plan, rows, worker).await
+    }
+
+    /// Reads the columns that no cache entry has, and copies the others. Only whole row groups of native blocks reuse columns.
+    async fn read_missing<F>(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+        projection: &Projection,
+        rows: Rows,
+        worker: impl FnOnce(Decode) -> F,
+    ) -> Result<Arc<SpanColumns>, Error>
+    where
+        F: Future<Output = Result<Decoded, JoinError>>,
+    {
+        let mut plan = ReadPlan::new(projection);
+        if let Projection::Only(set) = projection
+            && rows == Rows::All
+            && opened.index().is_some()
+        {
+            let stripe = opened.meta().stripe_key();
+            for earlier in self.caches.record_column_set((stripe.clone(), group), set) {
+                // Skip entries that cannot help, because a lookup delays their eviction.
+                if plan.reusable(&earlier).is_empty() {
+                    continue;
+                }
+                let key = (stripe.clone(), group, Rows::All, (*earlier).clone());
+                if let Some(cached) = self.caches.columns_at_hand(&key).await {
+                    plan.reuse(&earlier, cached);
+                }
+            }
+        }
+        self.read_planned(opened, group, plan, rows, worker).await
+    }
+
+    async fn read_planned<F>(
+        &self,
+        opened: &Arc<Reader>,
+        group: usize,
+        plan: ReadPlan,
+        rows: Rows,
+        worker: impl FnOnce(Decode) -> F,
+    ) -> Result<Arc<SpanColumns>, Error>
+    where
+        F: Future<Output = Result<Decoded, JoinError>>,
+    {
         let meta = opened.meta();
         let block = meta.block;
         let broken = |source| Error::Block { block, source };
-        let ranges = opened.ranges(group, projection, &rows).map_err(broken)?;
+        let ranges = opened
+            .ranges(group, plan.missing(), &rows)
+            .map_err(broken)?;
         let bytes = self.data(meta, ranges.clone()).await?;
         let fetched = Fetched::new(&ranges, bytes);
-        let (opened, projection) = (Arc::clone(opened), projection.clone());
+        let opened = Arc::clone(opened);
         let decoded = worker(Box::new(move || {
-            opened.decode(group, &projection, &rows, &fetched)
+            let mut columns = opened.decode(group, plan.missing(), &rows, &fetched)?;
+            if let Some(native) = opened.index() {
+                plan.complete(native, &mut columns);
+            }
+            Ok(columns)
         }));
         decoded.await?.map(Arc::new).map_err(broken)
     }
