@@ -47,8 +47,19 @@ fn spans(traces: Range<u64>, span: u64) -> Vec<SpanKey> {
     traces.map(|trace| SpanKey { trace, span }).collect()
 }
 
+/// The id of this trace has the same hash as the id of trace 0.
+const COLLIDING: u64 = 1 << 40;
+
 fn trace_id(trace: u64) -> TraceId {
-    TraceId(((u128::from(mix(trace + 1)) << 64) | u128::from(trace)).to_be_bytes())
+    let (high, low) = match trace {
+        // The hash multiplies each half by the constant that the other half changes by.
+        COLLIDING => (
+            mix(1).wrapping_sub(0xbb67_ae85_84ca_a73b),
+            0x9e37_79b9_7f4a_7c15,
+        ),
+        _ => (mix(trace + 1), trace),
+    };
+    TraceId(((u128::from(high) << 64) | u128::from(low)).to_be_bytes())
 }
 
 /// A tenant with its own store. Each operation uses a new catalogue, as a new process would.

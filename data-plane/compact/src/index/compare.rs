@@ -240,8 +240,8 @@ impl<'a> Comparison<'a> {
         // A batch then opens few stripes.
         new.sort_unstable_by(|one, other| one.stripes.cmp(&other.stripes));
         for batch in new.chunks(TRACES_AT_ONCE) {
-            let copied = self.copied(batch).await?;
-            for trace in batch {
+            let Examined { split, copied } = self.examine(batch).await?;
+            for trace in batch.iter().filter(|it| split.contains(&it.number)) {
                 let is_copied = copied.contains(&trace.number);
                 let trace = trace.clone();
                 unite(&mut self.known, SplitTrace { is_copied, ..trace });
@@ -250,8 +250,7 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// Returns the numbers of the traces that have a span in several stripes.
-    async fn copied(&self, traces: &[SplitTrace]) -> Result<BTreeSet<u64>, Error> {
+    async fn examine(&self, traces: &[SplitTrace]) -> Result<Examined, Error> {
         let mut by_stripe = BTreeMap::<StripeId, Vec<u64>>::new();
         for trace in traces {
             for stripe in &trace.stripes {
@@ -264,7 +263,7 @@ impl<'a> Comparison<'a> {
             Column::Start,
             Column::Duration,
         ];
-        let (identity, mut spans) = (Projection::only(identity), Vec::new());
+        let (identity, mut ids, mut spans) = (Projection::only(identity), Vec::new(), Vec::new());
         for (id, mut numbers) in by_stripe {
             numbers.sort_unstable();
             let stripes = self.store.stripes(&self.blocks[&id.block]).await?;
@@ -277,7 +276,8 @@ impl<'a> Comparison<'a> {
             };
             let opened = self.store.opened_whole(stripe).await?;
             let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
-            for (_, located) in opened.numbered(&numbers) {
+            for (id, located) in opened.numbered(&numbers) {
+                ids.push((TraceFilter::number(id), id));
                 by_group
                     .entry(located.group)
                     .or_default()
@@ -288,10 +288,26 @@ impl<'a> Comparison<'a> {
                 spans.extend(fingerprints(&*read.await?));
             }
         }
-        spans.sort_unstable();
-        let twice = spans.windows(2).filter(|pair| pair[0] == pair[1]);
-        Ok(twice.map(|pair| pair[0].0).collect())
+        Ok(Examined {
+            split: repeated(ids),
+            copied: repeated(spans),
+        })
     }
+}
+
+/// The result of reading traces with equal hashes. Both sets contain the numbers of traces.
+struct Examined {
+    /// The same id is in several stripes. Ten billion traces have about 11,000 pairs of different ids with equal hashes.
+    split: BTreeSet<u64>,
+    /// The same span is in several stripes.
+    copied: BTreeSet<u64>,
+}
+
+/// Returns the trace numbers of the entries that occur more than once.
+fn repeated<T: Ord>(mut entries: Vec<(u64, T)>) -> BTreeSet<u64> {
+    entries.sort_unstable();
+    let twice = entries.windows(2).filter(|pair| pair[0] == pair[1]);
+    twice.map(|pair| pair[0].0).collect()
 }
 
 fn unite(known: &mut BTreeMap<u64, SplitTrace>, mut trace: SplitTrace) {

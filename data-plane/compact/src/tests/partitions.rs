@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStoreExt as _;
-use takt_block::Spec;
 use takt_block::partition::{Compared, Partition};
+use takt_block::{Spec, TraceFilter};
 use takt_model::{BlockFormat, BlockId};
 use takt_store::Disposal;
 
 use super::snapshot::distinct;
-use super::{HOUR, Tenant, spans};
+use super::{COLLIDING, HOUR, Tenant, spans, trace_id};
 use crate::index::Step;
 use crate::plan::merges;
 
@@ -107,6 +107,20 @@ async fn split_and_copied_traces_stay_listed_when_partitions_and_blocks_are_merg
     let stored = tenant.checked().await;
     assert!(stored.is_complete());
     assert_eq!(stored.split_traces(), expected);
+}
+
+#[tokio::test]
+async fn different_traces_with_the_same_hash_are_not_listed_as_split() {
+    let hashes = [0, COLLIDING].map(|trace| TraceFilter::hash(trace_id(trace)));
+    assert_eq!(hashes[0], hashes[1]);
+    let tenant = Tenant::new();
+    tenant.put_indexed(0, &spans(0..12, 1)).await;
+    tenant
+        .put_indexed(0, &spans(COLLIDING..COLLIDING + 1, 1))
+        .await;
+    let blocks = tenant.blocks().await;
+    let last = &blocks.partitions.all()[1];
+    assert_eq!((last.compared, last.splits.len()), (Compared::All, 0));
 }
 
 #[tokio::test]
