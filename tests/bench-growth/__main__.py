@@ -1,12 +1,13 @@
 """Measures whether the cost of a query depends on what it touches or on what is stored. Runs on Linux.
 
 steps:
-  fill    sends the data set to a new store; reports CPU time, peak memory and stored bytes
-  query   runs each query in a new process, over an S3 server with 20 ms of latency; checks results and limits
-  growth  compares the queries on a tenth of the traces with the queries on all of them
-  price   compares stored bytes, CPU time and repeated queries with the binary in --before
-  scans   compares first scans of 1.8 million shop spans with DuckDB
-  all     runs query, growth for both data sets, scans, and price if --before is set
+  fill      sends the data set to a new store; reports CPU time, peak memory and stored bytes
+  query     runs each query in a new process, over an S3 server with 20 ms of latency; checks results and limits
+  growth    compares the queries on a tenth of the traces with the queries on all of them
+  price     compares stored bytes, CPU time and repeated queries with the binary in --before
+  scans     compares first scans of 1.8 million shop spans with DuckDB
+  simulate  runs `query` with a catalogue and indexes that are extended to --simulated-traces; not part of `all`
+  all       runs query, growth for both data sets, scans, and price if --before is set
 
 Stores are kept in --dir, and a step fills the stores that are missing. `all` also replaces the stores that a
 different build has filled. The exit status is 1 if a result is wrong or a limit is exceeded.
@@ -24,14 +25,16 @@ from fill import DATASETS, FillOptions, Store, fill, print_fill
 from measure import Measurement, QueryOptions, measure_all, print_queries
 from report import Report
 from scans import SCAN_TRACES, compare_scans
+from simulate import simulate
+from slow_s3 import Bucket
 from takt import BenchmarkError, Binary
 
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 
 
 def count(text: str) -> int:
-    """Parses a positive number such as `3000`, `100k` or `2.5M`."""
-    value = round(float(text.replace("k", "e3").replace("M", "e6")))
+    """Parses a positive number such as `3000`, `100k`, `2.5M` or `10G`."""
+    value = round(float(text.replace("k", "e3").replace("M", "e6").replace("G", "e9")))
     if value < 1:
         raise ValueError(text)
     return value
@@ -54,7 +57,7 @@ def executable(text: str) -> Path:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser("bench-growth", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     add = parser.add_argument
-    add("step", nargs="?", default="all", choices=["fill", "query", "growth", "price", "scans", "all"])
+    add("step", nargs="?", default="all", choices=["fill", "query", "growth", "price", "scans", "simulate", "all"])
     add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
     add("--before", type=executable, metavar="BINARY", help="earlier binary, for `price`")
     add("--dir", type=Path, required=True, help="directory for the stores")
@@ -70,10 +73,15 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument_group("querying").add_argument
     add("--only", default="", metavar="REGEX", help="selects queries by name, except in `scans`")
     add("--repeats", type=int, default=5, metavar="N", help="runs for each median (default: 5)")
+    add("--simulated-traces", type=count, default="10G", metavar="N", help="total for `simulate` (default: 10G)")
     add("--verbose", action="store_true", help="prints every S3 request with its range and chain depth")
     arguments = parser.parse_args()
     if arguments.step == "price" and not arguments.before:
         parser.error("`price` needs --before")
+    if arguments.step == "simulate" and arguments.data != "two-span":
+        parser.error("`simulate` supports only --data two-span")
+    if arguments.step == "simulate" and arguments.simulated_traces <= (arguments.traces or DEFAULT_TRACES["two-span"]):
+        parser.error("--simulated-traces must be greater than --traces")
     return arguments
 
 
@@ -109,10 +117,10 @@ class Benchmark:
 
     def query(self, binary: Binary, store: Store, check_limits: bool = False) -> list[Measurement]:
         if store not in self.measurements:
-            self.measurements[store] = measure_all(binary, store, self.query_options)
+            self.measurements[store] = measure_all(binary, store, Bucket(store.objects), self.query_options)
             # The failures of an earlier binary are shown, but do not fail the benchmark.
             report = self.report if binary is self.binary else Report()
-            print_queries(store, self.measurements[store], report, check_limits)
+            print_queries(store.directory.name, self.measurements[store], report, check_limits)
         return self.measurements[store]
 
     def growth(self, data: str, traces: int) -> None:
@@ -138,6 +146,9 @@ class Benchmark:
             traces = self.arguments.traces if step == "scans" and self.arguments.traces else SCAN_TRACES
             store = self.store(self.binary, "shop", traces)
             compare_scans(self.binary, store, max(1, self.arguments.repeats), self.report)
+        if step == "simulate":
+            store = self.store(self.binary, data, sizes[data])
+            simulate(self.binary, store, self.arguments.simulated_traces, self.query_options, self.report)
         if step in ("price", "all") and self.arguments.before:
             self.price(data, sizes[data])
 

@@ -18,6 +18,8 @@ class QueryOptions:
     only: str
     repeats: int
     is_verbose: bool
+    is_lockstep: bool = False
+    """See `SlowS3`."""
 
 
 @dataclass(frozen=True)
@@ -28,6 +30,7 @@ class Measurement:
     requests: list[Request]
     startup_requests: list[Request]
     """Requests for the tenant's objects before the query. They count as the query's, so prefetching hides nothing."""
+    round_trips: int
     memory: int
     """Peak resident memory after the first query."""
     final_memory: int
@@ -42,34 +45,32 @@ class Measurement:
     def bytes_read(self) -> int:
         return sum(request.body_bytes for request in self.startup_requests + self.requests)
 
-    @property
-    def round_trips(self) -> int:
-        return max(chain_depths(self.requests), default=0)
-
 
 def is_background(request: Request) -> bool:
     """Recognizes the checks of the store's ownership records, and listings of the tenants."""
     return request.key.startswith("@") or not request.key
 
 
-def measure(binary: Binary, store: Store, bucket: Bucket, query: Query, repeats: int) -> Measurement:
+def measure(binary: Binary, store: Store, bucket: Bucket, query: Query, options: QueryOptions) -> Measurement:
     with (
         tempfile.TemporaryDirectory(dir=store.directory, prefix="query-") as directory,
-        serving(bucket) as s3,
+        serving(bucket, options.is_lockstep) as s3,
         running(binary, Path(directory), s3.takt_settings()) as takt,
     ):
         first = takt.get(query.path)
         memory = takt.peak_memory()
-        repeated = [takt.get(query.path) for _ in range(repeats if first.status == 200 else 0)]
+        repeated = [takt.get(query.path) for _ in range(options.repeats if first.status == 200 else 0)]
         final_memory = takt.peak_memory()
     problems = (find_problem(response, query.decode, query.expected) for response in [first, *repeated])
     requests = [request for request in s3.requests if not is_background(request)]
+    of_query = [request for request in requests if first.started <= request.started <= first.ended]
     return Measurement(
         query=query,
         response=first,
         problem=next(filter(None, problems), None),
-        requests=[request for request in requests if first.started <= request.started <= first.ended],
+        requests=of_query,
         startup_requests=[request for request in requests if request.started < first.started],
+        round_trips=max(chain_depths(of_query), default=0),
         memory=memory,
         final_memory=final_memory,
         warm_seconds=statistics.median(response.seconds for response in repeated) if repeated else None,
@@ -88,14 +89,14 @@ def print_requests(measurement: Measurement) -> None:
         )
 
 
-def measure_all(binary: Binary, store: Store, options: QueryOptions) -> list[Measurement]:
+def measure_all(binary: Binary, store: Store, bucket: Bucket, options: QueryOptions) -> list[Measurement]:
     queries = lookups(store.dataset) + dashboards(store.dataset, store.directory / "expected.npy")
     queries = [query for query in queries if re.search(options.only, query.name, re.IGNORECASE)]
     if not queries:
         raise BenchmarkError(f"no query name matches `{options.only}`")
-    bucket, measurements = Bucket(store.objects), []
+    measurements = []
     for query in queries:
-        measurements.append(measure(binary, store, bucket, query, options.repeats))
+        measurements.append(measure(binary, store, bucket, query, options))
         if options.is_verbose:
             print_requests(measurements[-1])
     return measurements
@@ -111,9 +112,9 @@ def notes(measurement: Measurement) -> list[str]:
     return [*found, measurement.problem] if measurement.problem else found
 
 
-def print_queries(store: Store, measurements: list[Measurement], report: Report, check_limits: bool) -> None:
+def print_queries(title: str, measurements: list[Measurement], report: Report, check_limits: bool) -> None:
     """A wrong result is always a failure. The limits and unsupported queries are failures only with `check_limits`."""
-    report.section(f"First queries, {store.directory.name}")
+    report.section(f"First queries, {title}")
     rows = []
     for it in measurements:
         name = it.query.name

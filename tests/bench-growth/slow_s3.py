@@ -12,14 +12,17 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from email.utils import formatdate
 from http import HTTPStatus
+from io import BytesIO
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
 from xml.sax.saxutils import escape
 
+from dataset import SECOND
 from takt import HOST, Settings
 
 BUCKET = "traces"
 LATENCY_SECONDS = 0.020
+LOCKSTEP_SECONDS = 0.2
 KEYS_PER_PAGE = 1_000
 CHUNK_BYTES = 256 << 10
 # Sorts after every character of a key.
@@ -78,32 +81,58 @@ def error_reply(status: int, code: str) -> Reply:
     return xml_reply(status, f"<Error>{element('Code', code)}</Error>")
 
 
-def read_chunks(path: Path, first: int, end: int) -> Iterator[bytes]:
-    with path.open("rb", buffering=0) as file:
-        file.seek(first)
-        for offset in range(first, end, CHUNK_BYTES):
-            yield file.read(min(CHUNK_BYTES, end - offset))
+@dataclass(frozen=True)
+class StoredObject:
+    size: int
+    modified: int
+    """Unix nanoseconds."""
+    content: Path | bytes
+    readable: int | None = None
+    """If set, only this many bytes at the start have content. A read beyond them fails with status 403."""
+
+    @property
+    def etag(self) -> str:
+        return f'"{self.modified:x}-{self.size:x}"'
+
+    def chunks(self, first: int, end: int) -> Iterator[bytes]:
+        with self.content.open("rb", buffering=0) if isinstance(self.content, Path) else BytesIO(self.content) as file:
+            file.seek(first)
+            for offset in range(first, end, CHUNK_BYTES):
+                yield file.read(min(CHUNK_BYTES, end - offset))
+
+    def reply(self, status: int, first: int, end: int, headers: dict[str, str]) -> Reply:
+        if self.readable is not None and end > self.readable:
+            return error_reply(403, "AccessDenied")
+        modified = formatdate(self.modified // SECOND, usegmt=True)
+        return Reply(
+            status, end - first, self.chunks(first, end), headers | {"ETag": self.etag, "Last-Modified": modified}
+        )
 
 
 class Bucket:
-    """Serves the files that a directory has when the bucket is created."""
+    """Serves the files that a directory has when the bucket is created, and the objects that are added later."""
 
     def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        files = (path for path in directory.rglob("*") if path.is_file())
-        self.objects = {str(path.relative_to(directory)): path.stat() for path in files}
+        files = ((path, path.stat()) for path in directory.rglob("*") if path.is_file())
+        self.objects = {
+            str(path.relative_to(directory)): StoredObject(status.st_size, status.st_mtime_ns, path)
+            for path, status in files
+        }
         self.keys = sorted(self.objects)
 
-    def etag(self, key: str) -> str:
-        return f'"{self.objects[key].st_mtime_ns:x}-{self.objects[key].st_size:x}"'
+    def add(self, key: str, stored: StoredObject) -> None:
+        """Adds or replaces an object, without changing the directory."""
+        if key not in self.objects:
+            bisect.insort(self.keys, key)
+        self.objects[key] = stored
 
     def get(self, key: str, byte_range: str) -> Reply:
         if key not in self.objects:
             return error_reply(404, "NoSuchKey")
-        size = self.objects[key].st_size
-        headers = {"ETag": self.etag(key), "Last-Modified": formatdate(self.objects[key].st_mtime, usegmt=True)}
+        stored = self.objects[key]
+        size = stored.size
         if not byte_range:
-            return Reply(200, size, read_chunks(self.directory / key, 0, size), headers)
+            return stored.reply(200, 0, size, {})
         if bounds := re.fullmatch(r"bytes=(\d+)-(\d*)", byte_range):
             first, end = int(bounds[1]), min(int(bounds[2] or size) + 1, size)
         elif suffix := re.fullmatch(r"bytes=-(\d+)", byte_range):
@@ -112,18 +141,21 @@ class Bucket:
             first = end = 0
         if first >= end:
             return error_reply(416, "InvalidRange")
-        headers["Content-Range"] = f"bytes {first}-{end - 1}/{size}"
-        return Reply(206, end - first, read_chunks(self.directory / key, first, end), headers)
+        return stored.reply(206, first, end, {"Content-Range": f"bytes {first}-{end - 1}/{size}"})
 
     def list_objects(self, parameters: dict[str, str]) -> Reply:
         """Implements ListObjectsV2. A continuation token is the first key of the next page."""
         prefix, delimiter = parameters.get("prefix", ""), parameters.get("delimiter", "")
         page_size = min(int(parameters.get("max-keys", KEYS_PER_PAGE)), KEYS_PER_PAGE)
+        start_after = parameters.get("start-after", "")
+        # S3 omits a common prefix that does not sort after `start-after`, even if some of its keys do.
+        if delimiter and start_after.startswith(prefix) and (cut := start_after.find(delimiter, len(prefix))) >= 0:
+            start_after = start_after[: cut + len(delimiter)] + LAST_CHARACTER
         position = max(
             bisect.bisect_left(self.keys, max(prefix, parameters.get("continuation-token", ""))),
-            bisect.bisect_right(self.keys, parameters.get("start-after", "")),
+            bisect.bisect_right(self.keys, start_after),
         )
-        end = bisect.bisect_left(self.keys, prefix + LAST_CHARACTER)
+        end = bisect.bisect_left(self.keys, prefix + LAST_CHARACTER) if page_size else position
         contents: list[str] = []
         prefixes: list[str] = []
         while position < end and len(contents) + len(prefixes) < page_size:
@@ -142,22 +174,28 @@ class Bucket:
         return xml_reply(200, f"<ListBucketResult>{''.join(parts + contents + prefixes)}</ListBucketResult>")
 
     def listed_object(self, key: str) -> str:
-        modified = datetime.fromtimestamp(int(self.objects[key].st_mtime), UTC)
+        modified = datetime.fromtimestamp(self.objects[key].modified // SECOND, UTC)
         values = {
             "Key": key,
             "LastModified": f"{modified:%Y-%m-%dT%H:%M:%S}.000Z",
-            "ETag": self.etag(key),
-            "Size": self.objects[key].st_size,
+            "ETag": self.objects[key].etag,
+            "Size": self.objects[key].size,
             "StorageClass": "STANDARD",
         }
         return f"<Contents>{''.join(element(name, value) for name, value in values.items())}</Contents>"
 
 
 class SlowS3:
-    """Use `serving` to start one."""
+    """Use `serving` to start one.
 
-    def __init__(self, bucket: Bucket, listener: socket.socket) -> None:
-        self.bucket, self.listener = bucket, listener
+    In lockstep, the server responds only when no request has arrived for a while. Hundreds of parallel requests then
+    count as one round trip, even if a busy machine needs more than the latency to send them.
+    """
+
+    def __init__(self, bucket: Bucket, listener: socket.socket, is_lockstep: bool) -> None:
+        self.bucket, self.listener, self.is_lockstep = bucket, listener, is_lockstep
+        self.next_round: asyncio.TimerHandle | None = None
+        self.round = asyncio.Event()
         self.requests: list[Request] = []
         self.stopped = asyncio.Event()
 
@@ -204,8 +242,19 @@ class SlowS3:
             reply = self.bucket.list_objects(parameters)
         request = Request(method, key, detail, reply.status, 0 if method == "HEAD" else reply.size, started)
         self.requests.append(request)
-        await asyncio.sleep(started + LATENCY_SECONDS - time.monotonic())
+        if self.is_lockstep:
+            await self.wait_for_round()
+        else:
+            await asyncio.sleep(started + LATENCY_SECONDS - time.monotonic())
         await self.send(reply, request, writer)
+
+    async def wait_for_round(self) -> None:
+        if self.round.is_set():
+            self.round = asyncio.Event()
+        if self.next_round:
+            self.next_round.cancel()
+        self.next_round = asyncio.get_running_loop().call_later(LOCKSTEP_SECONDS, self.round.set)
+        await self.round.wait()
 
     async def send(self, reply: Reply, request: Request, writer: asyncio.StreamWriter) -> None:
         headers = reply.headers | {"Content-Length": str(reply.size), "Date": formatdate(usegmt=True)}
@@ -225,10 +274,10 @@ class SlowS3:
 
 
 @contextmanager
-def serving(bucket: Bucket) -> Iterator[SlowS3]:
+def serving(bucket: Bucket, is_lockstep: bool = False) -> Iterator[SlowS3]:
     """Runs the server on a free loopback port, in a thread."""
     with socket.create_server((HOST, 0)) as listener:
-        server, loop = SlowS3(bucket, listener), asyncio.new_event_loop()
+        server, loop = SlowS3(bucket, listener, is_lockstep), asyncio.new_event_loop()
         thread = threading.Thread(target=lambda: asyncio.run(server.run(), loop_factory=lambda: loop), daemon=True)
         thread.start()
         try:
