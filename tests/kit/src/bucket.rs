@@ -50,8 +50,16 @@ struct Objects {
     delay_millis: AtomicU64,
     /// One of so many requests fails; 0 is none.
     fails: AtomicUsize,
+    hold: parking_lot::Mutex<Hold>,
     /// The address of the server that has the objects, if they are not here.
     behind: Option<(reqwest::Client, String)>,
+}
+
+/// The state of [`Bucket::hold_writes`].
+#[derive(Debug, Default)]
+struct Hold {
+    part_of_name: Option<String>,
+    is_reached: bool,
 }
 
 /// Longer than the client waits.
@@ -88,6 +96,7 @@ impl Bucket {
             uploads_begun: AtomicU64::default(),
             requests: AtomicUsize::new(0),
             fails: fails.into(),
+            hold: parking_lot::Mutex::default(),
             behind,
             is_careless: AtomicBool::default(),
             delay_millis: AtomicU64::default(),
@@ -133,6 +142,26 @@ impl Bucket {
         self.state.is_careless.store(true, Ordering::SeqCst);
     }
 
+    /// Holds each later PUT whose name contains `part_of_name`: it stores nothing and never gets a response. `None` holds no more.
+    pub fn hold_writes(&self, part_of_name: Option<&str>) {
+        *self.state.hold.lock() = Hold {
+            part_of_name: part_of_name.map(str::to_owned),
+            is_reached: false,
+        };
+    }
+
+    /// Whether a write has been held since the last call of [`hold_writes`](Self::hold_writes).
+    #[must_use]
+    pub fn has_held_write(&self) -> bool {
+        self.state.hold.lock().is_reached
+    }
+
+    /// Stores an object without a request.
+    pub async fn insert(&self, name: &str, object: Bytes) {
+        let headers = HeaderMap::new();
+        self.state.put(name.to_owned(), &headers, object).await;
+    }
+
     /// The names of all objects.
     pub async fn names(&self) -> Vec<String> {
         self.state.objects.lock().await.keys().cloned().collect()
@@ -171,6 +200,9 @@ async fn answer(
     let number = state.requests.fetch_add(1, Ordering::SeqCst) + 1;
     if state.is_away.load(Ordering::SeqCst) {
         return said(StatusCode::SERVICE_UNAVAILABLE, "");
+    }
+    if state.holds(request.method(), request.uri().path()) {
+        return std::future::pending().await;
     }
     if let delay @ 1.. = state.delay_millis.load(Ordering::SeqCst) {
         tokio::time::sleep(Duration::from_millis(delay)).await;
@@ -242,6 +274,15 @@ fn said(status: StatusCode, text: &str) -> Response {
 }
 
 impl Objects {
+    /// Returns whether a request must be held, and records that.
+    fn holds(&self, method: &Method, path: &str) -> bool {
+        let mut hold = self.hold.lock();
+        let part = hold.part_of_name.as_deref();
+        let is_held = *method == Method::PUT && part.is_some_and(|part| path.contains(part));
+        hold.is_reached |= is_held;
+        is_held
+    }
+
     async fn carry_out(&self, query: &BTreeMap<String, String>, request: Request) -> Response {
         let (parts, body) = request.into_parts();
         let path = percent(parts.uri.path().trim_start_matches('/'));
