@@ -56,7 +56,7 @@ pub(super) async fn broker(dir: &TempDir, more: &str) -> Option<Broker> {
         .expect("Kafka starts")
 }
 
-async fn reaches(server: &Server, metric: &str, wanted: u64) {
+pub(super) async fn reaches(server: &Server, metric: &str, wanted: u64) {
     let reached = eventually(SOON, || async {
         let now = server.metric(metric).await?;
         ensure!(now == wanted, "{metric} is {now}, not {wanted}");

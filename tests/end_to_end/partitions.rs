@@ -1,8 +1,9 @@
 //! Striped blocks and partitions, with sizes so small that a few hundred traces get them.
 
+mod upgrade;
+
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +16,11 @@ use takt_block::TraceFilter;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::{TenantId, TraceId};
 use takt_store::{Backend, Blocks, Catalogue, Metrics, S3, Settings, Store, catalogue};
-use takt_testkit::{Bucket, Client, Cluster, Server, eventually};
+use takt_testkit::{Bucket, Client, Cluster, Deployment, Server, eventually};
 use takt_trace::aggregates::mix;
 use takt_trace::{SpanColumns, reorder};
 
+use super::kafka::{broker, deployment, reaches};
 use super::maintenance::files_with;
 use super::sampling::timing::send_spans;
 use super::tempo_blocks::{job_ends, try_block};
@@ -56,6 +58,10 @@ fn order_id(trace: u64) -> String {
 
 fn order_query(trace: u64) -> String {
     format!("{{ span.order.id = \"{}\" }}", order_id(trace))
+}
+
+fn any_attribute_query(trace: u64) -> String {
+    format!("{{ anyAttribute = \"{}\" }}", order_id(trace))
 }
 
 impl Orders {
@@ -129,12 +135,17 @@ impl Orders {
         for (trace, spans) in [(0, 2), (41, 2), (270, 2), (TRACES - 1, 2), (TRACES, 0)] {
             let found = client.span_ids(&hex(trace_id(trace))).await;
             assert_eq!(found.expect("a response").len(), spans, "trace {trace}");
-            let query = format!("{} > {{ name = \"charge\" }}", order_query(trace));
+            let with_child = format!("{} > {{ name = \"charge\" }}", order_query(trace));
             let expected = Vec::from_iter((spans > 0).then(|| hex(trace_id(trace))));
-            assert_eq!(search(&client, &order_query(trace)).await, expected);
-            assert_eq!(search(&client, &query).await, expected, "{query}");
+            for query in [order_query(trace), any_attribute_query(trace), with_child] {
+                assert_eq!(search(&client, &query).await, expected, "{query}");
+            }
         }
         assert_eq!(search(&client, "{ } > { }").await.len() as u64, TRACES);
+        self.check_rate(&client).await;
+    }
+
+    async fn check_rate(&self, client: &Client) {
         let (start, end) = (self.start.to_string(), (self.start + 600).to_string());
         let rate = [
             ("q", "{ } | rate() by (name)"),
@@ -142,7 +153,7 @@ impl Orders {
             ("end", end.as_str()),
             ("step", "60s"),
         ];
-        let result = complete(&client, "/api/metrics/query_range", &rate).await;
+        let result = complete(client, "/api/metrics/query_range", &rate).await;
         assert_eq!(list(&result["series"]).len(), 2, "{result}");
         for series in list(&result["series"]) {
             let rates = list(&series["samples"])
@@ -163,8 +174,10 @@ fn list(value: &Value) -> &[Value] {
 
 /// Returns the result of a query, which must not be partial.
 async fn complete(client: &Client, path: &str, parameters: &[(&str, &str)]) -> Value {
-    let response = client.get_with(path, parameters).await;
-    let result = response.and_then(|it| it.json()).expect("a result");
+    let response = client.get_with(path, parameters).await.expect("a response");
+    // A search reports this only in its header.
+    assert_eq!(response.partial, None, "{path}: {parameters:?}");
+    let result = response.json().expect("a result");
     assert_ne!(result["status"], "PARTIAL", "{parameters:?}: {result}");
     result
 }
@@ -178,6 +191,28 @@ async fn search(client: &Client, query: &str) -> Vec<String> {
     ids.map(|id| format!("{id:0>32}")).collect()
 }
 
+fn count_stripes(blocks: &Blocks) -> u64 {
+    blocks.metas.iter().map(|meta| u64::from(meta.groups)).sum()
+}
+
+/// Waits until a server uses the partitions. Without them, a search for an absent value runs one job for each stripe.
+async fn wait_until_partitions_are_used(server: &Server, blocks: &Blocks) {
+    let (client, stripes) = (server.client(), count_stripes(blocks));
+    for query in [order_query(TRACES), any_attribute_query(TRACES)] {
+        let parameters = [("q", query.as_str())];
+        let pruned = eventually(WAIT, || async {
+            let response = client.get_with("/api/search", &parameters).await?;
+            ensure!(response.partial.is_none(), "{:?}", response.partial);
+            let result = response.json()?;
+            let count = |name: &str| result["metrics"][name].as_u64().unwrap_or_default();
+            ensure!(count("totalBlocks") > 0, "{result}");
+            ensure!(2 * count("completedJobs") < stripes, "{result}");
+            Ok(())
+        });
+        pruned.await.expect("the search skips the stripes");
+    }
+}
+
 /// Reads a tenant's blocks and partitions from the store, without the server.
 struct Stored {
     store: Store,
@@ -186,10 +221,35 @@ struct Stored {
 
 impl Stored {
     fn of(server: &Server, tenant: &str) -> Self {
-        let files = LocalFileSystem::new_with_prefix(server.data("blocks"));
+        Self::in_directory(&server.data("blocks"), tenant)
+    }
+
+    fn in_directory(blocks: &Path, tenant: &str) -> Self {
+        let files = LocalFileSystem::new_with_prefix(blocks);
         let files = Arc::new(files.expect("the directory exists"));
         Self {
             store: Store::over(files, "".into(), 0, Metrics::default()),
+            tenant: TenantId::new(tenant).expect("a valid name"),
+        }
+    }
+
+    fn in_bucket(bucket: &Bucket, tenant: &str) -> Self {
+        let backend = Backend::S3(S3 {
+            bucket: "traces".to_owned(),
+            prefix: Some("blocks".to_owned()),
+            endpoint: Some(bucket.address().to_owned()),
+            access_key: Some("a".to_owned()),
+            secret_key: Some("b".to_owned()),
+            insecure: true,
+            forcepathstyle: true,
+            ..S3::default()
+        });
+        let settings = Settings {
+            backend,
+            ..Settings::local("unused".into())
+        };
+        Self {
+            store: Store::open(&settings, Metrics::default()).expect("valid settings"),
             tenant: TenantId::new(tenant).expect("a valid name"),
         }
     }
@@ -270,14 +330,21 @@ async fn start_compacting(server: &mut Server) {
 async fn crash(server: &mut Server) {
     server.kill().expect("the server runs");
     server.run().await.expect("the server starts");
-    let jobs = ctl(server, &["job", "list", "-o", "json"]);
-    let jobs: Value = serde_json::from_str(&jobs).expect("JSON");
-    for job in list(&jobs["jobs"]) {
-        if let (Some("JOB_STATE_LEASED"), Some(id)) = (job["state"].as_str(), job["job"].as_str()) {
-            // This fails if the new worker has leased the job and finished it.
-            try_ctl(server, &["job", "cancel", id]);
-        }
+    for job in leased_jobs(server, &[]) {
+        // This fails if the new worker has leased the job and finished it.
+        try_ctl(server, &["job", "cancel", &job]);
     }
+}
+
+/// Returns the ids of the leased jobs. `filters` are flags of `takt ctl job list`.
+fn leased_jobs(server: &Server, filters: &[&str]) -> Vec<String> {
+    let mut arguments = vec!["job", "list", "-o", "json"];
+    arguments.extend_from_slice(filters);
+    let jobs: Value = serde_json::from_str(&ctl(server, &arguments)).expect("JSON");
+    let jobs = list(&jobs["jobs"]).iter();
+    let leased = jobs.filter(|job| job["state"] == "JOB_STATE_LEASED");
+    let ids = leased.filter_map(|job| job["job"].as_str());
+    ids.map(str::to_owned).collect()
 }
 
 #[tokio::test]
@@ -392,61 +459,6 @@ async fn a_redaction_removes_hashes_and_a_tenant_deletion_removes_partitions() {
     assert_eq!(left.count(), 0);
 }
 
-#[tokio::test]
-async fn the_blocks_of_release_e206c8d0_are_served_while_they_are_indexed() {
-    const ARCHIVE: &str = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/compat/releases/e206c8d0/features.tar.xz"
-    );
-    let dir = directory();
-    // The first start makes this installation the owner of the empty store.
-    let options = format!("multitenancy: {{ enabled: true }}\n{COMPACTING}");
-    let mut server = start(&dir, &options).await;
-    let owner = server.data("blocks/@owner.json");
-    let claimed = eventually(WAIT, || async { Ok(std::fs::metadata(&owner)?) });
-    claimed.await.expect("the store has an owner");
-    server.stop().await.expect("the server stops");
-    let unpacked = Command::new("tar")
-        .args(["--no-same-owner", "-xf", ARCHIVE, "data/blocks/shop"])
-        .current_dir(dir.path())
-        .status();
-    assert!(unpacked.expect("tar runs").success());
-    let stored = Stored::of(&server, "shop");
-    let before = stored.blocks().await.expect("the blocks are listed");
-    let spans = stored.spans(&before).await;
-
-    server.run().await.expect("the server starts");
-    let client = server.client().tenant("shop");
-    let check = async || {
-        assert_eq!(search(&client, "{ }").await.len(), spans.traces.len());
-        assert_eq!(
-            search(&client, "{ span.batch = \"large\" }").await.len(),
-            100
-        );
-        for id in spans.traces.id.iter().step_by(30) {
-            let found = client.span_ids(&hex(*id)).await.expect("a response");
-            assert_eq!(found.len(), 4);
-        }
-        let count = [
-            ("q", "{ } | count_over_time()"),
-            ("start", "1"),
-            ("end", "4000000000"),
-        ];
-        let result = complete(&client, "/api/metrics/query", &count).await;
-        let count = result["series"][0]["value"].as_f64().unwrap_or_default();
-        assert_eq!(count.to_string(), spans.len().to_string(), "{result}");
-    };
-    // The release's two larger blocks are indexed as they are.
-    let large = Vec::from_iter(before.metas.iter().filter(|meta| meta.traces > 1));
-    assert_eq!(large.len(), 2);
-    let are_indexed = |now: &Blocks| large.iter().all(|it| now.partitions.of(it.block).is_some());
-    stored.wait_for(&server, are_indexed, &check).await;
-    check().await;
-    // This process first sees the blocks without their trace filters.
-    crash(&mut server).await;
-    check().await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_merges_and_indexes_in_its_bucket() {
     let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));
@@ -462,28 +474,57 @@ async fn a_cluster_merges_and_indexes_in_its_bucket() {
         .start(["a", "b"])
         .await
         .expect("the processes start");
-    let backend = Backend::S3(S3 {
-        bucket: "traces".to_owned(),
-        prefix: Some("blocks".to_owned()),
-        endpoint: Some(bucket.address().to_owned()),
-        access_key: Some("a".to_owned()),
-        secret_key: Some("b".to_owned()),
-        insecure: true,
-        forcepathstyle: true,
-        ..S3::default()
-    });
-    let settings = Settings {
-        backend,
-        ..Settings::local("unused".into())
-    };
-    let stored = Stored {
-        store: Store::open(&settings, Metrics::default()).expect("valid settings"),
-        tenant: TenantId::single(),
-    };
+    let stored = Stored::in_bucket(&bucket, TENANT);
     let orders = Orders::new();
     orders.send(&a, &stored).await;
     let check = async || orders.check(&b).await;
-    stored.wait_for(&a, is_merged_and_indexed, check).await;
-    orders.check(&a).await;
-    orders.check(&b).await;
+    let blocks = stored.wait_for(&a, is_merged_and_indexed, check).await;
+    for server in [&a, &b] {
+        wait_until_partitions_are_used(server, &blocks).await;
+        orders.check(server).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn roles_over_kafka_merge_and_index_and_their_queries_use_partitions_and_rollups() {
+    let dir = directory();
+    let Some(broker) = broker(&dir, "").await else {
+        return;
+    };
+    let mut deployment = deployment(&dir, &broker, COMPACTING);
+    deployment.ingest = ", max_block_age: 100ms, trace_idle: 0s".to_owned();
+    deployment.storage = ", blocklist_poll: 1s".to_owned();
+    let nodes = [
+        ("distributor", "control-plane, distributor"),
+        ("live", "live-store"),
+        ("builder", "block-builder"),
+        ("compactor", "compactor"),
+        ("querier", "query-frontend, querier"),
+    ];
+    let started = deployment.start(Some(2), nodes).await;
+    let [distributor, live, _builder, compactor, mut querier] =
+        started.expect("the processes start");
+    let settled = Deployment::settled(&distributor, 2, 1).await;
+    settled.expect("both Kafka partitions accept spans");
+    let (orders, stored) = (
+        Orders::new(),
+        Stored::in_directory(&deployment.blocks(), TENANT),
+    );
+    orders.send(&distributor, &stored).await;
+    let check = async || orders.check(&querier).await;
+    let blocks = stored
+        .wait_for(&compactor, is_merged_and_indexed, check)
+        .await;
+    reaches(&live, "takt_live_spans ", 0).await;
+
+    // A new process has empty caches, so it must open each stripe that it scans.
+    querier.kill().expect("the querier runs");
+    querier.run().await.expect("the querier starts");
+    wait_until_partitions_are_used(&querier, &blocks).await;
+    orders.check_rate(&querier.client()).await;
+    let opened = querier.metric("takt_store_blocks_opened").await;
+    let (opened, stripes) = (opened.expect("a response"), count_stripes(&blocks));
+    // Only the stripes that have copies of spans cannot use their rollups.
+    assert!(opened < stripes, "{opened} of {stripes} stripes are opened");
+    orders.check(&querier).await;
 }
