@@ -3,14 +3,16 @@
 
 mod fixture;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use takt_block::{Meta, Native, Spec};
 use takt_kit::SystemClock;
-use takt_model::TenantId;
+use takt_model::{BlockFormat, BlockId, TenantId};
 use takt_store::{Catalogue, Metrics, Store, catalogue};
 use takt_testkit::Shim;
 use tokio::time::sleep;
@@ -20,6 +22,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// A process that writes blocks, and one that reads them over a slow connection.
 struct World {
+    bucket: Arc<InMemory>,
     writer: Store,
     link: Shim,
     reader: Catalogue,
@@ -38,7 +41,8 @@ impl World {
         };
         let (slow, clock) = (store(Arc::new(link.clone())), Arc::new(SystemClock));
         Self {
-            writer: store(bucket),
+            writer: store(bucket.clone()),
+            bucket,
             reader: Catalogue::new(slow, settings, clock, Metrics::default()),
             link,
         }
@@ -47,6 +51,28 @@ impl World {
     async fn write(&self, id: u128) {
         let block = fixture::block(id, "shop", 1);
         self.writer.put_block(&block).await.unwrap();
+    }
+
+    /// Stores the metadata of some blocks as Tempo does, and returns its size. A poll reads nothing else of a block.
+    async fn write_as_tempo(&self, numbers: Range<u128>) -> u64 {
+        let spec = Spec {
+            format: BlockFormat::Vparquet4,
+            ..Spec::new(BlockId(uuid::Uuid::nil()), TenantId::new("shop").unwrap())
+        };
+        let (template, mut bytes) = (fixture::block_of(&spec, 1).meta, 0);
+        for number in numbers {
+            let id = uuid::Builder::from_random_bytes(number.to_le_bytes());
+            let meta = Meta {
+                block: BlockId(id.into_uuid()),
+                takt: Native::default(),
+                ..template.clone()
+            };
+            let path = Path::from(format!("shop/{}/meta.json", meta.block));
+            let json = meta.to_json();
+            bytes += json.len() as u64;
+            self.bucket.put(&path, json.into()).await.unwrap();
+        }
+        bytes
     }
 
     /// Returns the number of blocks that a query sees, and whether its result is complete.
@@ -68,6 +94,29 @@ async fn a_poll_finishes_after_the_query_has_stopped_waiting() {
     assert_eq!(world.query().await, (1, false));
     sleep(POLL / 2).await;
     assert_eq!(world.query().await, (2, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_block_is_seen_among_thousands_of_tempos_and_each_meta_is_read_once() {
+    // A listing needs one request for each thousand names, so it takes at least six seconds.
+    let world = World::new(2 * SECOND);
+    let mut bytes = world.write_as_tempo(0..3000).await;
+    assert_eq!(world.query().await, (3000, true));
+    assert_eq!(world.link.read_bytes(), bytes);
+
+    sleep(3 * POLL).await;
+    bytes += world.write_as_tempo(3000..3001).await;
+    assert_eq!(world.query().await, (3000, false));
+    sleep(POLL / 2).await;
+    assert_eq!(world.query().await, (3001, true));
+    assert_eq!(world.link.read_bytes(), bytes);
+
+    sleep(3 * POLL).await;
+    assert_eq!(world.query().await, (3001, false));
+    sleep(POLL / 2).await;
+    // The result is complete again, so another poll has finished.
+    assert_eq!(world.query().await, (3001, true));
+    assert_eq!(world.link.read_bytes(), bytes);
 }
 
 #[tokio::test(start_paused = true)]
