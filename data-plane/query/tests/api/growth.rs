@@ -1,11 +1,14 @@
-//! Counts what the first query of a new process reads, for a tenant and for one with ten times the traces.
+//! Counts the reads and the round trips of the first query of a new process, for a tenant and for one with ten times the traces.
 //!
 //! At this scale the catalogue and the partitions are as large as a stripe, so they are checked separately: the catalogue must
 //! have nothing per trace, and a query may send only a few small requests to each partition.
 
+use std::time::Duration;
+
 use serde_json::Value;
 use takt_model::TenantId;
 use takt_query::Settings;
+use tokio::time::{self, Instant};
 
 use crate::fixture::{Asked, Fixture, ObjectRead, Span, stripes_of};
 use crate::orders::{
@@ -26,6 +29,15 @@ const STEP: u64 = 1800;
 const MAX_PARTITION_REQUESTS: usize = 2;
 const MAX_LOOKUP_BYTES: u64 = 2048;
 
+/// Duration of each request to the store, on a paused clock.
+const LATENCY: Duration = Duration::from_millis(100);
+/// Every query reads the catalogue's index, lists what is newer, and then reads a partition or a block.
+const MIN_ROUND_TRIPS: u128 = 3;
+/// The targets of `docs/performance.md` for sequential round trips.
+const MAX_TRACE_ROUND_TRIPS: u128 = 8;
+const MAX_SEARCH_ROUND_TRIPS: u128 = 10;
+const MAX_METRICS_ROUND_TRIPS: u128 = 8;
+
 /// Returns when an order starts. Each block has the first minutes of one hour.
 fn start_of(order: u64) -> u64 {
     START + order / ORDERS_PER_BLOCK * HOUR + 1 + 3 * (order % ORDERS_PER_BLOCK)
@@ -44,6 +56,19 @@ struct Usage {
     block_requests: usize,
     block_bytes: u64,
     partition_bytes: u64,
+    /// Requests that are sent at the same time count as one round trip.
+    round_trips: u128,
+}
+
+impl Usage {
+    #[track_caller]
+    fn assert_round_trips(&self, max: u128) {
+        let count = self.round_trips;
+        assert!(
+            (MIN_ROUND_TRIPS..=max).contains(&count),
+            "{count} round trips"
+        );
+    }
 }
 
 impl Shop {
@@ -79,8 +104,15 @@ impl Shop {
 
     /// Runs one query in a new process, and checks that its result is complete.
     async fn first_query(&self, path: &str) -> (Asked, Usage) {
-        let process = self.fixture.start_process(Settings::default());
+        let process = self
+            .fixture
+            .start_process_with_latency(Settings::default(), LATENCY);
+        // A paused clock advances only while all tasks wait and no blocking task runs, so it measures only the store's latency.
+        time::pause();
+        let began = Instant::now();
         let response = Box::pin(process.get(path)).await;
+        let round_trips = began.elapsed().as_millis() / LATENCY.as_millis();
+        time::resume();
         assert_eq!(partial_reason(&response), None, "{path}");
         assert_eq!(response.warning, None, "{path}");
         let reads = process.reads();
@@ -97,6 +129,7 @@ impl Shop {
             block_requests,
             block_bytes,
             partition_bytes,
+            round_trips,
         };
         (response, usage)
     }
@@ -115,11 +148,13 @@ impl Shop {
         // The head, the stripe's index, its footer, and its spans.
         assert!(usage.block_requests <= 4, "{}", usage.block_requests);
         assert!(usage.partition_bytes <= max_partition_bytes);
+        usage.assert_round_trips(MAX_TRACE_ROUND_TRIPS);
         bytes.push(("trace by id", usage.block_bytes));
 
         let (response, usage) = self.first_query("/api/traces/abcdef").await;
         assert_eq!((response.status, usage.block_requests), (404, 0));
         assert!(usage.partition_bytes <= max_partition_bytes);
+        usage.assert_round_trips(MAX_TRACE_ROUND_TRIPS);
 
         for field in ["span.order.id", "anyAttribute"] {
             let path = search(&format!(r#"{{ {field} = "order-{order}" }}"#), "");
@@ -129,12 +164,14 @@ impl Shop {
             // A search reads the spans twice: first to find the matches, and then to show them.
             assert!(usage.block_requests <= 5, "{}", usage.block_requests);
             assert!(usage.partition_bytes <= max_partition_bytes, "{field}");
+            usage.assert_round_trips(MAX_SEARCH_ROUND_TRIPS);
             bytes.push((field, usage.block_bytes));
 
             let path = search(&format!(r#"{{ {field} = "absent" }}"#), "");
             let (response, usage) = self.first_query(&path).await;
             assert!(trace_ids(&response).is_empty(), "{field}");
             assert_eq!(usage.block_requests, 0, "{field}");
+            usage.assert_round_trips(MAX_SEARCH_ROUND_TRIPS);
         }
         bytes
     }
@@ -158,6 +195,7 @@ impl Shop {
         let errors = ORDERS_PER_BLOCK / ORDERS_PER_ERROR;
         assert_eq!(trace_ids(&response), newest(errors));
         assert!(usage.stripes <= STRIPES_PER_BLOCK, "{}", usage.stripes);
+        usage.assert_round_trips(MAX_SEARCH_ROUND_TRIPS);
         usage.block_bytes
     }
 
@@ -168,6 +206,7 @@ impl Shop {
         let path = range_query(&query, &format!("start={start}&end={end}&step={STEP}"));
         let (response, usage) = self.first_query(&path).await;
         assert_eq!(usage.block_requests, 0, "{query}");
+        usage.assert_round_trips(MAX_METRICS_ROUND_TRIPS);
         response.json()
     }
 
