@@ -10,7 +10,7 @@ use takt_wire::takt::query::v1::{self as proto, run_request, run_response};
 use tonic::service::Routes;
 
 use crate::essence;
-use crate::fixture::{Fixture, Span, Where, span};
+use crate::fixture::{Fixture, Span, Where, span, stripes_of};
 use crate::sight::escaped;
 
 /// Trace state of a span that policy 2 kept with a probability of one half.
@@ -220,5 +220,28 @@ async fn dropped_traces_that_cannot_be_listed_cause_only_a_warning() {
     let search = fixture.get(&search_path("{ }")).await;
     assert_eq!(search.partial, None);
     assert!(search.warning.unwrap().contains("not all dropped traces"));
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn stripes_that_are_not_checked_for_dropped_parts_cause_a_warning() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    let maintenance = fixture.maintenance(TenantId::SINGLE, stripes_of(1));
+    maintenance.merge_all_blocks().await;
+    assert_eq!(maintenance.blocks().await.metas[0].groups, 2);
+    let path = search_path("{ }");
+    let search = fixture.start_process(Settings::default()).get(&path).await;
+    assert_eq!((&search.partial, &search.warning), (&None, &None));
+
+    // The check always reads the filter of the newest stripe, and the second filter does not fit.
+    let process = fixture.start_process(Settings {
+        trace_index_bytes: 1,
+        ..Settings::default()
+    });
+    let search = process.get(&path).await;
+    assert_eq!(search.partial, None);
+    let warning = search.warning.unwrap();
+    let reason = "the newest traces exceed a quarter of `query.trace_index_bytes`";
+    assert!(warning.contains(reason), "{warning}");
     fixture.close().await;
 }
