@@ -120,11 +120,11 @@ fix: $(PYTHON) $(NODE) $(MODULES) ## formats the code and regenerates the files 
 	cargo fmt --all
 	$(TOOLS)/python/bin/typos --write-changes
 
-bench: ## measures the tables of docs/performance.md and compares them with the recorded ones; RECORD=1 records the results; PEER=http://host:3200 also queries a second server
-	cargo build --locked --release --workspace --bin takt --bin takt-bench
-	$(CARGO_TARGET_DIR)/release/takt-bench --takt $(CARGO_TARGET_DIR)/release/takt $(if $(PEER),--peer $(PEER)) $(if $(RECORD),--record) $(BENCH_ARGS)
-	cargo run --locked --release --package takt-gateway --example cost
-	cargo run --locked --release --package takt-meter --example metering
+bench: ## measures the tables of docs/performance.md and compares them with the recorded ones; RECORD=1 records the results; PEER=http://host:3200 also queries a second server; PEER=FILE also compares with that Tempo binary, and PEER_ONLY=1 runs only that comparison; BINARY=FILE uses an existing Takt binary
+	cargo build --locked --release --workspace $(if $(BINARY),,--bin takt) --bin takt-bench
+	$(CARGO_TARGET_DIR)/release/takt-bench --takt $(or $(BINARY),$(CARGO_TARGET_DIR)/release/takt) $(if $(PEER),--peer $(PEER)) $(if $(PEER_ONLY),--peer-only) $(if $(RECORD),--record) $(BENCH_ARGS)
+	$(if $(PEER_ONLY),,cargo run --locked --release --package takt-gateway --example cost)
+	$(if $(PEER_ONLY),,cargo run --locked --release --package takt-meter --example metering)
 
 bench-scale: ## compares one process with three on the same cores; BEFORE=BINARY also runs another binary
 	cargo build --locked --release --workspace --bin takt --bin takt-bench

@@ -32,12 +32,25 @@ pub(crate) async fn send(
     concurrency: usize,
     apart: Duration,
 ) -> anyhow::Result<Sent> {
+    send_until(otlp, corpus, spans, concurrency, apart, now()?).await
+}
+
+/// Sends like [`send`], but the newest span ends at `newest`, the time since 1970. Equal arguments give equal spans.
+pub(crate) async fn send_until(
+    otlp: &[String],
+    corpus: &Corpus,
+    spans: Range<usize>,
+    concurrency: usize,
+    apart: Duration,
+    newest: Duration,
+) -> anyhow::Result<Sent> {
     let rounds = spans.len().div_ceil(corpus.spans());
     let requests = rounds * corpus.len();
     let next = Arc::new(AtomicUsize::new(0));
     let apart = i64::try_from(apart.as_nanos())?;
+    let last = i64::try_from(newest.as_nanos())? - i64::try_from(corpus.newest())?;
     let shift = Shift {
-        first: shift_to_now(corpus.newest())? - apart * i64::try_from(rounds - 1)?,
+        first: last - apart * i64::try_from(rounds - 1)?,
         apart,
         salt: spans.start as u64 + 1,
     };

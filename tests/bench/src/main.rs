@@ -3,6 +3,7 @@
 //! warm columns and cold. Prints a Markdown table, and what has become slower.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
+mod compare;
 mod figures;
 mod load;
 mod numbers;
@@ -12,11 +13,13 @@ mod scale;
 mod scans;
 mod target;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Context as _, bail, ensure};
 use clap::Parser;
 use takt_testkit::Corpus;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::figures::{Figure, Ratios, table};
 use crate::numbers::Numbers;
@@ -48,10 +51,14 @@ struct Arguments {
     /// Write those of this run there instead.
     #[arg(long, conflicts_with_all = ["spans", "scan_spans", "concurrency", "format", "corpus"])]
     record: bool,
-    /// A second server that is asked the same: the base of its HTTP API.
-    #[arg(long)]
+    /// A second server to compare with: the URL of a running server's HTTP API, or the path of a Tempo 3 binary,
+    /// which the benchmark starts and restarts.
+    #[arg(long, value_name = "URL|FILE")]
     peer: Option<String>,
-    /// Where the second server takes OTLP over gRPC.
+    /// Run only the comparison with the Tempo binary.
+    #[arg(long, requires = "peer", conflicts_with_all = ["record", "scale", "roles"])]
+    peer_only: bool,
+    /// The OTLP gRPC endpoint of a peer that is given by URL.
     #[arg(long, default_value = "http://127.0.0.1:14317")]
     peer_otlp: String,
     /// Its process, if it is on this machine, for processor time and memory.
@@ -84,7 +91,8 @@ const ONE_THREAD: &str = "query: { workers: 1, job_cache_bytes: 0 }\n";
 
 impl Arguments {
     fn peer(&self) -> Option<Target> {
-        self.peer.as_ref().map(|url| {
+        let url = self.peer.as_ref().filter(|peer| is_url(peer));
+        url.map(|url| {
             Target::Peer(Peer {
                 url: url.clone(),
                 otlp: self.peer_otlp.clone(),
@@ -93,11 +101,42 @@ impl Arguments {
             })
         })
     }
+
+    /// Returns the absolute path of the peer, if it is given as a binary.
+    fn peer_binary(&self) -> anyhow::Result<Option<PathBuf>> {
+        let Some(peer) = self.peer.as_ref().filter(|peer| !is_url(peer)) else {
+            ensure!(
+                !self.peer_only,
+                "--peer-only needs the path of a Tempo binary as --peer"
+            );
+            return Ok(None);
+        };
+        let path = Path::new(peer).canonicalize();
+        let path =
+            path.with_context(|| format!("the peer `{peer}` is neither a URL nor a file"))?;
+        Ok(Some(path))
+    }
+}
+
+fn is_url(peer: &str) -> bool {
+    peer.contains("://")
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    // A signal drops the future, which kills the servers that it has started and deletes their data.
+    tokio::select! {
+        result = Box::pin(run(&arguments)) => return result,
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    bail!("the benchmark was interrupted")
+}
+
+async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let corpus = Corpus::open(&arguments.corpus)?;
     if let Some(jars) = &arguments.roles {
         let takt = arguments.takt.canonicalize()?;
@@ -113,15 +152,35 @@ async fn main() -> anyhow::Result<()> {
         println!("{table}");
         return Ok(());
     }
-    let before = figures::reference(&corpus)?;
+    let tempo = arguments.peer_binary()?;
+    if !arguments.peer_only {
+        Box::pin(measure_and_scan(arguments, &corpus)).await?;
+    }
+    if let Some(tempo) = tempo {
+        let takt = arguments.takt.canonicalize()?;
+        let workload = compare::Workload::new(&corpus, arguments.spans, arguments.concurrency)?;
+        let report = Box::pin(compare::run(&takt, &tempo, &workload)).await?;
+        println!("\n{}", report.table);
+        ensure!(
+            report.mismatches.is_empty(),
+            "some queries cannot be compared:\n{}",
+            report.mismatches.join("\n")
+        );
+    }
+    Ok(())
+}
+
+/// Measures ingestion, queries and scans, and prints them beside the baseline and a peer that is given by URL.
+async fn measure_and_scan(arguments: &Arguments, corpus: &Corpus) -> anyhow::Result<()> {
+    let before = figures::reference(corpus)?;
     let start = async |more| Target::start(&arguments.takt, more, &arguments.format).await;
-    let mut own = measure(start("").await?, &arguments, &corpus).await?;
-    own.extend(scan(start(ONE_THREAD).await?, &arguments, &corpus).await?);
-    let reference = before.min(figures::reference(&corpus)?);
+    let mut own = measure(start("").await?, arguments, corpus).await?;
+    own.extend(scan(start(ONE_THREAD).await?, arguments, corpus).await?);
+    let reference = before.min(figures::reference(corpus)?);
     let mut peer = Vec::new();
     if let Some((one, other)) = arguments.peer().zip(arguments.peer()) {
-        peer = measure(one, &arguments, &corpus).await?;
-        peer.extend(scan(other, &arguments, &corpus).await?);
+        peer = measure(one, arguments, corpus).await?;
+        peer.extend(scan(other, arguments, corpus).await?);
     }
     let now = Ratios::of(&own, reference);
     let is_usual = (arguments.spans, arguments.scan_spans, &*arguments.format)

@@ -76,7 +76,7 @@ impl Numbers {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "shown with a few digits")]
-fn ratio(part: u64, whole: usize) -> f64 {
+pub(crate) fn ratio(part: u64, whole: usize) -> f64 {
     part as f64 / whole as f64
 }
 
