@@ -39,7 +39,7 @@ pub use extent::Extent;
 pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};
-pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, StripeKey, VERSION};
+pub use meta::{BlockKey, FORMAT, JournalRange, Meta, Native, Spec, StripeKey, VERSION, covering};
 pub use read::{Fetched, Located, Opened, ReadPlan};
 pub use reader::{Reader, Rows};
 pub use stripe::Stripe;

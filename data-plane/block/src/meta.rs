@@ -49,6 +49,14 @@ pub(crate) const fn version(compaction_level: u32) -> u32 {
     }
 }
 
+/// Returns the smallest time range that covers all of `ranges`, unless there are none.
+pub fn covering(ranges: impl IntoIterator<Item = TimeRange>) -> Option<TimeRange> {
+    ranges.into_iter().reduce(|all, next| TimeRange {
+        start: all.start.min(next.start),
+        end: all.end.max(next.end),
+    })
+}
+
 /// What the caller knows of the block to be written.
 #[derive(Debug, Clone)]
 pub struct Spec {
@@ -333,24 +341,23 @@ impl Meta {
         u32::try_from(groups.clamp(1, self.traces.clamp(1, 1 << 16))).expect("of 17 bits at most")
     }
 
+    /// Returns the time range of its traces, and that of its [strays](Native::strays) if it has any.
+    pub fn times(&self) -> impl Iterator<Item = TimeRange> + use<> {
+        let (start, end) = (self.start, self.end);
+        std::iter::once(TimeRange { start, end }).chain(self.takt.strays)
+    }
+
     /// Whether a trace of it may lie in a time.
     #[must_use]
     pub fn overlaps(&self, time: TimeRange) -> bool {
-        let strays = self.takt.strays.as_ref();
-        time.overlaps(self.start, self.end)
-            || strays.is_some_and(|strays| time.overlaps(strays.start, strays.end))
+        self.times().any(|it| time.overlaps(it.start, it.end))
     }
 
     /// Whether all of its traces lie within a time range.
     #[must_use]
     pub fn is_within(&self, time: TimeRange) -> bool {
-        let (start, end) = (self.start, self.end);
-        let mut times = self
-            .takt
-            .strays
-            .into_iter()
-            .chain([TimeRange { start, end }]);
-        times.all(|it| time.contains(it.start) && time.contains(it.end))
+        self.times()
+            .all(|it| time.contains(it.start) && time.contains(it.end))
     }
 
     /// Whether it may hold a trace; false is certain.

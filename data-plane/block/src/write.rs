@@ -22,7 +22,7 @@ use crate::index::catalogue::{Catalogue, Coding, Scope, keys_of};
 use crate::index::groups::{self, Group, Seal};
 use crate::index::{self, Header, aggregates, tables, traces, values};
 use crate::layout::Layout;
-use crate::meta::{Meta, Native, STRIPED_VERSION, Spec, format_name, version};
+use crate::meta::{Meta, Native, STRIPED_VERSION, Spec, covering, format_name, version};
 use crate::{Decisions, Error, TraceFilter, pages};
 use arrays::{Column, Present, Source, table};
 use chunks::Chunks;
@@ -368,14 +368,9 @@ fn times(columns: &SpanColumns, arrived: Option<TimeRange>) -> (TimeRange, Optio
         start: UnixNano(*start),
         end: UnixNano(*end),
     });
-    let join = |ranges: Vec<TimeRange>| {
-        ranges.into_iter().reduce(|all, range| TimeRange {
-            start: all.start.min(range.start),
-            end: all.end.max(range.end),
-        })
-    };
-    let (near, strays): (Vec<_>, Vec<_>) = ranges.partition(|range| range.start >= oldest);
-    match (join(near), join(strays)) {
+    let near = ranges.clone().filter(|range| range.start >= oldest);
+    let strays = ranges.filter(|range| range.start < oldest);
+    match (covering(near), covering(strays)) {
         (Some(near), strays) => (near, strays),
         // All of them: then that is when the block is.
         (None, strays) => (strays.unwrap_or(TimeRange::ALL), None),

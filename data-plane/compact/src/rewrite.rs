@@ -199,11 +199,7 @@ pub(crate) fn stored(meta: &Meta) -> u64 {
 
 /// Returns the time range that covers all of `ranges`, if all are known.
 pub(crate) fn union(ranges: impl Iterator<Item = Option<TimeRange>>) -> Option<TimeRange> {
-    let ranges: Option<Vec<TimeRange>> = ranges.collect();
-    ranges?.into_iter().reduce(|all, range| TimeRange {
-        start: all.start.min(range.start),
-        end: all.end.max(range.end),
-    })
+    takt_block::covering(ranges.collect::<Option<Vec<_>>>()?)
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Traces whose hashes are equal count as one split trace. Among ten billion traces that affects about 11,000 pairs.
+    /// Among ten billion traces, one lookup in 450,000 reads a stripe in vain.
     pub const TRACE_BITS: u32 = 52;
     /// Among ten billion values, one lookup in 1,800 reads a stripe in vain.
     pub const VALUE_BITS: u32 = 44;

@@ -20,7 +20,7 @@ use crate::extent::{compress, to_compressed_json};
 use crate::index::catalogue::{Catalogue, Key, Scope};
 use crate::meta::STRIPED_VERSION;
 use crate::stripe::StoredFilter;
-use crate::{Error, Extent, Meta, Native, Spec, Stripe, pages};
+use crate::{Error, Extent, Meta, Native, Spec, Stripe, covering, pages};
 
 /// Length of the `PAR1` at the start of a Parquet file.
 const MAGIC_BYTES: u64 = 4;
@@ -218,7 +218,7 @@ impl StripedWriter {
                 tail_size: head.length,
                 crc: Some(self.data_crc.finalize()),
                 arrived: self.spec.arrived,
-                starts: union(stripes.iter().filter_map(|it| it.takt.starts)),
+                starts: covering(stripes.iter().filter_map(|it| it.takt.starts)),
                 strays,
                 replaces: self.spec.replaces,
                 expires: self.spec.expires,
@@ -241,18 +241,11 @@ fn times(stripes: &[Meta]) -> Option<(TimeRange, Option<TimeRange>)> {
     };
     let (strays, near): (Vec<&Meta>, Vec<&Meta>) = stripes.iter().partition(is_stray);
     let within = stripes.iter().filter_map(|meta| meta.takt.strays);
-    let strays = union(strays.into_iter().map(of).chain(within));
-    match union(near.into_iter().map(of)) {
+    let strays = covering(strays.into_iter().map(of).chain(within));
+    match covering(near.into_iter().map(of)) {
         Some(near) => Some((near, strays)),
         None => Some((strays?, None)),
     }
-}
-
-fn union(ranges: impl Iterator<Item = TimeRange>) -> Option<TimeRange> {
-    ranges.reduce(|all, next| TimeRange {
-        start: all.start.min(next.start),
-        end: all.end.max(next.end),
-    })
 }
 
 fn begin(first: &ParquetMetaData) -> Result<SerializedFileWriter<Vec<u8>>, ParquetError> {

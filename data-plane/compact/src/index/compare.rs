@@ -82,13 +82,13 @@ impl<'a> Comparison<'a> {
             true => u64::MAX,
             false => (MAX_RATIO * traces).max(sizes.block_spans / 2),
         };
-        let times = own.iter().flat_map(|meta| {
-            let (start, end) = (meta.start.minus(MARGIN), meta.end.plus(MARGIN));
-            meta.takt
-                .strays
-                .into_iter()
-                .chain([TimeRange { start, end }])
-        });
+        let times = own
+            .iter()
+            .flat_map(|meta| meta.times())
+            .map(|it| TimeRange {
+                start: it.start.minus(MARGIN),
+                end: it.end.plus(MARGIN),
+            });
         let times: Vec<TimeRange> = times.collect();
         for other in blocks.partitions.all().iter().rev() {
             let live = blocks.partitions.blocks_of(other);

@@ -170,13 +170,7 @@ impl Unindexed<'_> {
 
     /// Returns the times of the unindexed traces. Other processes do not report the times of their live traces.
     fn times(&self) -> Vec<TimeRange> {
-        let blocks = self.unlisted.iter().flat_map(|meta| {
-            let (start, end) = (meta.start, meta.end);
-            meta.takt
-                .strays
-                .into_iter()
-                .chain([TimeRange { start, end }])
-        });
+        let blocks = self.unlisted.iter().flat_map(|meta| meta.times());
         let live = self.live.iter().filter_map(|recent| {
             let recent::Place::Here(segment) = &recent.place else {
                 return None;
