@@ -2,6 +2,8 @@
 //!
 //! Traces are numbered in the order of their rows, so a trace's first row is the sum of the spans before it.
 
+use std::sync::OnceLock;
+
 use hashbrown::HashTable;
 use takt_model::TraceId;
 use takt_trace::columns::by_id;
@@ -21,7 +23,8 @@ pub(crate) struct Traces {
     /// The root's place within its trace, or [`NO_ROW`].
     pub(crate) root: Vec<u32>,
     pub(crate) bytes: Vec<u64>,
-    by_id: HashTable<u32>,
+    /// Built by the first lookup. Scans and merges do not need it.
+    by_id: OnceLock<HashTable<u32>>,
     /// Where the [`Heads`] begin in the section.
     heads_at: usize,
 }
@@ -161,7 +164,7 @@ impl Traces {
         Ok(Self {
             bytes: input.many(count, In::number)?,
             heads_at: section.len() - input.left(),
-            by_id: by_id(&id),
+            by_id: OnceLock::new(),
             id,
             first,
             start,
@@ -224,6 +227,7 @@ impl Traces {
 
     pub(crate) fn find(&self, id: TraceId) -> Option<u32> {
         self.by_id
+            .get_or_init(|| by_id(&self.id))
             .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
             .copied()
     }
