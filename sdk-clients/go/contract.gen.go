@@ -21,8 +21,8 @@ type Services struct {
 	Policy v1.PolicyServiceClient
 	// Reports problems that need an operator's attention.
 	Attention v1.AttentionServiceClient
-	// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-	// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+	// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+	// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
 	// `takt sampling explain --brief`.
 	Decision v1.DecisionServiceClient
 	// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A

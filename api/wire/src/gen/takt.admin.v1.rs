@@ -4788,8 +4788,8 @@ pub mod decision_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-    /// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+    /// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+    /// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
     /// `takt sampling explain --brief`.
     #[derive(Debug, Clone)]
     pub struct DecisionServiceClient<T> {
@@ -4923,8 +4923,8 @@ pub mod decision_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.DecisionService", "GetSegment"));
             self.inner.unary(req, path, codec).await
         }
-        /// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-        /// decisions in it are lost. `change.if_match` is the version of the segment.
+        /// Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+        /// it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment.
         pub async fn retire_segment(
             &mut self,
             request: impl tonic::IntoRequest<super::RetireSegmentRequest>,
@@ -4982,8 +4982,8 @@ pub mod decision_service_server {
             tonic::Response<super::GetSegmentResponse>,
             tonic::Status,
         >;
-        /// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-        /// decisions in it are lost. `change.if_match` is the version of the segment.
+        /// Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+        /// it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment.
         async fn retire_segment(
             &self,
             request: tonic::Request<super::RetireSegmentRequest>,
@@ -4992,8 +4992,8 @@ pub mod decision_service_server {
             tonic::Status,
         >;
     }
-    /// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-    /// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+    /// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+    /// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
     /// `takt sampling explain --brief`.
     #[derive(Debug)]
     pub struct DecisionServiceServer<T> {

@@ -246,7 +246,7 @@ pub mod sampler_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Forgets retired segments whose objects are deleted.
+        /// Forgets segments whose objects are deleted. A segment with journal offsets must be retired first.
         pub async fn forget_segments(
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetSegmentsRequest>,
@@ -363,7 +363,7 @@ pub mod sampler_service_server {
             tonic::Response<super::SupersedeSegmentsResponse>,
             tonic::Status,
         >;
-        /// Forgets retired segments whose objects are deleted.
+        /// Forgets segments whose objects are deleted. A segment with journal offsets must be retired first.
         async fn forget_segments(
             &self,
             request: tonic::Request<super::ForgetSegmentsRequest>,

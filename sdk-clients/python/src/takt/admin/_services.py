@@ -132,8 +132,8 @@ class DecisionService:
         self.get_segment = Unary(caller, "/takt.admin.v1.DecisionService/GetSegment", takt.admin.v1.decisions_pb2.GetSegmentRequest, takt.admin.v1.decisions_pb2.GetSegmentResponse)
         """Returns one decision segment."""
         self.retire_segment = Unary(caller, "/takt.admin.v1.DecisionService/RetireSegment", takt.admin.v1.decisions_pb2.RetireSegmentRequest, takt.admin.v1.decisions_pb2.RetireSegmentResponse)
-        """Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-        decisions in it are lost. `change.if_match` is the version of the segment."""
+        """Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+        it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment."""
 
 
 class JobService:
@@ -440,8 +440,8 @@ class Services:
         self.cost = CostService(caller)
         """Reports monthly costs per tenant."""
         self.decision = DecisionService(caller)
-        """Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-        samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+        """Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+        sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
         `takt sampling explain --brief`."""
         self.job = JobService(caller)
         """Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A

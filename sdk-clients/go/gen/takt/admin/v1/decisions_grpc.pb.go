@@ -28,16 +28,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
 // `takt sampling explain --brief`.
 type DecisionServiceClient interface {
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
 	// Returns one decision segment.
 	GetSegment(ctx context.Context, in *GetSegmentRequest, opts ...grpc.CallOption) (*GetSegmentResponse, error)
-	// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-	// decisions in it are lost. `change.if_match` is the version of the segment.
+	// Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+	// it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment.
 	RetireSegment(ctx context.Context, in *RetireSegmentRequest, opts ...grpc.CallOption) (*RetireSegmentResponse, error)
 }
 
@@ -83,16 +83,16 @@ func (c *decisionServiceClient) RetireSegment(ctx context.Context, in *RetireSeg
 // All implementations must embed UnimplementedDecisionServiceServer
 // for forward compatibility.
 //
-// Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
-// samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
 // `takt sampling explain --brief`.
 type DecisionServiceServer interface {
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)
 	// Returns one decision segment.
 	GetSegment(context.Context, *GetSegmentRequest) (*GetSegmentResponse, error)
-	// Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-	// decisions in it are lost. `change.if_match` is the version of the segment.
+	// Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+	// it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment.
 	RetireSegment(context.Context, *RetireSegmentRequest) (*RetireSegmentResponse, error)
 	mustEmbedUnimplementedDecisionServiceServer()
 }

@@ -301,8 +301,8 @@ export const SegmentStateSchema: GenEnum<SegmentState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_decisions, 0);
 
 /**
- * Manages decision segments: stored files of sampling decisions that external programs have registered. Takt's own
- * samplers do not register segments, because they record their decisions in the blocks. To query those decisions, run
+ * Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
+ * sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
  * `takt sampling explain --brief`.
  *
  * @generated from service takt.admin.v1.DecisionService
@@ -329,8 +329,8 @@ export const DecisionService: GenService<{
     output: typeof GetSegmentResponseSchema;
   },
   /**
-   * Retires a segment before it expires. A worker then deletes the segment from the object store, and the sampling
-   * decisions in it are lost. `change.if_match` is the version of the segment.
+   * Retires a segment before it expires. If Takt registered the segment, Takt deletes the index partition and rebuilds
+   * it from the blocks, so no sampling decision is lost. `change.if_match` is the version of the segment.
    *
    * @generated from rpc takt.admin.v1.DecisionService.RetireSegment
    */
