@@ -5,6 +5,8 @@
 //! twice. Compaction puts one segment in the place of several; what is out of use waits, retired, until a
 //! worker has deleted its object.
 //!
+//! Takt's own segments are index partitions (ADR 89). They cover no offsets, and are forgotten without being retired.
+//!
 //! What is kept of a segment is what is needed to find it, and a tenant has a bound of them: compaction and not
 //! the control log makes room for more.
 

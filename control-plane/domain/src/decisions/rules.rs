@@ -251,7 +251,10 @@ fn forget(
     for segment in sorted {
         match index.get(segment) {
             None => {}
-            Some(row) if row.retired.is_none() => return Err(Rejection::Live(segment)),
+            // A segment without offsets is built from blocks, so its deletion loses no decision.
+            Some(row) if row.retired.is_none() && !row.segment.ranges.is_empty() => {
+                return Err(Rejection::Live(segment));
+            }
             Some(_) => events.push(Event::Forgotten {
                 tenant: tenant.clone(),
                 segment,

@@ -35,7 +35,7 @@ pub struct Segment {
     pub node: NodeId,
     /// How often that node had been given the partition.
     pub epoch: u64,
-    /// What of the journal it is about, in order.
+    /// The journal offsets that it covers, in order. Empty if it is built from blocks (ADR 89).
     pub ranges: Box<[OffsetRange]>,
     /// From the first start to the last end of the traces in it, both included.
     pub traces: TimeRange,
@@ -120,8 +120,6 @@ pub enum Filter {
 /// What is wrong with a segment by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("it covers no journal offsets")]
-    NoRanges,
     #[error("the segment has more than {MAX_RANGES} offset ranges")]
     TooManyRanges,
     #[error("the segment's offset ranges are empty, overlapping or out of order")]
@@ -159,7 +157,7 @@ impl Flaw {
     #[must_use]
     pub fn field(self) -> &'static str {
         match self {
-            Self::NoRanges | Self::TooManyRanges | Self::Ranges => "segment.ranges",
+            Self::TooManyRanges | Self::Ranges => "segment.ranges",
             Self::Times => "segment.traces_to",
             Self::PolicyVersions => "segment.policies_to",
             Self::TooManyPolicies | Self::Policies | Self::PolicyCounts => "segment.policies",
@@ -177,7 +175,6 @@ impl Segment {
     /// The first thing that is wrong with it.
     pub fn check(&self) -> Result<(), Flaw> {
         let right = |right: bool, flaw| if right { Ok(()) } else { Err(flaw) };
-        right(!self.ranges.is_empty(), Flaw::NoRanges)?;
         right(self.ranges.len() <= MAX_RANGES, Flaw::TooManyRanges)?;
         right(
             self.ranges.iter().all(|range| range.from < range.to),

@@ -83,6 +83,29 @@ fn no_offset_is_in_two_segments() {
 }
 
 #[test]
+fn a_segment_without_offsets_is_registered_and_can_be_forgotten_while_live() {
+    let partition = |number| Segment {
+        ranges: [].into(),
+        ..segment(number, 0..10)
+    };
+    given([tenant("a"), registered(partition(1))])
+        .when(register([partition(2)]))
+        .then([registered(partition(2))]);
+    let forgotten = Event::Forgotten {
+        tenant: id("a"),
+        segment: name(1),
+    };
+    given([tenant("a"), registered(partition(1))])
+        .when(forget([1]))
+        .then([forgotten])
+        .state(|state| {
+            let index = state.decisions.of(&id("a")).unwrap();
+            assert_eq!((index.live(), index.len()), (0, 0));
+            assert!(decisions::due(state, UnixNano::MAX).is_empty());
+        });
+}
+
+#[test]
 fn what_is_out_of_use_holds_no_offsets() {
     given([
         tenant("a"),
@@ -162,8 +185,7 @@ fn a_segment_whose_tenant_or_time_is_gone_holds_no_other_up() {
 #[test]
 fn a_segment_makes_sense() {
     type Spoil = fn(&mut Segment);
-    let cases: [(Flaw, Spoil); 16] = [
-        (Flaw::NoRanges, |it| it.ranges = [].into()),
+    let cases: [(Flaw, Spoil); 15] = [
         (Flaw::Ranges, |it| it.ranges = [offsets(0, 5..5)].into()),
         (Flaw::Ranges, |it| {
             it.ranges = [offsets(0, 0..5), offsets(0, 4..6)].into();
