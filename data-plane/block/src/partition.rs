@@ -3,6 +3,7 @@
 //! The object contains two [sorted runs](Run), a rollup for each block, and the [split traces](SplitTrace) of its blocks. The
 //! catalogue stores a [`Partition`], which says where those parts are. All of it can be rebuilt from the blocks.
 
+mod decisions;
 mod run;
 mod splits;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use takt_model::{BlockId, UnixNano};
 use uuid::Uuid;
 
+pub use self::decisions::DecisionBounds;
 pub use self::run::{Buckets, Posting, Run, RunWriter};
 pub use self::splits::{SplitTrace, StripeId, decode_splits, encode_splits};
 use crate::Extent;
@@ -50,6 +52,9 @@ pub struct IndexedBlock {
     /// The fine histograms and service edges of the rollup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup_detail: Option<Extent>,
+    /// Set if the block has sampled traces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decisions: Option<DecisionBounds>,
     /// Set once the block has left the catalogue. If it returns, it is indexed again: later partitions were not compared with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,

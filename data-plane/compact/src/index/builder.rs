@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use takt_block::partition::{Compared, IndexedBlock, Partition, Posting, Run, RunWriter, StripeId};
+use takt_block::partition::{
+    Compared, DecisionBounds, IndexedBlock, Partition, Posting, Run, RunWriter, StripeId,
+};
 use takt_block::{Extent, Meta, TraceFilter, rollup};
 use takt_model::BlockId;
 use takt_store::catalogue::CommitError;
@@ -36,6 +38,7 @@ pub(crate) struct Digest {
     /// Sorted hashes for each [`Kind`] of run.
     hashes: [Vec<u64>; 2],
     rollup: Option<Rollup>,
+    decisions: Option<DecisionBounds>,
     spans: usize,
 }
 
@@ -49,6 +52,7 @@ impl Digest {
         Self {
             hashes: [traces, values],
             rollup: Rollup::of(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
+            decisions: DecisionBounds::of(spans),
             spans: spans.len(),
         }
     }
@@ -120,6 +124,9 @@ pub(crate) struct Builder<'a> {
     max_cells: usize,
     /// The hashes that are not spilled yet, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
+    /// The sampling decisions of each of `blocks`, and of each part of the block that is being added.
+    decisions: HashMap<BlockId, Option<DecisionBounds>>,
+    new_decisions: Vec<DecisionBounds>,
     spills: Vec<Input>,
     replaced: Vec<Input>,
 }
@@ -134,6 +141,8 @@ impl<'a> Builder<'a> {
             rollup: Some(Rollup::default()),
             max_cells: 0,
             hashes: Vec::new(),
+            decisions: HashMap::new(),
+            new_decisions: Vec::new(),
             spills: Vec::new(),
             replaced: Vec::new(),
         }
@@ -143,6 +152,7 @@ impl<'a> Builder<'a> {
     pub(crate) async fn add_spans(&mut self, stripe: u32, digest: Digest) -> Result<(), Error> {
         let (stripe, max_bytes) = (self.next_stripe() + stripe, self.job.sizes.hash_bytes());
         self.max_cells += digest.max_stored_cells();
+        self.new_decisions.extend(digest.decisions);
         self.hashes.push((stripe, digest.hashes));
         if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
             let merge = move || {
@@ -167,6 +177,8 @@ impl<'a> Builder<'a> {
         let all = all.filter(|it| it.cells() <= max_cells);
         let encode = move || all.map(|it| [rollup::encode(&it), rollup::encode_detail(&it)]);
         let encoded = takt_kit::blocking(encode).await;
+        let decisions = DecisionBounds::union(self.new_decisions.drain(..));
+        self.decisions.insert(meta.block, decisions);
         self.add_block(meta, BlockRollup::New(encoded));
     }
 
@@ -183,6 +195,7 @@ impl<'a> Builder<'a> {
                 let extents =
                     Vec::from_iter(indexed.rollup.into_iter().chain(indexed.rollup_detail));
                 let rollup = BlockRollup::Stored(Arc::clone(partition), extents);
+                self.decisions.insert(indexed.block, indexed.decisions);
                 self.add_block(Arc::clone(metas[&indexed.block]), rollup);
             }
         }
@@ -425,6 +438,7 @@ impl<'a> Builder<'a> {
                 traces: meta.traces,
                 rollup,
                 rollup_detail,
+                decisions: self.decisions.get(&meta.block).copied().flatten(),
                 is_removed: false,
             });
         }
