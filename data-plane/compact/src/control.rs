@@ -5,18 +5,25 @@ use std::time::Duration;
 
 use takt_follower::{Replicas, Source};
 use takt_model::UnixNano;
+use takt_wire::takt::admin::v1::Change;
 use takt_wire::takt::control::log::v1 as log;
 use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::purge_service_client::PurgeServiceClient;
+use takt_wire::takt::control::v1::sampler_service_client::SamplerServiceClient;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
 use takt_wire::takt::control::v1::worker_service_client::WorkerServiceClient;
 use tonic::{Code, Status};
+
+use crate::segments::Changes;
 
 /// In seconds.
 pub(crate) const HOUR: u64 = 3600;
 
 /// How long a worker that says nothing keeps its job.
 pub(crate) const TTL: Duration = Duration::from_secs(60);
+
+/// Maximum number of decision segments that the control plane accepts in one request.
+const MAX_SEGMENTS: usize = 1024;
 
 /// The control plane, as one worker speaks to it.
 #[derive(Debug, Clone)]
@@ -162,6 +169,43 @@ impl<S: Source> Control<S> {
             Err(status) if status.code() == Code::FailedPrecondition => Ok(true),
             Err(status) => Err(status),
         }
+    }
+
+    /// Forgets decision segments, and then registers others. Sends no request if there are none.
+    ///
+    /// The control plane skips and logs a segment that has expired or exceeds the tenant's limit. The next cycle sends it again.
+    pub(crate) async fn update_segments(
+        &self,
+        tenant: &str,
+        changes: &Changes,
+    ) -> Result<(), Status> {
+        let mut samplers = SamplerServiceClient::new(self.replicas.source());
+        let change = || Change {
+            command_id: command(),
+            ..Change::default()
+        };
+        for ids in changes.forget.chunks(MAX_SEGMENTS) {
+            let request = wire::ForgetSegmentsRequest {
+                change: Some(change()),
+                tenant: tenant.to_owned(),
+                segments: ids.iter().map(ToString::to_string).collect(),
+            };
+            let answer = samplers.forget_segments(request).await;
+            self.replicas.heard(answer)?;
+        }
+        for specs in changes.register.chunks(MAX_SEGMENTS) {
+            let segments = Vec::from_iter(specs.iter().map(|spec| wire::TenantSegment {
+                tenant: tenant.to_owned(),
+                segment: Some(spec.clone()),
+            }));
+            let request = wire::RegisterSegmentsRequest {
+                change: Some(change()),
+                segments,
+            };
+            let answer = samplers.register_segments(request).await;
+            self.replicas.heard(answer)?;
+        }
+        Ok(())
     }
 
     /// Says how far the deletion of a tenant is.

@@ -1,16 +1,18 @@
-//! Traces that were dropped stay for as long as their tenant wants, in blocks of their own that nobody merges.
+//! Traces that sampling dropped stay in separate blocks for `sampling.dropped_retention`. These blocks are indexed, but never merged.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
+use takt_follower::TenantState;
 use takt_ingest::set_aside::SetAside;
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
-use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
+use takt_store::{Blocks, Catalogue};
 
-use crate::Parts;
-use crate::plan::kept_from;
+use crate::index::{Step, next_step};
+use crate::plan::{Policy, kept_from};
+use crate::{Job, Parts, RewriteError, Settings};
 
 /// How often blocks are looked at whose time may be over.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
@@ -22,48 +24,115 @@ pub struct Dropped {
     pub set_aside: SetAside,
 }
 
+impl Parts {
+    /// Returns parts that work on the dropped traces instead of the kept ones.
+    pub(crate) fn of_dropped(&self) -> Option<Self> {
+        let Dropped {
+            catalogue,
+            set_aside,
+        } = self.dropped.clone()?;
+        Some(Self {
+            catalogue,
+            set_aside,
+            dropped: None,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the policy for dropped traces, under which no block waits for a merge before it is indexed.
+    pub(crate) fn dropped_policy(&self, settings: &Settings, tenant: &TenantId) -> Policy {
+        Policy {
+            window: None,
+            ..self.policy(settings, tenant)
+        }
+    }
+}
+
 impl Dropped {
     /// Deletes blocks whose time is over, until stopped.
     ///
     /// # Errors
     /// Never: what cannot be deleted now is deleted later.
-    pub(crate) async fn sweep(self, parts: Parts, tasks: Tasks) -> Result<(), Infallible> {
-        let every = SWEEP_EVERY;
+    pub(crate) async fn sweep(
+        self,
+        settings: Settings,
+        parts: Parts,
+        tasks: Tasks,
+    ) -> Result<(), Infallible> {
         loop {
             tokio::select! {
                 () = tasks.stopped() => return Ok(()),
-                () = tokio::time::sleep(every) => {}
+                () = tokio::time::sleep(SWEEP_EVERY) => {}
             }
             if self.catalogue.store().ensure_owner().is_err() {
                 continue;
             }
             let tenants = self.catalogue.store().list_tenants().await;
             for tenant in tenants.unwrap_or_default() {
-                if let Err(error) = self.expire(&tenant, &parts).await {
+                if let Err(error) = Box::pin(self.clean(&tenant, &parts, &settings)).await {
                     tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
                 }
             }
         }
     }
 
-    async fn expire(&self, tenant: &TenantId, parts: &Parts) -> Result<(), takt_store::Error> {
+    /// Removes a tenant's expired blocks and empty partitions, and deletes their objects. It does not need the control plane.
+    pub(crate) async fn clean(
+        &self,
+        tenant: &TenantId,
+        parts: &Parts,
+        settings: &Settings,
+    ) -> Result<(), RewriteError> {
+        let catalogue = &self.catalogue;
+        let state = parts.view.load().tenants.get(tenant).map(|it| it.state);
+        if state == Some(TenantState::Deleted) {
+            // An index job or a block builder may have written objects after the purge.
+            catalogue.forget(tenant);
+            return Ok(catalogue.store().delete_tenant(tenant).await?);
+        }
+        let blocks = catalogue.refresh(tenant).await?;
+        let policy = parts.dropped_policy(settings, tenant);
+        if let Some(step @ Step::Remove(_)) = next_step(&blocks, &[], &policy) {
+            let job = Job {
+                catalogue,
+                ..parts.job(settings, tenant)
+            };
+            Box::pin(job.index(&step)).await?;
+        }
+        let has_expired = self.expire(tenant, &blocks, parts).await?;
+        // Queries and index jobs would report a partition or block as damaged if it were deleted while they still read it.
+        let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
+        let is_indexed =
+            traces >= policy.sizes.min_indexed_traces() || !blocks.partitions.all().is_empty();
+        if has_expired && !is_indexed {
+            catalogue.tidy(tenant, Duration::ZERO).await?;
+        } else if has_expired || catalogue.is_untidy(tenant) {
+            catalogue.tidy(tenant, settings.grace).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the blocks that are past their retention. Returns false if there are none.
+    async fn expire(
+        &self,
+        tenant: &TenantId,
+        blocks: &Blocks,
+        parts: &Parts,
+    ) -> Result<bool, takt_store::Error> {
         let keep = parts.view.load().limits(tenant).dropped_retention;
         let now = parts.clock.now();
-        let blocks = self.catalogue.refresh(tenant).await?;
         let is_over = |from: UnixNano| from.plus(keep) <= now;
         let metas = blocks.metas.iter().filter(|meta| is_over(kept_from(meta)));
         let unreadable = blocks.unreadable.iter().filter(|known| is_over(known.cut));
         let unreadable = unreadable.map(|known| known.block);
         let gone: Vec<BlockId> = metas.map(|meta| meta.block).chain(unreadable).collect();
         if gone.is_empty() || parts.confirmed_time().await?.is_none_or(|time| time < now) {
-            return Ok(());
+            return Ok(false);
         }
         match self.catalogue.replace(tenant, None, gone).await {
-            Ok(()) | Err(CommitError::Gone(_)) => {}
-            Err(CommitError::Store(error)) => return Err(error),
+            Ok(()) | Err(CommitError::Gone(_)) => Ok(true),
+            Err(CommitError::Store(error)) => Err(error),
         }
-        // Nobody reads them who does not look for them, so they need not stay readable.
-        self.catalogue.tidy(tenant, Duration::ZERO).await.map(drop)
     }
 }
 
@@ -80,8 +149,9 @@ mod tests {
             set_aside: fixture.parts.set_aside.clone(),
         };
         fixture.clock.advance(YEAR);
-        let expired = dropped.expire(&fixture.tenant, &fixture.parts);
-        expired.await.unwrap();
+        let settings = Settings::default();
+        let cleaned = dropped.clean(&fixture.tenant, &fixture.parts, &settings);
+        Box::pin(cleaned).await.unwrap();
         assert_eq!(fixture.blocks().await.metas.len(), 1);
     }
 }

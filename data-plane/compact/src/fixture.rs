@@ -70,7 +70,7 @@ pub(crate) fn control() -> Control<Routes> {
     Control::new(Replicas::new(vec![Routes::default()]), "worker")
 }
 
-/// Decodes an OTLP request that is written by hand, because this crate has no Protobuf encoder.
+/// Decodes an OTLP request that is written by hand, because this crate lacks the OTLP types.
 fn one_span(at: UnixNano) -> SpanColumns {
     fn bytes(field: u8, value: &[u8]) -> Vec<u8> {
         let mut encoded = vec![(field << 3) | 2, u8::try_from(value.len()).unwrap()];

@@ -4,7 +4,8 @@
 //!   tenant's index current.
 //! - The worker leases jobs and carries them out. A worker that dies loses its lease and nothing else; two on the
 //!   same blocks cannot both commit, since that is decided in the object store ([`takt_store::Catalogue::replace`]).
-//! - Large tenants get [partitions](index), which index their blocks.
+//! - Large tenants get [partitions](index), which index their blocks of kept and of dropped traces. The planner registers the
+//!   partitions of sampled traces with the control plane, as decision segments.
 //! - What is replaced stays readable until every reader has moved on.
 //!
 //! Start reading at [`plan`], then `work`.
@@ -20,6 +21,7 @@ pub mod plan;
 mod planner;
 pub mod retention;
 mod rewrite;
+mod segments;
 mod select;
 mod sizes;
 mod striped;
@@ -179,7 +181,7 @@ pub fn spawn_planner<S: Source>(
     tasks: &Tasks,
 ) {
     if let Some(dropped) = parts.dropped.clone() {
-        let sweep = dropped.sweep(parts.clone(), tasks.clone());
+        let sweep = dropped.sweep(settings, parts.clone(), tasks.clone());
         tasks.spawn("dropped_traces", sweep);
     }
     let planner = Planner::new(settings, parts, control);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use takt_block::Meta;
 use takt_block::partition::Partition;
-use takt_follower::{Role, Source, TenantState};
+use takt_follower::{Role, Source, TenantState, View};
 use takt_journal::{LogId, Offset};
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
@@ -20,9 +20,10 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::control::HOUR;
-use crate::index::next_step;
+use crate::index::{Step, next_step};
 use crate::plan::{self, Policy};
 use crate::rewrite::stored;
+use crate::segments::{self, Catalogues, Traces};
 use crate::{Control, Parts, Settings};
 
 /// Bounds what the object store is asked by those who have nothing to do.
@@ -154,16 +155,8 @@ impl<S: Source> Planner<S> {
             *listed = now + self.settings.busy;
             // If the store is unreachable, the listing reports it.
             self.is_clock_confirmed = matches!(self.parts.confirmed_time().await, Ok(Some(_)));
-            match self.parts.catalogue.store().list_tenants().await {
-                Ok(mut found) => {
-                    // Some that are to be deleted have no blocks.
-                    let view = self.parts.view.load();
-                    let tenants = view.tenants.iter();
-                    let deleting = tenants.filter(|(_, of)| of.state == TenantState::Deleting);
-                    found.extend(deleting.map(|(tenant, _)| tenant.clone()));
-                    found.retain(|tenant| self.is_planned_here(tenant));
-                    self.found(found, now);
-                }
+            match self.list_tenants().await {
+                Ok(found) => self.found(found, now),
                 Err(error) => tracing::warn!(%error, "cannot list the tenants in the object store"),
             }
             return;
@@ -204,6 +197,24 @@ impl<S: Source> Planner<S> {
         }
     }
 
+    /// Returns the tenants that this process plans for.
+    async fn list_tenants(&self) -> Result<Vec<TenantId>, takt_store::Error> {
+        let mut found = self.parts.catalogue.store().list_tenants().await?;
+        let view = self.parts.view.load();
+        // Sampling may drop all traces of a tenant.
+        if let Some(dropped) = &self.parts.dropped
+            && view.sampling.was_used()
+        {
+            found.extend(dropped.catalogue.store().list_tenants().await?);
+        }
+        // Some that are to be deleted have no blocks.
+        let tenants = view.tenants.iter();
+        let deleting = tenants.filter(|(_, of)| of.state == TenantState::Deleting);
+        found.extend(deleting.map(|(tenant, _)| tenant.clone()));
+        found.retain(|tenant| self.is_planned_here(tenant));
+        Ok(found)
+    }
+
     /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle. Over Kafka, who is told to plan
     /// does so for all.
     fn is_planned_here(&self, tenant: &TenantId) -> bool {
@@ -233,9 +244,11 @@ impl<S: Source> Planner<S> {
     /// New tenants are looked after one after the other, not all at once; those for which this process has written blocks since, now.
     fn found(&mut self, found: Vec<TenantId>, now: Instant) {
         self.tenants.retain(|tenant, _| found.contains(tenant));
+        let view = self.parts.view.load();
         for (tenant, known) in &mut self.tenants {
-            // What other processes have written, this one does not know.
-            if self.parts.peers.is_some() || self.parts.catalogue.is_untidy(tenant) {
+            // The catalogue in memory shows neither the blocks of other processes, nor dropped traces and decision segments.
+            let may_have_changed = self.parts.peers.is_some() || view.sampling.weighs(tenant);
+            if may_have_changed || self.parts.catalogue.is_untidy(tenant) {
                 known.due = known.due.min(now);
             }
         }
@@ -287,44 +300,132 @@ impl<S: Source> Planner<S> {
             catalogue.take_mended(tenant).await?;
             blocks = catalogue.refresh(tenant).await?;
         }
-        for suspect in catalogue.suspects(tenant) {
-            let job = self.parts.job(&self.settings, tenant);
-            Box::pin(job.verify_partition(&suspect)).await?;
-            blocks = catalogue.refresh(tenant).await?;
-        }
+        let blocks = self.verify_suspects(&self.parts, tenant, blocks).await?;
         let now = clock.now();
         if self.is_clock_confirmed {
             self.plan_retention(tenant, &blocks, now).await?;
         }
         let policy = self.parts.policy(&self.settings, tenant);
         let backlog = self.plan_merges(tenant, &blocks, &policy).await?;
-        let unindexed = plan::unindexed(&blocks, catalogue.store(), &policy);
-        let is_index_due = next_step(&blocks, &unindexed, &policy).is_some();
-        if is_index_due {
-            let index = Kind::Index(log::IndexJob {});
-            self.control.plan(name, index, 3).await?;
-        }
+        let mut again = self
+            .plan_index(&self.parts, tenant, &blocks, &policy)
+            .await?;
         let is_changed = catalogue.is_untidy(tenant);
         if is_changed || is_sweeping {
             let tidied = catalogue.tidy(tenant, self.settings.grace).await?;
             metrics.deleted.inc_by(tidied.deleted);
         }
+        if is_changed || backlog.blocks > 0 {
+            again = again.min(self.settings.busy);
+        }
+        if view.sampling.weighs(tenant) {
+            // A failure must not reset the backlog, from which storage is billed.
+            let sampled = Box::pin(self.plan_sampled(tenant, &view, &blocks)).await;
+            again = again.min(sampled.unwrap_or_else(|error| {
+                tracing::warn!(%tenant, %error, "cannot plan the indexing of sampling decisions; retrying");
+                RETRY
+            }));
+        }
+        Ok((again, backlog))
+    }
+
+    /// Removes the partitions that failed a read and are damaged. Returns the blocks after that.
+    async fn verify_suspects(
+        &self,
+        parts: &Parts,
+        tenant: &TenantId,
+        mut blocks: Arc<Blocks>,
+    ) -> Result<Arc<Blocks>, Failure> {
+        for suspect in parts.catalogue.suspects(tenant) {
+            let job = parts.job(&self.settings, tenant);
+            Box::pin(job.verify_partition(&suspect)).await?;
+            blocks = parts.catalogue.refresh(tenant).await?;
+        }
+        Ok(blocks)
+    }
+
+    /// Plans an index job if one is due. Returns the time until the next check.
+    async fn plan_index(
+        &self,
+        parts: &Parts,
+        tenant: &TenantId,
+        blocks: &Blocks,
+        policy: &Policy,
+    ) -> Result<Duration, Failure> {
+        let store = parts.catalogue.store();
+        let unindexed = plan::unindexed(blocks, store, policy);
+        let is_index_due = next_step(blocks, &unindexed, policy).is_some();
+        if is_index_due {
+            let index = Kind::Index(log::IndexJob {});
+            self.control.plan(tenant.as_str(), index, 3).await?;
+        }
         let waiting: u64 = unindexed.iter().map(|meta| meta.traces).sum();
         let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
-        let lacks_index = |meta: &Arc<Meta>| {
-            catalogue.store().owns(meta) && blocks.partitions.of(meta.block).is_none()
-        };
+        let lacks_index =
+            |meta: &Arc<Meta>| store.owns(meta) && blocks.partitions.of(meta.block).is_none();
         let is_index_coming =
             traces >= policy.sizes.min_indexed_traces() && blocks.metas.iter().any(lacks_index);
         let again = if is_index_due && waiting >= policy.sizes.stripe_traces() {
             // Every first query reads the filters of these blocks, so a large tenant must not collect many.
             self.settings.busy.min(LARGE_TENANT_CYCLE)
-        } else if is_changed || backlog.blocks > 0 || is_index_due || is_index_coming {
+        } else if is_index_due || is_index_coming {
             self.settings.busy
         } else {
             self.settings.idle
         };
-        Ok((again, backlog))
+        Ok(again)
+    }
+
+    /// Plans the indexing of a tenant's dropped traces, and updates its decision segments. Returns the time until the next check.
+    ///
+    /// `view` must be older than `kept`. A registered partition that is not in a catalogue has then been removed from it.
+    async fn plan_sampled(
+        &self,
+        tenant: &TenantId,
+        view: &View,
+        kept: &Blocks,
+    ) -> Result<Duration, Failure> {
+        let Some(of_dropped) = self.parts.of_dropped() else {
+            return Ok(self.settings.idle);
+        };
+        let dropped = of_dropped.catalogue.refresh(tenant).await?;
+        let dropped = self.verify_suspects(&of_dropped, tenant, dropped).await?;
+        let policy = self.parts.dropped_policy(&self.settings, tenant);
+        let again = self
+            .plan_index(&of_dropped, tenant, &dropped, &policy)
+            .await?;
+        let catalogues = Catalogues {
+            tenant,
+            kept,
+            dropped: &dropped,
+            limits: view.limits(tenant),
+            now: policy.now,
+        };
+        let changes = catalogues.compare(&segments::registered(view, tenant));
+        for (traces, partition) in &changes.rebuild {
+            let parts = match traces {
+                Traces::Kept => &self.parts,
+                Traces::Dropped => &of_dropped,
+            };
+            let (job, step) = (
+                parts.job(&self.settings, tenant),
+                Step::Remove(vec![*partition]),
+            );
+            Box::pin(job.index(&step)).await?;
+            tracing::info!(%tenant, %partition, "removed the index partition of a retired decision segment; the index job rebuilds it");
+        }
+        if let Err(status) = self
+            .control
+            .update_segments(tenant.as_str(), &changes)
+            .await
+        {
+            tracing::warn!(%tenant, message = status.message(), "cannot update the tenant's decision segments; queries are not affected. If the control plane's leader runs an older version, upgrade it");
+        }
+        Ok(if changes.rebuild.is_empty() {
+            again
+        } else {
+            BETWEEN_TENANTS
+        })
     }
 
     async fn plan_merges(

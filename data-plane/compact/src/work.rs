@@ -24,7 +24,7 @@ use uuid::Uuid;
 use crate::control::TTL;
 use crate::plan::cost;
 use crate::rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
-use crate::{Choose, Control, Dropped, Job, Parts, Settings};
+use crate::{Choose, Control, Job, Parts, Settings};
 
 /// The kinds of jobs that it takes.
 const KINDS: [&str; 5] = [
@@ -212,6 +212,19 @@ impl<S: Source> Worker<S> {
         }
     }
 
+    /// Runs a job without leasing it.
+    #[cfg(test)]
+    pub(crate) async fn run_job(&self, tenant: &TenantId, kind: Kind) {
+        let job = wire::LeasedJob {
+            tenant: tenant.to_string(),
+            payload: Some(log::JobPayload { kind: Some(kind) }),
+            ..wire::LeasedJob::default()
+        };
+        let progress = Progress::default();
+        let done = Box::pin(self.work(&job, &progress)).await;
+        done.expect("the job succeeds");
+    }
+
     /// Meanwhile this process brings no dropped trace back.
     async fn hold_restores(&self, tenant: &TenantId) -> tokio::sync::OwnedMutexGuard<()> {
         self.parts.lanes.restoring(tenant).lock_owned().await
@@ -219,18 +232,9 @@ impl<S: Source> Worker<S> {
 
     /// The same worker for what was dropped.
     fn of_dropped(&self) -> Option<Self> {
-        let Dropped {
-            catalogue,
-            set_aside,
-        } = self.parts.dropped.clone()?;
         Some(Self {
             settings: self.settings,
-            parts: Parts {
-                catalogue,
-                set_aside,
-                dropped: None,
-                ..self.parts.clone()
-            },
+            parts: self.parts.of_dropped()?,
             control: self.control.clone(),
             is_of_dropped: true,
         })
@@ -313,7 +317,7 @@ impl<S: Source> Worker<S> {
             Some(choose) => choose(spans),
             None => spans,
         };
-        // Dropped traces are not indexed, so their blocks keep their filters in their metadata.
+        // Blocks of dropped traces are never merged, so they stay small enough without stripes.
         let is_striped = wanted.format == BlockFormat::Native
             && !self.is_of_dropped
             && job.sizes.needs_stripes(metas.iter().map(Arc::as_ref));

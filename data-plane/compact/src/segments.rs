@@ -1,0 +1,188 @@
+//! Compares the control plane's register of decision segments with a tenant's index partitions (ADR 89).
+//!
+//! A partition that indexes sampled blocks is a decision segment, and has the same id. The catalogues decide which partitions
+//! exist, and the register follows them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use prost::Message as _;
+use takt_block::Meta;
+use takt_block::partition::{DecisionBounds, Partition, PartitionId, Run};
+use takt_follower::View;
+use takt_model::{BlockId, Limits, TenantId, UnixNano};
+use takt_store::Blocks;
+use takt_wire::takt::admin::v1::row::Row;
+use takt_wire::takt::admin::v1::{Resource, Segment, SegmentState};
+use takt_wire::takt::control::log::v1::id_filter::Filter;
+use takt_wire::takt::control::log::v1::{HashedIds, IdFilter, NoIds, RetireReason, SegmentSpec};
+use takt_wire::takt::control::v1::{NodeRow, node_row};
+
+use crate::plan;
+
+/// Stands for the layout in `docs/index-format.md`.
+const FORMAT: u32 = 1;
+
+/// The traces that a partition indexes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traces {
+    Kept,
+    Dropped,
+}
+
+/// The changes that make the register agree with the catalogues.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Changes {
+    /// Partitions whose segments an operator has retired. Once they are removed, the next comparison forgets the segments.
+    pub(crate) rebuild: Vec<(Traces, PartitionId)>,
+    pub(crate) forget: Vec<PartitionId>,
+    /// May include segments of `forget`, with a later expiry time.
+    pub(crate) register: Vec<SegmentSpec>,
+}
+
+/// The blocks and partitions of one tenant.
+#[derive(Debug)]
+pub(crate) struct Catalogues<'a> {
+    pub(crate) tenant: &'a TenantId,
+    pub(crate) kept: &'a Blocks,
+    pub(crate) dropped: &'a Blocks,
+    pub(crate) limits: &'a Limits,
+    pub(crate) now: UnixNano,
+}
+
+/// Returns a tenant's live and retired segments from this process's copy of the register.
+pub(crate) fn registered(view: &View, tenant: &TenantId) -> Vec<Segment> {
+    let rows = view.rows.of(Resource::Segment);
+    let rows = rows.filter(|(key, _)| key.tenant == tenant.as_str());
+    rows.filter_map(|(_, row)| decode(row)).collect()
+}
+
+fn decode(row: &[u8]) -> Option<Segment> {
+    let node_row::Row::Shown(shown) = NodeRow::decode(row).ok()?.row? else {
+        return None;
+    };
+    match shown.row? {
+        Row::Segment(segment) => Some(segment),
+        _ => None,
+    }
+}
+
+impl Catalogues<'_> {
+    /// Returns the changes to the tenant's `registered` segments. Segments of other programs are ignored.
+    pub(crate) fn compare(&self, registered: &[Segment]) -> Changes {
+        let sides = [(Traces::Kept, self.kept), (Traces::Dropped, self.dropped)];
+        let mut stored = BTreeMap::new();
+        for (traces, blocks) in sides {
+            stored.extend(blocks.partitions.all().iter().map(|it| (it.id, traces)));
+        }
+        let (mut changes, mut staying) = (Changes::default(), BTreeSet::new());
+        for segment in registered {
+            let Ok(id) = PartitionId::parse_str(&segment.id) else {
+                continue;
+            };
+            let is_asked = segment.retire_reason() == RetireReason::Asked;
+            match stored.get(&id) {
+                _ if !self.is_own(segment, id) => {}
+                Some(_) if segment.state() == SegmentState::Live => {}
+                Some(traces) if is_asked => changes.rebuild.push((*traces, id)),
+                // The partition is gone, or it has outlived its segment because the retention was raised.
+                _ => {
+                    changes.forget.push(id);
+                    continue;
+                }
+            }
+            staying.insert(id);
+        }
+        for (traces, blocks) in sides {
+            let all = blocks.partitions.all().iter();
+            let new = all.filter(|partition| !staying.contains(&partition.id));
+            let specs = new.filter_map(|partition| self.describe(traces, blocks, partition));
+            changes.register.extend(specs);
+        }
+        changes
+    }
+
+    fn is_own(&self, segment: &Segment, id: PartitionId) -> bool {
+        let paths = [Traces::Kept, Traces::Dropped].map(|traces| self.path(traces, id));
+        let spec = segment.spec.as_ref();
+        spec.is_some_and(|spec| spec.ranges.is_empty() && paths.contains(&spec.path))
+    }
+
+    /// Returns the key of a partition's object, relative to the store's prefix.
+    fn path(&self, traces: Traces, id: PartitionId) -> String {
+        let prefix = match traces {
+            Traces::Kept => "",
+            Traces::Dropped => "@dropped/",
+        };
+        // This is the only character of a tenant id that the store escapes.
+        let tenant = self.tenant.as_str().replace('*', "%2A");
+        format!("{prefix}{tenant}/takt/partitions/{id}")
+    }
+
+    /// Describes the sampled blocks of a partition. Returns `None` if it has none, or if all of them are past their retention.
+    fn describe(
+        &self,
+        traces: Traces,
+        blocks: &Blocks,
+        partition: &Partition,
+    ) -> Option<SegmentSpec> {
+        let indexed = blocks.partitions.blocks_of(partition);
+        let sampled = indexed.filter_map(|it| Some((it.block, it.decisions?)));
+        let sampled: HashMap<BlockId, DecisionBounds> = sampled.collect();
+        let decisions = DecisionBounds::union(sampled.values().copied())?;
+        let metas = blocks
+            .metas
+            .iter()
+            .filter(|it| sampled.contains_key(&it.block));
+        let metas = Vec::from_iter(metas);
+        let expires = metas.iter().map(|meta| self.expires(traces, meta)).max()?;
+        if expires <= self.now {
+            return None;
+        }
+        let mut times = Vec::new();
+        for meta in &metas {
+            times.extend([meta.start, meta.end]);
+            times.extend(meta.takt.strays.iter().flat_map(|it| [it.start, it.end]));
+        }
+        // A sender can write any time into a trace state, and the control plane rejects decisions after the expiry time.
+        let decided = |seconds: u64| UnixNano::from_secs(seconds).min(self.now).0;
+        let count: u64 = metas.iter().map(|meta| meta.traces).sum();
+        let count_and_filter = |wanted: Traces| {
+            let hashed = HashedIds {
+                hash_bits: Run::TRACE_BITS,
+                seed: 0,
+            };
+            let (count, filter) = match wanted == traces {
+                true => (count, Some(Filter::Hashed(hashed))),
+                false => (0, Some(Filter::None(NoIds {}))),
+            };
+            (count, Some(IdFilter { filter }))
+        };
+        let (kept, kept_filter) = count_and_filter(Traces::Kept);
+        let (dropped, dropped_filter) = count_and_filter(Traces::Dropped);
+        Some(SegmentSpec {
+            id: partition.id.as_bytes().to_vec(),
+            traces_from: times.iter().min()?.0,
+            traces_to: times.iter().max()?.0,
+            decided_from: decided(decisions.min_time),
+            decided_to: decided(decisions.max_time),
+            policies_from: decisions.min_version,
+            policies_to: decisions.max_version,
+            kept,
+            dropped,
+            path: self.path(traces, partition.id),
+            bytes: partition.size,
+            format: FORMAT,
+            kept_filter,
+            dropped_filter,
+            expires_at: expires.0,
+            ..SegmentSpec::default()
+        })
+    }
+
+    fn expires(&self, traces: Traces, meta: &Meta) -> UnixNano {
+        match traces {
+            Traces::Kept => plan::expires(meta, self.limits),
+            Traces::Dropped => plan::kept_from(meta).plus(self.limits.dropped_retention),
+        }
+    }
+}
