@@ -6,6 +6,7 @@ mod day;
 mod decisions;
 mod head;
 mod isolation;
+mod segments;
 pub(crate) mod timing;
 
 use std::collections::BTreeMap;

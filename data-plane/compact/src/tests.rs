@@ -2,6 +2,7 @@
 
 mod interruptions;
 mod partitions;
+mod sampled;
 mod snapshot;
 mod striped;
 
@@ -73,6 +74,8 @@ struct Tenant {
     /// Bytes that are added to each span's attribute.
     padding: usize,
     adopts: bool,
+    /// The trace state of new spans, in which a sampler records its decision.
+    trace_state: Option<&'static str>,
 }
 
 impl Tenant {
@@ -87,6 +90,7 @@ impl Tenant {
             sizes: TINY,
             padding: 0,
             adopts: false,
+            trace_state: None,
         }
     }
 
@@ -145,6 +149,9 @@ impl Tenant {
             let start = self.epoch.plus(hour * HOUR).0 + trace % 10;
             put_bytes(out, 1, &trace_id(trace).0);
             put_bytes(out, 2, &span.to_be_bytes());
+            if let Some(state) = self.trace_state {
+                put_bytes(out, 3, state.as_bytes());
+            }
             if span > 1 {
                 put_bytes(out, 4, &1_u64.to_be_bytes());
             }
