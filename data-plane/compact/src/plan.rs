@@ -125,7 +125,17 @@ fn is_being_loaded(group: &[&Arc<Meta>], policy: &Policy) -> bool {
     policy
         .sizes
         .needs_stripes(group.iter().map(|meta| &***meta))
-        && (group.iter()).any(|meta| policy.now.since(complete(meta)) < policy.quiet)
+        && (group.iter()).any(|meta| age(meta, policy.now) < policy.quiet)
+}
+
+/// Returns how long ago a block got its last span. If the journal has a backlog, a block is cut long after its spans have arrived.
+fn age(meta: &Meta, now: UnixNano) -> Duration {
+    let cut = takt_store::catalogue::cut(meta.block);
+    // `cut` rounds up to a second. A later time comes from a wrong clock, or from an id that has no time.
+    match meta.compaction_level == 0 && cut <= now.plus(Duration::from_secs(1)) {
+        true => now.since(complete(meta).max(cut)),
+        false => now.since(complete(meta)),
+    }
 }
 
 /// Returns the merges of a window that is not over: those of full size, or else those of many tiny blocks.
@@ -174,7 +184,7 @@ pub fn unindexed(blocks: &Blocks, store: &Store, policy: &Policy) -> Vec<Arc<Met
         let is_old = |window: Duration| complete(meta).since(meta.end) > window;
         policy.window.is_some_and(is_old)
             && policy.is_small(meta)
-            && policy.now.since(complete(meta)) < policy.quiet.saturating_mul(LOAD_CYCLES)
+            && age(meta, policy.now) < policy.quiet.saturating_mul(LOAD_CYCLES)
     };
     // Tempo may still rewrite or delete the blocks that Takt has not adopted.
     let is_unindexed = |meta: &&Arc<Meta>| {
@@ -385,6 +395,32 @@ mod tests {
             );
             assert!(often < 3.5, "{often} times, {spans} spans each 30 s");
         }
+    }
+
+    #[test]
+    fn a_past_window_is_not_merged_while_a_backlog_in_the_journal_adds_blocks_to_it() {
+        let cut = 1_000 * HOUR;
+        let cut_late = |number: u64| {
+            let time = uuid::Timestamp::from_unix(uuid::NoContext, cut - number, 0);
+            block(
+                Uuid::new_v7(time).as_u128(),
+                cut - 10 * HOUR - 60,
+                100_000,
+                0,
+            )
+        };
+        let blocks = Vec::from_iter((0..4).map(cut_late));
+        let merges_after = |seconds: u64| {
+            let policy = Policy {
+                now: UnixNano::from_secs(cut + seconds),
+                window: Some(Duration::from_secs(HOUR)),
+                quiet: Duration::from_mins(5),
+                sizes: crate::Settings::default().sizes(),
+                is_native: true,
+            };
+            merges(&blocks, &policy).len()
+        };
+        assert_eq!([10, 600].map(merges_after), [0, 1]);
     }
 
     #[test]
