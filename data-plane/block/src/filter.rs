@@ -20,10 +20,10 @@ const GUESSES: usize = 8;
 impl TraceFilter {
     #[must_use]
     pub fn of<'a>(ids: impl IntoIterator<Item = &'a TraceId>) -> Self {
-        let mut prefixes: Vec<_> = ids.into_iter().map(|id| prefix(*id)).collect();
-        prefixes.sort_unstable();
-        prefixes.dedup();
-        Self(prefixes.into())
+        let mut numbers: Vec<u64> = ids.into_iter().map(|id| Self::number(*id)).collect();
+        numbers.sort_unstable();
+        numbers.dedup();
+        Self(numbers.into_iter().map(prefix).collect())
     }
 
     /// False is certain.
@@ -96,8 +96,8 @@ fn number([a, b, c, d, e]: &[u8; BYTES]) -> u64 {
     u64::from_be_bytes([0, 0, 0, *a, *b, *c, *d, *e])
 }
 
-fn prefix(id: TraceId) -> [u8; BYTES] {
-    let [a, b, c, d, e, ..] = hash(id).to_be_bytes();
+fn prefix(number: u64) -> [u8; BYTES] {
+    let [.., a, b, c, d, e] = number.to_be_bytes();
     [a, b, c, d, e]
 }
 

@@ -240,9 +240,11 @@ impl TraceTable {
 
     /// The ordinal of a trace, entered with no spans if it is new.
     pub fn find_or_insert(&mut self, id: TraceId) -> u32 {
-        if let Some(ordinal) = self.find(id) {
-            return ordinal;
-        }
+        self.find(id).unwrap_or_else(|| self.push(id))
+    }
+
+    /// Adds a trace without spans, and returns its ordinal. The table must not have the trace yet.
+    pub(crate) fn push(&mut self, id: TraceId) -> u32 {
         let ordinal =
             u32::try_from(self.id.len()).expect("fewer traces than rows, and rows are u32");
         self.id.push(id);

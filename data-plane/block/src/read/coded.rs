@@ -27,10 +27,14 @@ pub(super) struct Coded {
 }
 
 impl Coded {
-    pub(super) fn begin(&mut self, is_nullable: bool) {
+    /// Begins a column of which `rows` rows are wanted.
+    pub(super) fn begin(&mut self, is_nullable: bool, rows: usize) {
         (self.is_nullable, self.dictionary, self.taken) = (is_nullable, Bytes::new(), 0);
         self.rows.clear();
         self.codes.clear();
+        // Growing step by step would touch twice the memory. Capacity that stays unused is never touched.
+        self.rows.reserve_exact(if is_nullable { rows } else { 0 });
+        self.codes.reserve_exact(rows);
     }
 
     /// Takes the content of the dictionary's page. None if that is not the first.
@@ -265,7 +269,7 @@ mod tests {
             let wanted: Vec<_> = bounds.chunks_exact(2).map(|it| it[0]..it[1]).collect();
             let ((dictionary, page), mut coded) = (written(&values), Coded::default());
             let rows = 10..10 + u32::try_from(values.len()).unwrap();
-            coded.begin(true);
+            coded.begin(true, 0);
             coded.know(dictionary);
             prop_assert!(coded.take(&page, &rows, &wanted).is_some());
             let asked = rows.clone().zip(values).filter(|(row, _)| wanted.iter().any(|it| it.contains(row)));
@@ -278,7 +282,7 @@ mod tests {
         fn no_bytes_are_too_much(page: Vec<u8>, dictionary: Vec<u8>, width in 0_u8..34, is_nullable: bool, rows in 0_u32..200) {
             let levels = if is_nullable { &[2, 0, 0, 0, 0x7e, 1][..] } else { &[] };
             let mut coded = Coded::default();
-            coded.begin(is_nullable);
+            coded.begin(is_nullable, 0);
             coded.know(dictionary.into());
             coded.take(&[levels, &[width], &page].concat(), &(0..rows), &[0..1, 3..rows.max(3)]);
             let lengths = [coded.numbers(u32::from_le_bytes), coded.texts().map(|it| it.0)];

@@ -195,7 +195,7 @@ impl Reading<'_> {
                     continue;
                 }
                 Decoder::Coded => {
-                    coded.begin(leaf.nullable);
+                    coded.begin(leaf.nullable, target.out.len());
                     self.take(*at, pages, |page, content| match page.dictionary {
                         true => coded.know(content),
                         false => coded.take(&content, &page.rows, each),

@@ -3,7 +3,9 @@
 use std::cell::RefCell;
 
 use crate::attrs::{AttrTable, KeyColumn, Sparse};
-use crate::columns::{EventColumns, LinkColumns, NO_ROW, ResourceTable, ScopeTable, SpanColumns};
+use crate::columns::{
+    EventColumns, LinkColumns, NO_ROW, ResourceTable, ScopeTable, SpanColumns, TraceTable,
+};
 use crate::dict::Dict;
 
 /// `rows` of `from`, in that order. `parent` is left empty.
@@ -180,6 +182,9 @@ fn renumbered(references: &[u32], rows: &[u32], used: &[u32]) -> Vec<u32> {
 }
 
 fn traces(to: &mut SpanColumns, from: &SpanColumns, rows: &[u32]) {
+    if rows.len() == from.len() {
+        to.traces = TraceTable::with_capacity(from.traces.len());
+    }
     to.trace.reserve_exact(rows.len());
     to.previous.reserve_exact(rows.len());
     let mut renumbered = vec![NO_ROW; from.traces.len()];
@@ -187,7 +192,7 @@ fn traces(to: &mut SpanColumns, from: &SpanColumns, rows: &[u32]) {
         let old_trace = from.trace[*old as usize] as usize;
         let trace = &mut renumbered[old_trace];
         if *trace == NO_ROW {
-            *trace = to.traces.find_or_insert(from.traces.id[old_trace]);
+            *trace = to.traces.push(from.traces.id[old_trace]);
             let at = *trace as usize;
             to.traces.start[at] = from.traces.start[old_trace];
             to.traces.end[at] = from.traces.end[old_trace];
