@@ -48,8 +48,8 @@ impl Ingest {
                 ),
                 max_live_bytes: fields.value_or(
                     "max_live_bytes",
-                    server.share(if uses_kafka { 2 } else { 4 }),
-                    "a quarter of `server.max_memory`; half with Kafka",
+                    server.share(if uses_kafka { 2 } else { 8 }),
+                    "an eighth of `server.max_memory`; half with Kafka",
                     "Memory limit for spans that are not yet in a block. Takt can reach this limit when it cannot write blocks. Newer spans then wait in the journal and become searchable later.",
                 ),
                 decision_wait: fields.value(
