@@ -98,7 +98,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         Command::List(args) => show::list(&catalogue, args).await,
         Command::Inspect(args) => show::inspect(&catalogue, args).await,
         Command::Verify(selection) => verify(&catalogue, &selection).await,
-        Command::Convert(args) => convert::run(&catalogue, args).await,
+        Command::Convert(args) => Box::pin(convert::run(&catalogue, args)).await,
         Command::Restore(args) => restore::run(&catalogue, args).await,
         Command::Export(args) => export::run(&catalogue, args).await,
     }
