@@ -1,5 +1,6 @@
 //! `takt serve`: settings -> roles wired straight-line -> run -> drain. No logic.
 
+mod allocator;
 mod auth;
 mod cluster;
 mod control;
@@ -226,6 +227,9 @@ impl<'a> Server<'a> {
         let credentials = nodes::credentials(&settings.control.nodes)?;
         let problems = takt_kit::Problems::register(&mut registry);
         let (stages, clock): (_, Arc<dyn Clock>) = (Stages::default(), clock);
+        let purge =
+            allocator::purge_near_limit(settings.server.max_memory.0, stages.control.clone());
+        stages.control.spawn("allocator", purge);
         let stores = store::Stores::open(settings, &clock, &problems, &stages.api, &mut registry)?;
         Ok(Self {
             settings,

@@ -14,7 +14,7 @@ pub(super) fn variable(name: &str) -> Option<String> {
 pub(super) fn memory_bytes() -> Option<u64> {
     let machine = fs::read_to_string("/proc/meminfo")
         .ok()
-        .and_then(|text| total_of(&text));
+        .and_then(|text| size_of_field(&text, "MemTotal:"));
     let group = fs::read_to_string("/sys/fs/cgroup/memory.max")
         .ok()
         .and_then(|text| text.trim().parse().ok());
@@ -31,8 +31,14 @@ pub(crate) fn host() -> Option<String> {
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-fn total_of(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|l| l.strip_prefix("MemTotal:"))?;
+/// Returns the resident memory of this process, or `None` on systems without `/proc`.
+pub(crate) fn resident_bytes() -> Option<u64> {
+    size_of_field(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
+}
+
+/// Parses a line such as `MemTotal: 1024 kB` into bytes.
+fn size_of_field(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1024)
 }
@@ -44,9 +50,16 @@ mod tests {
     #[test]
     fn the_size_of_the_machine_is_read_from_meminfo() {
         assert_eq!(
-            total_of("MemTotal:       24587436 kB\nMemFree: 1 kB\n"),
+            size_of_field("MemTotal:       24587436 kB\nMemFree: 1 kB\n", "MemTotal:"),
             Some(24_587_436 * 1024)
         );
-        assert_eq!(total_of("MemFree: 1 kB\n"), None);
+        assert_eq!(size_of_field("MemFree: 1 kB\n", "MemTotal:"), None);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_resident_memory_is_less_than_that_of_the_machine() {
+        let resident = resident_bytes().unwrap();
+        assert!(0 < resident && resident < memory_bytes().unwrap());
     }
 }

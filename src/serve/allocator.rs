@@ -1,0 +1,34 @@
+//! Returns freed memory to the operating system when the process is close to `server.max_memory` (ADR 90).
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use takt_kit::Tasks;
+
+use crate::config::resident_bytes;
+
+const CHECK_PERIOD: Duration = Duration::from_millis(100);
+
+#[expect(
+    unsafe_code,
+    reason = "the `mimalloc` crate has no wrapper for this function"
+)]
+// SAFETY: This is the signature in `mimalloc.h`. Any thread may call the function at any time.
+unsafe extern "C" {
+    /// With `force`, releases all unused pages instead of only those whose purge delay is over.
+    safe fn mi_collect(force: bool);
+}
+
+/// Purges the allocator's unused pages while the process uses more than three quarters of `max_memory`. Does nothing on systems
+/// without `/proc`.
+pub(super) async fn purge_near_limit(max_memory: u64, tasks: Tasks) -> Result<(), Infallible> {
+    loop {
+        if resident_bytes().is_some_and(|resident| resident > max_memory / 4 * 3) {
+            takt_kit::blocking(|| mi_collect(true)).await;
+        }
+        tokio::select! {
+            () = tasks.stopped() => return Ok(()),
+            () = tokio::time::sleep(CHECK_PERIOD) => {}
+        }
+    }
+}
