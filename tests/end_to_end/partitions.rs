@@ -145,8 +145,9 @@ impl Orders {
         self.check_rate(&client).await;
     }
 
+    /// The range has enough steps for rollups to supply the exemplars.
     async fn check_rate(&self, client: &Client) {
-        let (start, end) = (self.start.to_string(), (self.start + 600).to_string());
+        let (start, end) = (self.start.to_string(), (self.start + 3600).to_string());
         let rate = [
             ("q", "{ } | rate() by (name)"),
             ("start", start.as_str()),

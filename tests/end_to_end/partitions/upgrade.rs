@@ -177,8 +177,8 @@ async fn the_blocks_of_release_e206c8d0_are_served_through_kills_during_indexing
     Box::pin(upgrade.kill_during("index", &[PARTITION, COMMIT])).await;
     upgrade.check_until(is_indexed).await;
     job_ends(&upgrade.server, "index", "JOB_STATE_DONE").await;
-    // The release's three blocks are indexed as they are.
-    assert_eq!(upgrade.count_blocks_and_partitions().await, (3, 1));
+    // The release's four blocks are indexed as they are.
+    assert_eq!(upgrade.count_blocks_and_partitions().await, (4, 1));
 
     // The next process first sees these blocks without their trace filters.
     upgrade.server.kill().expect("the server runs");

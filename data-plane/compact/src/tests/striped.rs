@@ -86,6 +86,7 @@ async fn a_merge_that_runs_out_of_memory_writes_blocks_that_are_not_merged_again
     for keys in &contents {
         tenant.put(0, keys).await;
     }
+    tenant.clock.advance(HOUR);
     let (sources, policy) = (tenant.blocks().await, tenant.policy(Some(HOUR)));
     assert_eq!(merges(&sources.metas, &policy).len(), 1);
     tenant.merge(&sources.metas, None).await;
