@@ -9,7 +9,6 @@ import itertools
 import json
 import random
 import uuid
-from collections import defaultdict
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import replace
@@ -31,8 +30,7 @@ INDEX, PARTITIONS = f"{TENANT}/takt/index", f"{TENANT}/takt/partitions/"
 MINUTE, HOUR = 60 * SECOND, 3600 * SECOND
 # These values are from data-plane/compact/src/index/plan.rs and the formats in docs/.
 DEFAULT_BLOCK_SPANS, FULL_BLOCKS, MERGED_AT_ONCE = 8_000_000, 4, 4
-TRACE_HASH_BITS, STRIPED_VERSION = 52, 3
-SPLIT_LIST_BYTES, SPLIT_TRACE_BYTES = 18, 28
+STRIPED_VERSION = 3
 
 
 def compress(document: object) -> bytes:
@@ -43,11 +41,6 @@ def compress(document: object) -> bytes:
 
 def timestamp(nanos: int) -> str:
     return f"{datetime.fromtimestamp(nanos // SECOND, UTC):%Y-%m-%dT%H:%M:%S}.{nanos % SECOND:09}Z"
-
-
-def hash_collisions(traces: int) -> int:
-    """Returns the expected number of pairs of traces with the same stored hash. Takt lists each as a split trace."""
-    return round(traces * traces / (2 << TRACE_HASH_BITS))
 
 
 class Simulation:
@@ -78,7 +71,7 @@ class Simulation:
         self.blocks: list[Json] = []
         self.created: dict[str, int] = {}
         self.add_blocks(traces - store.dataset.traces)
-        self.partitions = list(self.make_partitions(block_spans, hash_collisions(traces)))
+        self.partitions = list(self.make_partitions(block_spans))
         index = self.real | {"blocks": self.blocks + self.real["blocks"]}
         index["partitions"] = self.real["partitions"] | {"current": self.partitions + self.real_partitions}
         self.index = compress(index)
@@ -128,22 +121,15 @@ class Simulation:
             self.bucket.add(f"{TENANT}/{block}/{name}", StoredObject(size, created, b"", readable=0))
         return meta
 
-    def make_partitions(self, block_spans: int, collisions: int) -> Iterator[Json]:
+    def make_partitions(self, block_spans: int) -> Iterator[Json]:
         """Takt merges four partitions into one until it is full. That takes 16 blocks of full size."""
         block_traces = sum(meta["totalObjects"] for meta in self.blocks) / len(self.blocks)
         size = 1
         while size * block_traces < FULL_BLOCKS * block_spans:
             size *= MERGED_AT_ONCE
-        # The partition of the later block has a list for each of the two blocks of a collision.
-        split_traces = defaultdict[int, list[str]](list)
-        for _ in range(collisions):
-            pair = self.random.choices(range(len(self.blocks)), k=2)
-            split_traces[max(pair) // size] += [self.blocks[position]["blockID"] for position in pair]
-        for number, blocks in enumerate(itertools.batched(self.blocks, size)):
-            yield self.make_partition(blocks, sorted(split_traces[number]))
+        return (self.make_partition(blocks) for blocks in itertools.batched(self.blocks, size))
 
-    def make_partition(self, blocks: tuple[Json, ...], split_traces: list[str]) -> Json:
-        """`split_traces` has a block's ID once for each of its split traces."""
+    def make_partition(self, blocks: tuple[Json, ...]) -> Json:
         template = self.partition_template
         traces = sum(meta["totalObjects"] for meta in blocks)
         scale = traces / template["traces"]["postings"]
@@ -160,10 +146,6 @@ class Simulation:
             size += length
             return {"offset": size - length, "length": length, "crc": crc}
 
-        splits = []
-        for block, same in itertools.groupby(split_traces):
-            length = SPLIT_LIST_BYTES + sum(SPLIT_TRACE_BYTES - self.random.randrange(2) for _ in same)
-            splits.append({"block": block, "all": append(length, self.random.getrandbits(32))})
         entries = [
             {"block": it["blockID"], "stripes": self.indexed[it["blockID"]]["stripes"], "traces": it["totalObjects"]}
             for it in blocks
@@ -174,7 +156,7 @@ class Simulation:
                 entry[part] = append(self.vary(extent["length"]), extent["crc"])
         created = self.after(self.created[blocks[-1]["blockID"]] + HOUR, 10 * MINUTE)
         partition: Json = {"id": self.new_id(created), "size": size, "crc": self.random.getrandbits(32)}
-        partition |= {"blocks": entries, **runs, "compared": "all"} | ({"splits": splits} if splits else {})
+        partition |= {"blocks": entries, **runs, "compared": "all"}
         content = self.bucket.objects[PARTITIONS + template["id"]].content
         self.bucket.add(PARTITIONS + partition["id"], StoredObject(size, created, content, readable=runs_end))
         return partition
@@ -182,15 +164,14 @@ class Simulation:
 
 def print_catalogue(store: Store, simulation: Simulation, report: Report) -> None:
     def column(traces: int, blocks: list[Json], partitions: list[Json], size: int, sample: list[Json]) -> list[str]:
-        lists = sum(len(partition.get("splits", [])) for partition in partitions)
-        counts = [traces, len(blocks), len(partitions), lists, size, size / len(blocks)]
+        counts = [traces, len(blocks), len(partitions), size, size / len(blocks)]
         return [f"{count:,.0f}" for count in [*counts, len(compress(sample)) / len(sample)]]
 
     real, templates = simulation.real["blocks"], simulation.templates[: len(simulation.blocks)]
     sample = simulation.blocks[-len(templates) :]
     traces = store.dataset.traces + sum(meta["totalObjects"] for meta in simulation.blocks)
     partitions = simulation.partitions + simulation.real_partitions
-    names = ["traces", "blocks", "partitions", "lists of split traces", "compressed catalogue, bytes"]
+    names = ["traces", "blocks", "partitions", "compressed catalogue, bytes"]
     columns = [
         [*names, "bytes per block", f"bytes per block, entries of {len(templates)} full blocks alone"],
         column(store.dataset.traces, real, simulation.real_partitions, simulation.real_bytes, templates),
