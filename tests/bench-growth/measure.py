@@ -55,7 +55,7 @@ def measure(binary: Binary, store: Store, bucket: Bucket, query: Query, options:
     with (
         tempfile.TemporaryDirectory(dir=store.directory, prefix="query-") as directory,
         serving(bucket, options.is_lockstep) as s3,
-        running(binary, Path(directory), s3.takt_settings()) as takt,
+        running(binary, Path(directory), s3.takt_settings() | binary.read_only_settings) as takt,
     ):
         first = takt.get(query.path)
         memory = takt.peak_memory()

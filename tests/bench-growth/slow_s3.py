@@ -202,7 +202,6 @@ class SlowS3:
     def takt_settings(self) -> Settings:
         return {
             "storage.backend": "s3",
-            "storage.read_only": True,
             "storage.s3.bucket": BUCKET,
             "storage.s3.endpoint": f"{HOST}:{self.listener.getsockname()[1]}",
             "storage.s3.access_key": "benchmark",

@@ -40,6 +40,12 @@ class Binary:
         with self.path.open("rb") as file:
             return hashlib.file_digest(file, "sha256").hexdigest()
 
+    @functools.cached_property
+    def read_only_settings(self) -> Settings:
+        """Settings that keep the binary from changing its store. Release e206c8d0 has no `storage.read_only`."""
+        defaults = subprocess.run([self.path, "print-config"], capture_output=True, text=True, check=True).stdout
+        return {"storage.read_only": True} if "read_only:" in defaults else {"compaction.enabled": False}
+
 
 @dataclass(frozen=True)
 class Response:
