@@ -74,7 +74,8 @@ def find_problem(response: Response, decode: Callable[[Json], Result], expected:
         return response.summary
     body = response.json()
     partial = response.headers.get("X-Takt-Partial", "")
-    if partial and not re.fullmatch(rf"the limit of {SEARCH_LIMIT} traces was reached, and there [a-z ]+", partial):
+    limit_reached = rf"the limit of {SEARCH_LIMIT} traces (was|is) reached, and there [a-z ]+"
+    if partial and not re.fullmatch(limit_reached, partial):
         return f"partial result: {partial}"
     if body.get("status") == "PARTIAL":
         return f"partial result: {body.get('message')}"
