@@ -92,13 +92,6 @@ impl Dropped {
         }
         let blocks = catalogue.refresh(tenant).await?;
         let policy = parts.dropped_policy(settings, tenant);
-        if let Some(step @ Step::Remove(_)) = next_step(&blocks, &[], &policy) {
-            let job = Job {
-                catalogue,
-                ..parts.job(settings, tenant)
-            };
-            Box::pin(job.index(&step)).await?;
-        }
         let has_expired = self.expire(tenant, &blocks, parts).await?;
         // Queries and index jobs would report a partition or block as damaged if it were deleted while they still read it.
         let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
@@ -108,6 +101,14 @@ impl Dropped {
             catalogue.tidy(tenant, Duration::ZERO).await?;
         } else if has_expired || catalogue.is_untidy(tenant) {
             catalogue.tidy(tenant, settings.grace).await?;
+        }
+        // This comes last, so that a failure does not keep expired traces in the store.
+        if let Some(step @ Step::Remove(_)) = next_step(&blocks, &[], &policy) {
+            let job = Job {
+                catalogue,
+                ..parts.job(settings, tenant)
+            };
+            Box::pin(job.index(&step)).await?;
         }
         Ok(())
     }

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use prost::Message as _;
-use takt_block::Meta;
 use takt_block::partition::{DecisionBounds, Partition, PartitionId, Run};
+use takt_block::{Meta, covering};
 use takt_follower::View;
 use takt_model::{BlockId, Limits, TenantId, UnixNano};
 use takt_store::Blocks;
@@ -138,11 +138,7 @@ impl Catalogues<'_> {
         if expires <= self.now {
             return None;
         }
-        let mut times = Vec::new();
-        for meta in &metas {
-            times.extend([meta.start, meta.end]);
-            times.extend(meta.takt.strays.iter().flat_map(|it| [it.start, it.end]));
-        }
+        let times = covering(metas.iter().flat_map(|meta| meta.times()))?;
         // A sender can write any time into a trace state, and the control plane rejects decisions after the expiry time.
         let decided = |seconds: u64| UnixNano::from_secs(seconds).min(self.now).0;
         let count: u64 = metas.iter().map(|meta| meta.traces).sum();
@@ -161,8 +157,8 @@ impl Catalogues<'_> {
         let (dropped, dropped_filter) = count_and_filter(Traces::Dropped);
         Some(SegmentSpec {
             id: partition.id.as_bytes().to_vec(),
-            traces_from: times.iter().min()?.0,
-            traces_to: times.iter().max()?.0,
+            traces_from: times.start.0,
+            traces_to: times.end.0,
             decided_from: decided(decisions.min_time),
             decided_to: decided(decisions.max_time),
             policies_from: decisions.min_version,

@@ -65,22 +65,6 @@ impl Store {
         }
     }
 
-    /// Reads columns without the column cache.
-    pub(crate) async fn read_columns<F>(
-        &self,
-        opened: &Arc<Reader>,
-        group: usize,
-        projection: &Projection,
-        rows: Rows,
-        worker: impl FnOnce(Decode) -> F,
-    ) -> Result<Arc<SpanColumns>, Error>
-    where
-        F: Future<Output = Result<Decoded, JoinError>>,
-    {
-        let plan = ReadPlan::new(projection);
-        self.read_planned(opened, group, plan, rows, worker).await
-    }
-
     /// Reads the columns that no cache entry has, and copies the others. Only whole row groups of native blocks reuse columns.
     async fn read_missing<F>(
         &self,
@@ -113,7 +97,8 @@ impl Store {
         self.read_planned(opened, group, plan, rows, worker).await
     }
 
-    async fn read_planned<F>(
+    /// Fetches and decodes the plan's missing columns, without the column cache.
+    pub(crate) async fn read_planned<F>(
         &self,
         opened: &Arc<Reader>,
         group: usize,

@@ -148,7 +148,7 @@ impl Store {
 }
 
 impl Names {
-    /// Whether a foreign block was written anew since its meta was read. Some stores tell no more than the second.
+    /// Whether Tempo has rewritten a block since its metadata was read. Compares whole seconds, the precision of some stores.
     pub(crate) fn outdates(&self, meta: &Meta) -> bool {
         let both = meta.takt.stored.zip(self.metas.get(&meta.block));
         both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())

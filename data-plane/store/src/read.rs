@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use takt_block::{Meta, Opened, Reader, Rows, Stripe};
+use takt_block::{Meta, Opened, ReadPlan, Reader, Rows, Stripe};
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 use tokio::time::timeout;
@@ -131,7 +131,8 @@ impl Store {
         projection: &Projection,
         rows: Rows,
     ) -> Result<Arc<SpanColumns>, Error> {
-        self.read_columns(opened, group, projection, rows, takt_kit::spawn_blocking)
+        let plan = ReadPlan::new(projection);
+        self.read_planned(opened, group, plan, rows, takt_kit::spawn_blocking)
             .await
     }
 

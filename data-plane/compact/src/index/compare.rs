@@ -297,9 +297,9 @@ impl<'a> Comparison<'a> {
 
 /// The result of reading traces with equal hashes. Both sets contain the numbers of traces.
 struct Examined {
-    /// The same id is in several stripes. Ten billion traces have about 11,000 pairs of different ids with equal hashes.
+    /// Traces whose full id is in several stripes. The others are hash collisions.
     split: BTreeSet<u64>,
-    /// The same span is in several stripes.
+    /// Traces that have a duplicate span.
     copied: BTreeSet<u64>,
 }
 

@@ -23,7 +23,7 @@ const TRACE_STATES: [&str; 3] = [
 pub(super) struct Corpus {
     /// Every span, once.
     pub(super) spans: Vec<Span>,
-    /// The same spans, with late arrivals and duplicates.
+    /// Export requests that contain every span, with late arrivals and duplicates.
     pub(super) requests: Vec<Vec<Span>>,
 }
 

@@ -14,7 +14,7 @@ use crate::catalogue::{Change, Index, cut};
 use crate::listing::{ListedObject, Names};
 use crate::{Error, Store, StoredMeta};
 
-/// What a look found, before it is put together.
+/// The objects that a poll has read, before they are applied to the tenant's state.
 struct Found {
     began: Instant,
     index: Option<(String, Arc<Index>)>,
@@ -303,7 +303,7 @@ impl State {
         self.compacted = names.is_shared().then(|| names.compacted.clone());
     }
 
-    /// Keeps the blocks that a look which `began` then cannot have met. Others that it did not meet are gone: somebody merged them.
+    /// Keeps the locally known blocks that the listing could not include. Other blocks that it lacks were removed by a merge.
     fn keep_own(
         &mut self,
         own: BTreeMap<BlockId, (Arc<Meta>, Instant)>,
