@@ -1,6 +1,7 @@
 //! Indexes and merges the blocks of release e206c8d0, and kills the worker in the middle of both jobs.
 
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use takt_block::Spec;
@@ -150,6 +151,8 @@ impl Upgrade {
         let copy = copy.expect("the spans are encoded");
         let stored = Box::pin(self.stored.store.put_block(&copy)).await;
         stored.expect("the block is stored");
+        // The planner indexes a block that is younger than one cycle, and merges it only later. Block times round up to a second.
+        tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
