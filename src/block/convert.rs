@@ -27,7 +27,7 @@ pub(super) struct Args {
     #[arg(long, requires = "adopt")]
     retention_is_set: bool,
     /// Approximate memory limit. Larger blocks are split to fit, into parts no smaller than 16 MB or 130,000 spans.
-    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = crate::input::scalar::size)]
+    #[arg(long, value_name = "BYTES", default_value = "1GiB")]
     memory: ByteSize,
     /// Show what would be converted, without changing anything.
     #[arg(long)]

@@ -133,7 +133,7 @@ macro_rules! counts {
         impl Value for $type {
             const UNIT: &'static str = "count";
             fn parse(text: &str) -> Result<Self, String> {
-                let number = scalar::whole(text).and_then(|number| Self::try_from(u128::from(number)).ok());
+                let number = takt_model::parse_whole(text).and_then(|number| Self::try_from(u128::from(number)).ok());
                 number.ok_or_else(|| format!("`{text}` is not a whole number from 0 to {}", Self::MAX))
             }
             fn print(&self) -> String {
@@ -170,7 +170,7 @@ impl Value for Duration {
 impl Value for ByteSize {
     const UNIT: &'static str = "size";
     fn parse(text: &str) -> Result<Self, String> {
-        scalar::size(text).map_err(|error| error.to_string())
+        text.parse::<Self>().map_err(|error| error.to_string())
     }
     fn print(&self) -> String {
         self.to_string()

@@ -169,11 +169,11 @@ fn is_share(field: &str) -> bool {
     reason = "it has no sign, and too much is refused later"
 )]
 fn with_unit(field: &str, text: &str) -> Result<u64> {
-    if let Some(number) = scalar::whole(text).filter(|_| !is_share(field)) {
+    if let Some(number) = takt_model::parse_whole(text).filter(|_| !is_share(field)) {
         return Ok(number);
     }
     if field.contains("bytes") {
-        return Ok(scalar::size(text)?.0);
+        return Ok(text.parse::<takt_model::ByteSize>()?.0);
     }
     if field.ends_with("_ns") {
         return Ok(takt_model::parse_duration(text)?.as_nanos().try_into()?);

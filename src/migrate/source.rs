@@ -119,7 +119,8 @@ impl Node {
 
     /// A whole number as digits: Go also reads `1_000` and `1.5e+07`.
     pub(super) fn number(&self) -> String {
-        scalar::whole(&self.text).map_or_else(|| self.text.clone(), |number| number.to_string())
+        takt_model::parse_whole(&self.text)
+            .map_or_else(|| self.text.clone(), |number| number.to_string())
     }
 
     /// Go takes a bare number for nanoseconds.

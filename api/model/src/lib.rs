@@ -24,4 +24,4 @@ pub use limits::{
 pub use rules::RuleGroups;
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
-pub use units::{ByteSize, UnitError, format_duration, format_float, parse_duration};
+pub use units::{ByteSize, UnitError, format_duration, format_float, parse_duration, parse_whole};

@@ -4,6 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+mod number;
+
+pub use number::parse_whole;
+
 /// Why a text is not a quantity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
@@ -43,43 +47,23 @@ impl ByteSize {
     }
 }
 
-const SIZE_UNITS: [(&str, u64); 11] = [
+const BINARY_UNITS: [(&str, u64); 4] = [
     ("KiB", 1 << 10),
     ("MiB", 1 << 20),
     ("GiB", 1 << 30),
     ("TiB", 1 << 40),
-    ("kB", 1_000),
-    ("KB", 1_000),
-    ("MB", 1_000_000),
-    ("GB", 1_000_000_000),
-    ("TB", 1_000_000_000_000),
-    ("B", 1),
-    ("", 1),
 ];
 
 impl FromStr for ByteSize {
     type Err = UnitError;
     fn from_str(text: &str) -> Result<Self, UnitError> {
-        let bad = || UnitError::Size(text.to_owned());
-        let digits = text
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(text.len());
-        let number: u64 = text[..digits].parse().map_err(|_| bad())?;
-        let unit = text[digits..].trim_start();
-        let (_, factor) = SIZE_UNITS
-            .iter()
-            .find(|(name, _)| *name == unit)
-            .ok_or_else(bad)?;
-        number
-            .checked_mul(*factor)
-            .map(Self)
-            .ok_or_else(|| UnitError::Overflow(text.to_owned()))
+        number::size(text)
     }
 }
 
 impl fmt::Display for ByteSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let exact = SIZE_UNITS[..4]
+        let exact = BINARY_UNITS
             .iter()
             .rev()
             .find(|(_, factor)| self.0 >= *factor && self.0.is_multiple_of(*factor));
@@ -118,7 +102,12 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     if text == "0" {
         return Ok(Duration::ZERO);
     }
-    let mut rest = text;
+    // Go also accepts a plus sign, and the Greek letter in place of the micro sign.
+    let plain = text
+        .strip_prefix('+')
+        .unwrap_or(text)
+        .replace('\u{3bc}', "µ");
+    let mut rest = plain.as_str();
     let mut total = Duration::ZERO;
     while !rest.is_empty() {
         let digits = rest
@@ -144,7 +133,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
             .checked_add(part)
             .ok_or_else(|| UnitError::Overflow(text.to_owned()))?;
     }
-    if text.is_empty() {
+    if plain.is_empty() {
         Err(bad())
     } else {
         Ok(total)
@@ -187,10 +176,11 @@ mod tests {
             ("1024", 1024),
             ("3 GiB", 3 << 30),
             ("7B", 7),
+            ("2Gi", 2 << 30),
         ] {
             assert_eq!(text.parse::<ByteSize>().unwrap().0, bytes, "{text}");
         }
-        for text in ["", "MiB", "-1", "1.5MiB", "5XB", "99999999999TiB"] {
+        for text in ["", "MiB", "-1", "5XB", "99999999999TiB"] {
             assert!(text.parse::<ByteSize>().is_err(), "{text}");
         }
         assert_eq!(ByteSize::mib(64).to_string(), "64MiB");
@@ -204,6 +194,8 @@ mod tests {
             ("1.5s", 1_500_000_000),
             ("14d", 1_209_600_000_000_000),
             ("10us", 10_000),
+            ("10\u{3bc}s", 10_000),
+            ("+5s", 5_000_000_000),
             ("0", 0),
         ] {
             assert_eq!(
@@ -212,7 +204,7 @@ mod tests {
                 "{text}"
             );
         }
-        for text in ["", "s", "1", "1x", "-1s", "1h30", "99999999999999y"] {
+        for text in ["", "+", "s", "1", "1x", "-1s", "1h30", "99999999999999y"] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
         assert_eq!(

@@ -3277,7 +3277,7 @@ pub struct CreateTenantRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Format of the tenant's new blocks. Defaults to native.
+    /// Format of the tenant's new blocks. Defaults to the server's configured format.
     #[prost(enumeration = "BlockFormat", tag = "5")]
     pub block_format: i32,
     #[prost(string, tag = "6")]

@@ -397,7 +397,7 @@ type CreateTenantRequest struct {
 	DisplayName string `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
 	// Labels for organising and filtering.
 	Labels map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Format of the tenant's new blocks. Defaults to native.
+	// Format of the tenant's new blocks. Defaults to the server's configured format.
 	BlockFormat BlockFormat `protobuf:"varint,5,opt,name=block_format,json=blockFormat,proto3,enum=takt.admin.v1.BlockFormat" json:"block_format,omitempty"`
 	Cell        string      `protobuf:"bytes,6,opt,name=cell,proto3" json:"cell,omitempty"`
 	// Create the tenant as suspended. It cannot write until you resume it.

@@ -168,7 +168,7 @@ export type CreateTenantRequest = Message<"takt.admin.v1.CreateTenantRequest"> &
   labels: { [key: string]: string };
 
   /**
-   * Format of the tenant's new blocks. Defaults to native.
+   * Format of the tenant's new blocks. Defaults to the server's configured format.
    *
    * @generated from field: takt.admin.v1.BlockFormat block_format = 5;
    */
