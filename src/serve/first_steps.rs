@@ -36,11 +36,15 @@ pub(super) fn text(settings: &Settings) -> String {
         ("http://127.0.0.1:3200", "http://127.0.0.1:4318") => String::new(),
         (api, http) => format!(" API={api} OTLP={http}"),
     };
+    let console = match takt_console::is_included() {
+        true => format!("{base}/   (open in a browser)"),
+        false => "not included, because this binary was built without npm".to_owned(),
+    };
     format!(
         "\
 Takt {version} receives traces over OTLP and serves Grafana Tempo's query API.
 
-  Console      {base}/   (open in a browser)
+  Console      {console}
   Send spans   OTLP/gRPC  {grpc}
                OTLP/HTTP  {http}/v1/traces
   Query        {api}/api/search   (in Grafana, add a Tempo data source with the URL {api})

@@ -16,15 +16,12 @@ use http::header::{
 use http::{HeaderMap, HeaderName, StatusCode};
 use rust_embed::{Embed, EmbeddedFile};
 
-/// Text is stored as `NAME.gz`.
-#[derive(Embed)]
-#[folder = "../dist/console"]
-#[allow_missing = true]
-struct Files;
+// Declares `Files`, in which text is stored as `NAME.gz`.
+include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// Whatever a span or a tenant is called, nothing of it runs, and nothing is asked of anybody else.
 const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
-const MISSING: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 20 or newer and run <code>make run</code>, or <code>make console</code> before <code>cargo build</code>.\n";
+const MISSING: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 20.19 or newer, then run <code>make run</code> or <code>cargo install</code> again.\n";
 
 /// Where spans are taken in, for pages that tell how to send some.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +29,12 @@ pub struct Receivers {
     pub grpc_port: u16,
     pub http_port: u16,
     pub tls: bool,
+}
+
+/// Returns whether this binary contains the console.
+#[must_use]
+pub fn is_included() -> bool {
+    Files::get("index.html.gz").is_some()
 }
 
 /// The console under `/console/`.
