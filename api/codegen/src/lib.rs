@@ -42,6 +42,9 @@ const SHARED: [&str; 2] = [
 /// What the control log keeps: the one file of takt-stored, where the domain finds it without gRPC.
 const STORED: &str = "takt.control.log.v1.rs";
 
+/// The generated file of the admin API.
+const ADMIN: &str = "takt.admin.v1.rs";
+
 /// The root of the workspace this program was built from.
 #[must_use]
 pub fn workspace() -> PathBuf {
@@ -71,7 +74,12 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     for (proto, rust) in OTLP {
         builder = builder.extern_path(proto, rust);
     }
+    builder.clone().compile_fds(files.clone())?;
+    // The admin API is served through `methods`, so it needs clients but no server stubs.
+    let clients = tempfile::tempdir()?;
+    let builder = builder.build_server(false).out_dir(clients.path());
     builder.compile_fds(files.clone())?;
+    fs::copy(clients.path().join(ADMIN), out.path().join(ADMIN))?;
 
     // Comments of our own contracts are the help of `takt ctl` and what reflection shows.
     for file in files
