@@ -3,6 +3,7 @@
 //!
 //! This is the only crate that may look at the machine's clock or spawn a task.
 
+mod backoff;
 mod blocking;
 pub mod budget;
 pub mod clock;
@@ -19,6 +20,7 @@ pub mod store_access;
 pub mod tasks;
 pub mod tenants;
 
+pub use backoff::Backoff;
 pub use blocking::{blocking, spawn_blocking};
 pub use budget::{Budget, Exhausted, Reservation};
 pub use clock::{Clock, ManualClock, SystemClock};
