@@ -34,22 +34,23 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use takt_cells::Cells;
+use takt_distributor::{Distributor, IngestService};
 use takt_follower::{Replicas, ViewHandle};
 use takt_gateway::Gateway;
 use takt_generator::Generators;
-use takt_ingest::keeper::Keeper;
-use takt_ingest::pipeline::{self, Topics};
-use takt_ingest::set_aside::SetAside;
-use takt_ingest::{Distributor, IngestService, Lanes};
 use takt_journal::Local;
 use takt_kit::{Clock, SystemClock};
+use takt_lane::Topics;
+use takt_lane::set_aside::SetAside;
 use takt_log::{Credentials, Dial};
 use takt_meter::Meter;
 use takt_model::UnixNano;
 use takt_oidc::Keys;
 use takt_peers::Peers;
+use takt_placement::{ControlPlane, Placement};
 use takt_query::{ApiState, Frontend, LiveService, QuerierService};
 use takt_receive::Receiver;
+use takt_recent::ReadPlacement as _;
 use takt_server::auth::{Guard, HttpKeys};
 use takt_store::Catalogue;
 use tokio::net::TcpListener;
@@ -76,10 +77,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         entered = server.prepare() => entered?,
         () = signals.heard() => return Ok(()),
     };
-    let (control, mut storage) = match settings.cluster.as_ref().zip(entered) {
-        None => server.alone().await?,
-        Some((cluster, entered)) => server.among_others(cluster, entered).await?,
-    };
+    let (control, storage) = server.start(entered).await?;
     let gateway = server.gateway(&storage.view)?;
     let (routing, receiving) = (settings.routing.clone(), &server.stages.receive);
     let cells = Cells::start(
@@ -91,8 +89,8 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let distributor = server.distributor(&storage);
     let receiver = server.receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     match control.replicas.clone() {
-        Nodes::Here(router) => server.afterwards(&storage, Replicas::new(vec![router])),
-        Nodes::Elsewhere(channels) => server.afterwards(&storage, Replicas::new(channels)),
+        Nodes::Here(router) => server.start_maintenance(&storage, Replicas::new(vec![router])),
+        Nodes::Elsewhere(channels) => server.start_maintenance(&storage, Replicas::new(channels)),
     }
     let frontend = server.frontend(&storage, &distributor)?.among(cells);
     let duties = server.duties(&control, &storage, &frontend)?;
@@ -103,7 +101,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         (distributor, &frontend),
         duties.for_nodes,
     )?;
-    let membership = server.standing(&mut storage, &control.following).await;
+    let (membership, ring) = server.join(&storage.placement, &control.following).await;
     let Server {
         stages,
         registry,
@@ -112,7 +110,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         ..
     } = server;
     let ready = edge::Readiness::new(
-        storage.lanes.clone(),
+        storage.placement.local_lanes().clone(),
         control.following.clone(),
         membership,
         problems,
@@ -130,8 +128,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     };
     let api = usage::with_cluster_scope(api, &storage, &clock);
     let api = api.merge(generator::router(&storage, settings));
-    let ring = storage.roles.clone().map(ring::router);
-    let (api, admin) = (api.merge(ring.unwrap_or_default()), control.admin.as_ref());
+    let (api, admin) = (api.merge(ring), control.admin.as_ref());
     let api = edge::router(api, &frontend, admin, &gateway, settings)?;
     open(&stages, (ports, settings), &receiver, api, tls)?;
     say_serving(settings);
@@ -139,7 +136,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let outcome = stages.until_asked_to_stop(&mut signals).await;
     ready.stop();
     stages.drain(settings.server.drain_budget).await;
-    storage.lanes.close().await;
+    storage.placement.close().await;
     telemetry.flush().await;
     outcome
 }
@@ -182,33 +179,26 @@ struct Admin {
     following: takt_follower::Following,
 }
 
-/// Where spans are.
+/// The arguments that every kind of placement needs.
+struct PlacementParts<'a> {
+    control: &'a Control,
+    lane: takt_lane::Parts,
+    generators: Generators,
+}
+
+/// The lanes and catalogues that contain the spans.
 struct Storage {
     view: ViewHandle,
-    lanes: Lanes,
+    placement: Placement,
     catalogue: Catalogue,
-    /// What sampling drops.
+    /// The blocks of dropped traces.
     dropped: Catalogue,
     generators: Generators,
-    /// The others of its cluster, and who keeps its logs in the bucket until that runs.
-    peers: Option<Peers>,
-    keeper: Option<Keeper>,
-    /// In the place of that, over Kafka.
-    roles: Option<Arc<roles::Roles>>,
 }
 
 impl Storage {
-    fn new(parts: pipeline::Parts, lanes: Lanes, generators: &Generators) -> Self {
-        Self {
-            view: parts.view,
-            lanes,
-            catalogue: parts.kept,
-            dropped: parts.dropped,
-            generators: generators.clone(),
-            peers: None,
-            keeper: None,
-            roles: None,
-        }
+    fn peers(&self) -> Option<Peers> {
+        self.placement.peers().cloned()
     }
 }
 
@@ -254,108 +244,123 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// With its journal on its own disk.
-    async fn alone(&mut self) -> Result<(Control, Storage)> {
+    /// Starts or connects to the control plane, and places the lanes. `entered` is `None` for a single process.
+    async fn start(&mut self, mut entered: Option<cluster::Entered>) -> Result<(Control, Storage)> {
         let settings = self.settings;
-        let control = match settings.control.addresses.is_empty() {
-            true => self.control(settings.control.log.clone(), None).await?.0,
-            false => self.control_elsewhere().await?,
-        };
-        self.require_view(&control.following).await;
-        let parts = self.blocks(control.following.view().clone());
-        let logs = Local::new(settings.journal.clone(), self.journal.clone());
-        let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
-        let mut topics = Topics::take(&logs, &dropped).await?;
-        let generators = self.generators(&parts.view).await?;
-        // Counters of the journal are of spans.
-        let checkpoints = Local::new(settings.journal.clone(), takt_journal::Metrics::default());
-        let named = (&generators, settings.generator.instance.as_str());
-        topics
-            .generate(named, &checkpoints, &self.stages.pipeline)
-            .await?;
-        let (log, usage) = (&topics.spans.log, settings.journal.dir.join("usage.json"));
-        let meter = Meter::open(&usage, log.id(), *log.watch().borrow(), &mut self.registry);
-        let lane = pipeline::start(
-            topics,
-            meter,
-            wire::pipeline(settings),
-            &parts,
-            &self.stages.pipeline,
-        );
-        Ok((control, Storage::new(parts, lane.into(), &generators)))
-    }
-
-    /// With its journal in the bucket, or in Kafka.
-    async fn among_others(
-        &mut self,
-        cluster: &crate::config::Cluster,
-        entered: cluster::Entered,
-    ) -> Result<(Control, Storage)> {
-        let control = match entered.control {
-            None => self.control_elsewhere().await?,
-            Some((generation, log)) => {
+        let control = match entered.as_mut().map(|it| it.control.take()) {
+            None if settings.control.addresses.is_empty() => {
+                self.control(settings.control.log.clone(), None).await?.0
+            }
+            None | Some(None) => self.control_elsewhere().await?,
+            Some(Some((generation, log))) => {
                 let (control, log) = self.control(log, Some(generation.backup_path())).await?;
                 self.keep_control(generation, &log);
                 control
             }
         };
         self.require_view(&control.following).await;
-        let generators = self.generators(control.following.view()).await?;
-        if let Some(kafka) = self.settings.ingest.kafka.clone() {
-            let storage =
-                self.over_kafka(kafka, cluster, entered.bucket, (&control, &generators))?;
-            return Ok((control, storage));
-        }
-        let parts = self.blocks(control.following.view().clone());
-        let lanes = self.lanes_in(
-            entered.bucket,
-            cluster,
-            &control,
-            (parts.clone(), generators.clone()),
-        );
-        let (lanes, peers, keeper) = lanes.await?;
+        let view = control.following.view().clone();
+        let generators = self.generators(&view).await?;
+        let parts = takt_lane::Parts {
+            kept: self.stores.kept.clone(),
+            dropped: self.stores.dropped.clone(),
+            view: view.clone(),
+            clock: Arc::clone(&self.clock),
+            metrics: takt_lane::Metrics::register(&mut self.registry),
+        };
+        let start = PlacementParts {
+            control: &control,
+            lane: parts,
+            generators: generators.clone(),
+        };
+        let cluster = settings.cluster.as_ref().zip(entered);
+        let placement = match (cluster, settings.ingest.kafka.clone()) {
+            (None, _) => self.place_locally(start).await?,
+            (Some((cluster, it)), None) => self.place_in_bucket(cluster, it.bucket, start).await?,
+            (Some((cluster, it)), Some(kafka)) => {
+                self.place_in_kafka(kafka, cluster, it.bucket, start)?
+            }
+        };
         let storage = Storage {
-            peers: Some(peers),
-            keeper: Some(keeper),
-            ..Storage::new(parts, lanes, &generators)
+            view,
+            placement,
+            catalogue: self.stores.kept.clone(),
+            dropped: self.stores.dropped.clone(),
+            generators,
         };
         Ok((control, storage))
     }
 
-    /// Makes this process known, if it is one of many. The port for nodes must be served by now.
-    async fn standing(
+    /// Opens the journal on this process's disk, and starts its lane.
+    async fn place_locally(&mut self, parts: PlacementParts<'_>) -> Result<Placement> {
+        let (settings, stages) = (self.settings, &self.stages.pipeline);
+        let logs = Local::new(settings.journal.clone(), self.journal.clone());
+        let dropped = Local::new(wire::dropped_journal(settings), self.journal.clone());
+        let mut topics = Topics::take(&logs, &dropped).await?;
+        // The journal's metrics count only spans.
+        let checkpoints = Local::new(settings.journal.clone(), takt_journal::Metrics::default());
+        let instance = &settings.generator.instance;
+        topics
+            .start_generator(&parts.generators, instance, &checkpoints, stages)
+            .await?;
+        let (log, usage) = (&topics.spans.log, settings.journal.dir.join("usage.json"));
+        let meter = Meter::open(&usage, log.id(), *log.watch().borrow(), &mut self.registry);
+        let (lane, control) = (wire::pipeline(settings), self.control_client(parts.control));
+        let placement = Placement::local(topics, meter, lane, &parts.lane, stages, &*control);
+        Ok(placement)
+    }
+
+    /// Returns the client through which placement calls the control plane.
+    fn control_client(&self, control: &Control) -> Arc<dyn takt_placement::Control> {
+        match control.replicas.clone() {
+            Nodes::Here(router) => self.control_client_of(vec![router], control),
+            Nodes::Elsewhere(channels) => self.control_client_of(channels, control),
+        }
+    }
+
+    fn control_client_of<S: takt_follower::Source>(
         &self,
-        storage: &mut Storage,
-        following: &takt_follower::Following,
-    ) -> Option<Arc<dyn edge::Standing>> {
-        match storage.peers.as_ref().zip(storage.keeper.take()) {
-            Some((peers, keeper)) => Some(Arc::new(self.join(peers, keeper, following).await)),
-            None => Some(storage.roles.clone()?),
-        }
-    }
-
-    /// What lanes work with.
-    fn blocks(&mut self, view: ViewHandle) -> pipeline::Parts {
-        pipeline::Parts {
-            dropped: self.stores.dropped.clone(),
-            kept: self.stores.kept.clone(),
-            view,
+        sources: Vec<S>,
+        control: &Control,
+    ) -> Arc<dyn takt_placement::Control> {
+        Arc::new(ControlPlane {
+            replicas: Replicas::new(sources),
+            following: control.following.clone(),
+            node: wire::node(self.settings).to_owned(),
+            incarnation: self.started.0,
+            report_every: self.settings.report_every,
             clock: Arc::clone(&self.clock),
-            metrics: pipeline::Metrics::register(&mut self.registry),
+        })
+    }
+
+    /// Joins the cluster, if there is one. The port for nodes must already be open.
+    ///
+    /// Returns the cluster's readiness check, and the routes that manage Kafka's partition ring.
+    async fn join(
+        &self,
+        placement: &Placement,
+        following: &takt_follower::Following,
+    ) -> (Option<Arc<dyn edge::Standing>>, Router) {
+        match placement {
+            Placement::Local(_) => (None, Router::new()),
+            Placement::Bucket(cluster) => {
+                let membership = self.join_bucket_cluster(cluster, following).await;
+                (Some(Arc::new(membership)), Router::new())
+            }
+            Placement::Kafka(cluster) => {
+                let roles = Arc::new(self.roles(cluster, following));
+                (Some(roles.clone()), ring::router(roles))
+            }
         }
     }
 
-    /// Tells the control plane what was used, and looks after stored blocks where that is enabled.
-    fn afterwards<S: takt_follower::Source>(&mut self, storage: &Storage, replicas: Replicas<S>) {
-        let (clock, tasks) = (Arc::clone(&self.clock), &self.stages.pipeline.build);
-        // In a cluster each log has a meter of its own, and the keeper has those report.
-        if let Some(meter) = storage.lanes.meter().filter(|_| storage.keeper.is_none()) {
-            let every = self.settings.report_every;
-            tasks.spawn(
-                "usage",
-                meter.report(replicas.clone(), every, clock, tasks.clone()),
-            );
-        }
+    /// Starts compaction and retention, if they are enabled.
+    fn start_maintenance<S: takt_follower::Source>(
+        &mut self,
+        storage: &Storage,
+        replicas: Replicas<S>,
+    ) {
+        let tasks = &self.stages.pipeline.build;
         let Some(settings) = self.settings.compaction else {
             return;
         };
@@ -363,8 +368,7 @@ impl<'a> Server<'a> {
         let parts = takt_compact::Parts {
             catalogue: storage.catalogue.clone(),
             view: storage.view.clone(),
-            lanes: storage.lanes.clone(),
-            peers: storage.peers.clone(),
+            placement: storage.placement.clone(),
             set_aside: SetAside::in_dir(lanes.kept.builder.set_aside),
             dropped: Some(takt_compact::Dropped {
                 catalogue: storage.dropped.clone(),
@@ -396,7 +400,7 @@ impl<'a> Server<'a> {
             return Ok(());
         };
         let more = |routes: Routes| {
-            let Some(peers) = storage.peers.clone() else {
+            let Some(peers) = storage.peers() else {
                 return routes;
             };
             let receiving = self.stages.receive.clone();
@@ -413,11 +417,13 @@ impl<'a> Server<'a> {
                 .add_service(QuerierService::new(frontend.clone()).server())
         };
         let voters = nodes::voters(&self.settings.control.nodes);
-        let routes = match (&control.admin, &storage.roles) {
-            (Some(admin), None) => admin.services.for_nodes(voters, more),
-            // Those who ask for spans have no votes there.
-            (Some(admin), Some(_)) => more(admin.services.for_nodes(voters, |routes| routes)),
+        let routes = match (&control.admin, &storage.placement) {
             (None, _) => more(Routes::default()),
+            // With Kafka, the processes that call the data plane's services are not voters.
+            (Some(admin), Placement::Kafka(_)) => {
+                more(admin.services.for_nodes(voters, |routes| routes))
+            }
+            (Some(admin), _) => admin.services.for_nodes(voters, more),
         };
         nodes::serve(
             port,
@@ -442,35 +448,33 @@ impl<'a> Server<'a> {
 
     fn distributor(&mut self, storage: &Storage) -> Arc<Distributor> {
         let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
-        let distributor = Distributor::new(storage.lanes.clone(), view, clock, &mut self.registry);
-        let (refusals, tasks) = (distributor.refusals().clone(), &self.stages.api);
+        let distributor =
+            Distributor::new(storage.placement.clone(), view, clock, &mut self.registry);
+        let (refusals, tasks) = (distributor.rejections().clone(), &self.stages.api);
         let file = self.settings.journal.dir.join("refused.txt");
         refusals.load(&file);
         let parts = (storage.view.clone(), Arc::clone(&self.clock));
         tasks.spawn("refusals", refusals.keep(file, parts, tasks.clone()));
         let distributor = distributor.with_read_only(self.settings.storage.read_only);
-        let distributor = distributor.with_first_view(self.stages.pipeline.first_view.clone());
-        Arc::new(distributor.among(storage.peers.clone()))
+        Arc::new(distributor.with_first_view(self.stages.pipeline.first_view.clone()))
     }
 
     fn frontend(&mut self, storage: &Storage, distributor: &Distributor) -> Result<Frontend> {
         let frontend = Frontend::new(takt_query::Parts {
             settings: self.settings.query.clone(),
-            lanes: storage.lanes.clone(),
+            placement: Arc::new(storage.placement.clone()),
+            lanes: storage.placement.local_lanes().clone(),
             catalogue: storage.catalogue.clone(),
             dropped: Some(takt_query::Dropped {
                 catalogue: storage.dropped.clone(),
-                refusals: distributor.refusals().clone(),
+                refusals: distributor.rejections().clone(),
             }),
             view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
             metrics: takt_query::Metrics::register(&mut self.registry),
         });
         let frontend = frontend.map_err(|problem| anyhow!("`query.queriers`: {problem}"))?;
-        let (frontend, tasks) = (
-            frontend.beside(storage.peers.clone()),
-            &self.stages.pipeline.sample,
-        );
+        let tasks = &self.stages.pipeline.sample;
         // Both write blocks.
         if self.settings.storage.read_only {
             return Ok(frontend);

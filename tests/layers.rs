@@ -64,7 +64,10 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-meter",
             "takt-generator",
             "takt-peers",
-            "takt-ingest",
+            "takt-distributor",
+            "takt-lane",
+            "takt-placement",
+            "takt-recent",
             "takt-cells",
             "takt-compact",
             // The published view is read on the write path, so it stands below the edge.

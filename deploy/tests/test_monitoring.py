@@ -23,7 +23,7 @@ RUNBOOKS = (ROOT / "docs/runbooks.md").read_text()
 OF_THE_SCRAPE = {"job", "instance"}
 # Only processes that read Kafka have these, so they are looked for where they are registered.
 OVER_KAFKA = {
-    "tempo_ingest_group_partition_lag_seconds": "data-plane/ingest/src/partitions/metrics.rs",
+    "tempo_ingest_group_partition_lag_seconds": "data-plane/placement/src/kafka/metrics.rs",
     "takt_kafka_expired_records_total": "data-plane/kafka/src/metrics.rs",
 }
 # A cluster of one, with everything switched on that has metrics of its own. Nobody is at port 1, so these fail at once.

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use takt_follower::{Following, View, ViewHandle};
-use takt_ingest::keeper::{self, Isolation, Keeper};
-use takt_ingest::{Lanes, Spool, pipeline};
 use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_kit::{Problem, Problems};
 use takt_log::Handle;
 use takt_peers::{Census, Identity, Journals, Peers};
+use takt_placement::Placement;
+use takt_placement::bucket::{self, BucketCluster, Spool};
 use takt_reconcile::generation::{Generation, Place};
 use takt_reconcile::voters;
 use takt_wire::takt::admin::v1::Resource;
@@ -21,7 +21,7 @@ use takt_wire::takt::control::v1::NodeRole;
 use tokio::time::{Instant, sleep};
 
 use super::edge::Standing;
-use super::{Control, Nodes, Server, wire};
+use super::{Nodes, PlacementParts, Server, wire};
 use crate::config::{Ack, Cluster, Role};
 
 /// How long a process with a view of an earlier run waits for the control plane before it serves without.
@@ -47,7 +47,7 @@ pub(super) struct Entered {
 pub(super) struct Membership {
     node: String,
     following: Following,
-    isolation: Option<Isolation>,
+    cluster: Arc<BucketCluster>,
     is_introduced: Arc<AtomicBool>,
 }
 
@@ -127,50 +127,43 @@ impl Server<'_> {
         });
     }
 
-    /// Prepares the lanes of journals in the bucket. No journal is opened before [`Server::join`].
-    pub(super) async fn lanes_in(
+    /// Prepares a cluster with journals in the bucket. It opens no journal before [`Server::join_bucket_cluster`].
+    pub(super) async fn place_in_bucket(
         &mut self,
-        bucket: Bucket,
         cluster: &Cluster,
-        control: &Control,
-        (parts, generators): (pipeline::Parts, takt_generator::Generators),
-    ) -> Result<(Lanes, Peers, Keeper)> {
-        let settings = self.settings;
-        let Nodes::Here(router) = control.replicas.clone() else {
+        bucket: Bucket,
+        parts: PlacementParts<'_>,
+    ) -> Result<Placement> {
+        if let Nodes::Elsewhere(_) = parts.control.replicas {
             bail!(
                 "a cluster without Kafka requires a control plane in every process; remove `control.addresses`"
             );
-        };
-        let census = Census::new(bucket, vec![parts.kept.clone(), parts.dropped.clone()]);
-        let (view, clock) = (parts.view.clone(), Arc::clone(&self.clock));
-        let peers = self.peers(Journals::Bucket(census.clone()), &view);
-        let parts = keeper::Parts {
-            census,
-            control: self.control_plane(vec![router], &peers, &parts),
-            pipeline: parts,
-            generators: Some(generators),
-            meters: takt_meter::Metrics::register(&mut self.registry),
-            metrics: keeper::Metrics::register(&mut self.registry),
-        };
-        let keeping = keeper::Settings {
-            node: wire::node(settings).to_owned(),
-            max_lanes: cluster.max_lanes,
-            pipeline: wire::pipeline(settings),
-        };
-        let spool = self.spool(cluster).await?;
-        let isolation = Isolation::new(control.following.clone());
-        let (keeper, lanes) =
-            Keeper::new(keeping, parts, isolation, settings.journal.max_record_bytes);
-        let lanes = lanes.behind(spool.clone());
-        if let Some(spool) = spool {
-            let tasks = &self.stages.pipeline.sample;
-            let sending = spool.run(lanes.clone(), view, clock, tasks.clone());
-            self.stages
-                .pipeline
-                .first_view
-                .spawn(tasks, "spool", sending);
         }
-        Ok((lanes, peers, keeper))
+        let (view, spool) = (parts.lane.view.clone(), self.spool(cluster).await?);
+        let catalogues = vec![parts.lane.kept.clone(), parts.lane.dropped.clone()];
+        let census = Census::new(bucket, catalogues);
+        let settings = bucket::Settings {
+            max_adopted: cluster.max_lanes,
+            max_request_bytes: self.settings.journal.max_record_bytes,
+            lane: wire::pipeline(self.settings),
+        };
+        let parts = bucket::Parts {
+            peers: self.peers(Journals::Bucket(census.clone()), &view),
+            census,
+            control: self.control_client(parts.control),
+            lane: parts.lane,
+            spool: spool.clone(),
+            generators: Some(parts.generators),
+            meters: takt_meter::Metrics::register(&mut self.registry),
+            metrics: bucket::Metrics::register(&mut self.registry),
+        };
+        let cluster = BucketCluster::new(settings, parts);
+        if let Some(spool) = spool {
+            let (stages, clock) = (&self.stages.pipeline, Arc::clone(&self.clock));
+            let uploading = spool.run(cluster.lanes().clone(), view, clock, stages.sample.clone());
+            stages.first_view.spawn(&stages.sample, "spool", uploading);
+        }
+        Ok(Placement::Bucket(cluster))
     }
 
     pub(super) fn peers(&mut self, journals: Journals, view: &ViewHandle) -> Peers {
@@ -196,13 +189,13 @@ impl Server<'_> {
         Ok(Some(Spool::new(taken, takes_spans)))
     }
 
-    /// Makes this process known. The port for nodes must be served by now.
-    pub(super) async fn join(
+    /// Introduces this process to the others, and starts its lanes.
+    pub(super) async fn join_bucket_cluster(
         &self,
-        peers: &Peers,
-        keeper: Keeper,
+        cluster: &Arc<BucketCluster>,
         following: &Following,
     ) -> Membership {
+        let peers = cluster.peers();
         peers.greet_all().await;
         let (stages, build) = (&self.stages, &self.stages.pipeline.build);
         stages
@@ -211,15 +204,14 @@ impl Server<'_> {
         let membership = Membership {
             node: peers.own().node.clone(),
             following: following.clone(),
-            isolation: keeper.isolation(),
+            cluster: Arc::clone(cluster),
             is_introduced: Arc::default(),
         };
-        let lanes = keeper.lanes();
         let first_view = &stages.pipeline.first_view;
-        first_view.spawn(build, "keeper", keeper.run(build.clone()));
-        let (own, peers, problems) = (membership.clone(), peers.clone(), self.problems.clone());
+        first_view.spawn(build, "keeper", Arc::clone(cluster).run(build.clone()));
+        let (own, problems) = (membership.clone(), self.problems.clone());
         let introduce = async move {
-            own.introduce(&peers, &lanes).await;
+            own.introduce().await;
             own.report_isolation(&problems).await;
         };
         let stopped = stages.receive.stopped();
@@ -237,8 +229,8 @@ impl Server<'_> {
 impl Membership {
     /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, and it
     /// stores without delay.
-    async fn introduce(&self, peers: &Peers, lanes: &Lanes) {
-        while lanes.own().is_none() {
+    async fn introduce(&self) {
+        while self.cluster.lanes().own().is_none() {
             sleep(LOOK_EVERY).await;
         }
         let (following, deadline) = (&self.following, Instant::now() + JOINED_WITHIN);
@@ -249,16 +241,12 @@ impl Membership {
         while view().rows.get(Resource::Node, "", &self.node).is_none() && !goes_without() {
             sleep(LOOK_EVERY).await;
         }
-        peers.greet_all().await;
+        self.cluster.peers().greet_all().await;
         following.say(|heartbeat| heartbeat.roles.push(NodeRole::LiveStore.into()));
         while view().members.iter().all(|it| it.node != self.node) && !goes_without() {
             sleep(LOOK_EVERY).await;
         }
         self.is_introduced.store(true, Ordering::Relaxed);
-    }
-
-    fn isolated_for(&self) -> Option<Duration> {
-        self.isolation.as_ref()?.duration()
     }
 
     /// Reports a problem whenever this process is isolated. Never returns.
@@ -272,6 +260,7 @@ impl Membership {
         loop {
             // A repeated takeover restarts the duration without ending the isolation.
             is_isolated = self
+                .cluster
                 .isolated_for()
                 .is_some_and(|it| is_isolated || it >= ISOLATION_REPORTED_AFTER);
             problems.set("isolated", is_isolated.then(|| problem.clone()));
@@ -288,6 +277,7 @@ impl Standing for Membership {
             );
         }
         if self
+            .cluster
             .isolated_for()
             .is_some_and(|it| it < ISOLATED_UNREADY_FOR)
         {

@@ -64,7 +64,7 @@ impl Server<'_> {
         for (duty, work) in [(rules::DUTY, rules.work), ("canary", canary)] {
             let Some(work) = work else { continue };
             let elected = elected.get_or_create_owned(&[("duty", duty)]);
-            match &storage.peers {
+            match &storage.peers() {
                 None => self.run_alone(duty, &work, &elected),
                 Some(peers) => {
                     let claim = self.run_if_elected(duty, work, elected, control, peers);

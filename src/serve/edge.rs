@@ -16,8 +16,8 @@ use prometheus_client::registry::Registry;
 use takt_cells::{FROM_CELL, FromCell};
 use takt_follower::Following;
 use takt_gateway::Gateway;
-use takt_ingest::Lanes;
 use takt_kit::{Clock, Problem, Problems, Tasks};
+use takt_lane::Lanes;
 use takt_query::{BuildInfo, Frontend, Pages, QuerierService, RemoteSampling, Streaming};
 use takt_wire::methods::AdminMethod;
 use tokio::net::TcpListener;
@@ -129,7 +129,7 @@ impl Readiness {
             return Err("Application is stopping".to_owned());
         }
         if !self.was_read.load(Ordering::Relaxed) {
-            let read = self.lanes.own().map_or(Ok(()), |own| own.is_read());
+            let read = self.lanes.own().map_or(Ok(()), |own| own.check_ready());
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
             self.was_read.store(true, Ordering::Relaxed);
         }

@@ -7,24 +7,23 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use axum::Router;
-use takt_follower::{Following, Replicas, Source, View};
-use takt_generator::Generators;
-use takt_ingest::keeper::{self, ControlPlane};
-use takt_ingest::partitions::{self, Keeper};
-use takt_ingest::{FirstView, Lanes, OverKafka, pipeline};
+use takt_follower::{Following, View};
 use takt_journal::bucket::Bucket;
 use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::{Kafka, Tokens};
 use takt_kit::Tasks;
+use takt_lane::FirstView;
 use takt_meter::Meter;
-use takt_peers::{Journals, Losses, Partitions, Peers};
+use takt_peers::{Journals, Losses, Partitions};
+use takt_placement::Placement;
+use takt_placement::kafka::{self as placement, KafkaCluster};
 use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
 use takt_wire::takt::admin::v1::{Change, Resource, RingPurpose, UpdateRingRequest};
 use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::edge::Standing;
-use super::{Control, Nodes, Server, Storage, wire};
+use super::{Nodes, PlacementParts, Server, wire};
 use crate::config::{Cluster, Role, Target};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -45,8 +44,7 @@ pub(super) struct Roles {
     pub(super) following: Following,
     pub(super) losses: Losses,
     first_view: FirstView,
-    kafka: Kafka,
-    keeper: Arc<Keeper>,
+    cluster: Arc<KafkaCluster>,
     /// Once: balancers are not to lose all processes because Kafka is away.
     was_ready: AtomicBool,
     /// Otherwise a live store that stops is expected back, and keeps its seats for a while.
@@ -54,79 +52,64 @@ pub(super) struct Roles {
 }
 
 impl Server<'_> {
-    /// With its journal in Kafka, and the notes of that in `notes`.
-    pub(super) fn over_kafka(
+    /// Starts the jobs of a cluster with journals in Kafka. The `checkpoints` of the partitions are in the bucket.
+    pub(super) fn place_in_kafka(
         &mut self,
         kafka: takt_kafka::Settings,
         cluster: &Cluster,
-        notes: Bucket,
-        (control, generators): (&Control, &Generators),
-    ) -> Result<Storage> {
-        let (settings, following) = (self.settings, &control.following);
-        let parts = self.blocks(following.view().clone());
-        let catalogues = vec![parts.kept.clone(), parts.dropped.clone()];
-        let (losses, first_view) = (
-            self.losses(cluster)?,
-            self.stages.pipeline.first_view.clone(),
-        );
+        checkpoints: Bucket,
+        parts: PlacementParts<'_>,
+    ) -> Result<Placement> {
+        let (settings, control, lane) = (self.settings, parts.control, parts.lane);
         let partitions = Partitions::new(
             kafka.topic.clone(),
-            notes,
-            losses.clone(),
-            parts.view.clone(),
-            catalogues,
+            checkpoints,
+            self.losses(cluster)?,
+            lane.view.clone(),
+            vec![lane.kept.clone(), lane.dropped.clone()],
         );
-        let peers = self.peers(Journals::Kafka(partitions.clone()), &parts.view);
-        let kafka = self.kafka(kafka, following)?;
-        let meter = self.meter_without_journal()?;
-        let lanes = Lanes::from(OverKafka {
-            kafka: kafka.clone(),
-            meter: meter.clone(),
-            max_request_bytes: settings.journal.max_record_bytes,
-            view: parts.view.clone(),
-        });
-        let keeping = partitions::Parts {
-            kafka: kafka.clone(),
+        let peers = self.peers(Journals::Kafka(partitions.clone()), &lane.view);
+        let kafka = self.kafka(kafka, &control.following)?;
+        let parts = placement::Parts {
+            peers: peers.clone(),
+            generator_broker: Arc::new(kafka.in_group(&settings.generator.consumer_group)),
+            broker: Arc::new(kafka),
             partitions,
-            following: following.clone(),
-            first_view: first_view.clone(),
-            control: match control.replicas.clone() {
-                Nodes::Here(router) => self.control_plane(vec![router], &peers, &parts),
-                Nodes::Elsewhere(channels) => self.control_plane(channels, &peers, &parts),
-            },
-            pipeline: parts.clone(),
-            generators: generators.clone(),
-            of_generators: kafka.in_group(&settings.generator.consumer_group),
-            meters: meter.metrics(),
-            metrics: partitions::Metrics::register(&mut self.registry),
+            control: self.control_client(control),
+            lane,
+            generators: parts.generators,
+            meter: self.meter_without_journal()?,
+            metrics: placement::Metrics::register(&mut self.registry),
         };
+        let settings = placement::Settings {
+            roles: wire::roles(settings),
+            max_request_bytes: settings.journal.max_record_bytes,
+            lane: wire::pipeline(settings),
+        };
+        let stages = &self.stages;
         if let Nodes::Here(router) = control.replicas.clone() {
-            let tasks = &self.stages.receive;
-            tasks.spawn("ring", found_ring(router, following.clone(), tasks.clone()));
+            let ring = found_ring(router, control.following.clone(), stages.receive.clone());
+            stages.receive.spawn("ring", ring);
         }
-        let node = wire::node(settings).to_owned();
-        let (own, tasks) = (
-            (node.clone(), wire::roles(settings)),
-            &self.stages.pipeline.build,
-        );
-        let roles = Roles {
-            keeper: Keeper::start(own, wire::pipeline(settings), keeping, lanes.clone(), tasks),
-            target: settings.target.clone(),
-            node,
+        let (first_view, tasks) = (&stages.pipeline.first_view, &stages.pipeline.build);
+        let cluster = KafkaCluster::start(settings, parts, first_view, tasks);
+        stages
+            .cluster
+            .spawn("peers", peers.run(stages.cluster.clone()));
+        Ok(Placement::Kafka(cluster))
+    }
+
+    pub(super) fn roles(&self, cluster: &Arc<KafkaCluster>, following: &Following) -> Roles {
+        Roles {
+            target: self.settings.target.clone(),
+            node: wire::node(self.settings).to_owned(),
             following: following.clone(),
-            losses,
-            first_view,
-            kafka,
+            losses: cluster.losses().clone(),
+            first_view: self.stages.pipeline.first_view.clone(),
+            cluster: Arc::clone(cluster),
             was_ready: AtomicBool::new(false),
             goes_for_good: AtomicBool::new(false),
-        };
-        let tasks = &self.stages.cluster;
-        tasks.spawn("peers", peers.clone().run(tasks.clone()));
-        Ok(Storage {
-            peers: Some(peers),
-            roles: Some(Arc::new(roles)),
-            ..Storage::new(parts, lanes, generators)
-        })
+        }
     }
 
     /// Returns the meter for usage that is in no partition, such as queries and rejected requests.
@@ -203,22 +186,6 @@ impl Server<'_> {
         }
         Ok(kafka)
     }
-
-    pub(super) fn control_plane<S: Source>(
-        &self,
-        sources: Vec<S>,
-        peers: &Peers,
-        parts: &pipeline::Parts,
-    ) -> Arc<dyn keeper::Control> {
-        Arc::new(ControlPlane {
-            replicas: Replicas::new(sources),
-            view: parts.view.clone(),
-            peers: peers.clone(),
-            incarnation: self.started.0,
-            report_every: self.settings.report_every,
-            clock: Arc::clone(&self.clock),
-        })
-    }
 }
 
 /// Makes the ring of partitions, unless somebody has: one for each live store of a zone.
@@ -261,10 +228,10 @@ impl Roles {
 
     fn has_all_it_needs(&self, view: &View) -> Result<(), String> {
         if self.target.has_any(&KAFKA) {
-            self.kafka.check()?;
+            self.cluster.broker().check()?;
         }
         let mut written = view.partitions.iter().filter(|it| it.standing.writable());
-        let there_are = self.kafka.partitions(Topic::SPANS);
+        let there_are = self.cluster.broker().partitions(Topic::SPANS);
         if self.has(Role::Distributor) && !written.any(|it| it.number < there_are) {
             return Err("No partition accepts spans yet: a partition becomes active ten seconds after a `live-store` process is assigned to it; see `/partition/ring`".to_owned());
         }
@@ -273,7 +240,7 @@ impl Roles {
             if view.node(&self.node).is_none() && self.following.status().connected {
                 return Err("Joining the cluster".to_owned());
             }
-            let read = self.keeper.is_read();
+            let read = self.cluster.check_ready();
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
         }
         Ok(())
@@ -299,7 +266,7 @@ impl Standing for Roles {
         {
             super::cluster::takes_work(&view, &self.node)?;
         }
-        Ok(self.kafka.troubles())
+        Ok(self.cluster.broker().troubles())
     }
 
     fn leave(&self) {

@@ -46,7 +46,7 @@ impl Server<'_> {
     /// A frontend in a cluster serves the rules and alerts APIs even if only other processes have the ruler enabled.
     pub(super) fn rules(&mut self, frontend: &Frontend, storage: &Storage) -> Result<Rules> {
         let (settings, board) = (self.settings, Board::default());
-        let peers = storage.peers.clone();
+        let peers = storage.peers();
         let peers = peers.filter(|_| settings.target.has(Role::QueryFrontend));
         let mut rules = Rules::default();
         match &settings.ruler {
@@ -82,7 +82,7 @@ impl Server<'_> {
         storage: &Storage,
         board: &Board,
     ) -> Result<Action<Infallible>> {
-        let (mut settings, peers) = (settings.clone(), storage.peers.clone());
+        let (mut settings, peers) = (settings.clone(), storage.peers());
         if peers.is_some() {
             settings.max_failover = 2 * self.settings.control.reconciler.waits.lost_after;
         }

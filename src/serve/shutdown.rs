@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use futures::future::select_all;
-use takt_ingest::pipeline;
 use takt_kit::Tasks;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
@@ -36,7 +35,7 @@ impl Signals {
 #[derive(Debug, Default)]
 pub(super) struct Stages {
     pub(super) receive: Tasks,
-    pub(super) pipeline: pipeline::Stages,
+    pub(super) pipeline: takt_lane::Stages,
     pub(super) api: Tasks,
     pub(super) cluster: Tasks,
     pub(super) control: Tasks,

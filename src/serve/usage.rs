@@ -11,10 +11,11 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
-use takt_ingest::Lanes;
 use takt_kit::Clock;
 use takt_peers::Peers;
+use takt_placement::Placement;
 use takt_query::PARTIAL_HEADER;
+use takt_recent::ReadPlacement as _;
 
 use super::{Storage, peer_http};
 
@@ -23,7 +24,7 @@ const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 struct ClusterUsage {
-    lanes: Lanes,
+    placement: Placement,
     peers: Peers,
     view: ViewHandle,
     clock: Arc<dyn Clock>,
@@ -39,15 +40,15 @@ struct NodeUsage {
 impl ClusterUsage {
     fn new(storage: &Storage, clock: &Arc<dyn Clock>) -> Option<Self> {
         Some(Self {
-            lanes: storage.lanes.clone(),
-            peers: storage.peers.clone()?,
+            placement: storage.placement.clone(),
+            peers: storage.peers()?,
             view: storage.view.clone(),
             clock: Arc::clone(clock),
         })
     }
 
     fn own(&self) -> NodeUsage {
-        let page = self.lanes.meter().map(|it| it.costs(self.clock.now()));
+        let page = self.placement.meter().map(|it| it.costs(self.clock.now()));
         NodeUsage {
             node: self.peers.own().node.clone(),
             page: page.unwrap_or_default(),

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use takt_ingest::builder;
-use takt_ingest::pipeline::{self, LaneSettings};
 use takt_journal::bucket;
+use takt_lane::{LaneSettings, builder};
 use takt_log::Dial;
 use takt_model::UnixNano;
 use takt_store::{Azure, Backend, Gcs, S3, catalogue};
@@ -195,8 +194,8 @@ fn text(secret: Option<&Secret>) -> Option<String> {
     secret.map(|secret| secret.reveal().to_owned())
 }
 
-pub(super) fn pipeline(settings: &Settings) -> pipeline::Settings {
-    pipeline::Settings {
+pub(super) fn pipeline(settings: &Settings) -> takt_lane::Settings {
+    takt_lane::Settings {
         kept: LaneSettings {
             live: live(settings),
             builder: builder(settings),

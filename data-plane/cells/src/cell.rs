@@ -11,11 +11,9 @@ use prometheus_client::metrics::counter::Counter;
 use prost::Message as _;
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder};
-use takt_ingest::{Accepted, Refused};
 use takt_kit::rate::{Rate, RateLimiter};
-use takt_kit::{Budget, Code, Reject, Tasks, blocking};
+use takt_kit::{Budget, Code, Reject, Tasks};
 use takt_model::TenantId;
-use takt_trace::scan::scan;
 use tokio::time::Instant;
 use tonic_types::pb::Status;
 
@@ -99,26 +97,17 @@ impl Cell {
         self.line.0.address.timeout
     }
 
-    /// Has an encoded `ExportTraceServiceRequest` taken in there. When it returns `Ok`, the cell has said so.
+    /// Forwards an encoded `ExportTraceServiceRequest`, and returns the cell's report of rejected spans.
     ///
     /// # Errors
-    /// What the cell refuses, in its words; and when it does not answer.
-    pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<Accepted, Refused> {
-        let pushed = match self.under_way.reserve(request.len()) {
-            Ok(_held) => self.line.push(tenant, request.clone()).await,
-            Err(full) => Err(self.line.unanswered(&format!(
+    /// When the cell rejects the whole request or does not respond.
+    pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<PartialSuccess, Reject> {
+        let _reserved = self.under_way.reserve(request.len()).map_err(|full| {
+            self.line.unanswered(&format!(
                 "too much data is already being sent to the cell: {full}"
-            ))),
-        };
-        // Only counted: what is wrong with a request, the cell has said.
-        let spans = blocking(move || scan(&request, |_| true).map_or(0, |found| found.spans)).await;
-        let partial = pushed.map_err(|reject| Refused { reject, spans })?;
-        let rejected = u64::try_from(partial.rejected_spans).unwrap_or(0);
-        Ok(Accepted {
-            accepted_spans: spans.saturating_sub(rejected),
-            rejected_spans: rejected,
-            reason: Some(partial.error_message).filter(|reason| !reason.is_empty()),
-        })
+            ))
+        })?;
+        self.line.push(tenant, request).await
     }
 
     /// Asks a path of Tempo's API. The answer may be a refusal of any status.

@@ -96,7 +96,7 @@ async fn a_cell_that_is_dead_is_named_and_may_be_tried_again() {
     let (cells, _tasks) = cells("eu-1", &[]);
     let cell = cells.writes(&shop, false).unwrap().unwrap();
     let refused = cell.push(&shop, Bytes::new()).await.unwrap_err();
-    assert_eq!(refused.reject.reason, "CELL_UNAVAILABLE");
-    assert!(refused.reject.message.contains("`eu-1`"));
-    assert!(refused.reject.retry_after.is_some());
+    assert_eq!(refused.reason, "CELL_UNAVAILABLE");
+    assert!(refused.message.contains("`eu-1`"));
+    assert!(refused.retry_after.is_some());
 }

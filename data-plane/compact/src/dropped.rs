@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use takt_follower::TenantState;
-use takt_ingest::set_aside::SetAside;
 use takt_kit::Tasks;
+use takt_lane::set_aside::SetAside;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
 use takt_store::{Blocks, Catalogue};

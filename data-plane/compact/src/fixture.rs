@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use takt_block::Spec;
 use takt_follower::{Replicas, View, ViewHandle};
-use takt_ingest::Lanes;
-use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
+use takt_lane::Lanes;
+use takt_lane::set_aside::SetAside;
 use takt_model::{BlockId, TenantId, UnixNano};
+use takt_placement::Placement;
 use takt_store::{Blocks, Catalogue, Metrics, Settings, Store, catalogue};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -43,8 +44,7 @@ impl Fixture {
         let parts = Parts {
             catalogue: Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
             view: ViewHandle::new(View::default()),
-            lanes: Lanes::default(),
-            peers: None,
+            placement: Placement::Local(Lanes::default()),
             set_aside: SetAside::in_dir(dir.path().join("set-aside")),
             dropped: None,
             clock: Arc::new(clock.clone()),

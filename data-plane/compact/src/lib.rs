@@ -33,11 +33,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use takt_follower::{Source, ViewHandle};
-use takt_ingest::Lanes;
-use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock, Problems, Tasks};
+use takt_lane::set_aside::SetAside;
 use takt_model::{BlockFormat, BlockId, TenantId};
-use takt_peers::Peers;
+use takt_placement::Placement;
 use takt_store::Catalogue;
 use takt_store::catalogue::CommitError;
 
@@ -111,10 +110,8 @@ pub struct Job<'a> {
 pub struct Parts {
     pub catalogue: Catalogue,
     pub view: ViewHandle,
-    /// Recent spans are brought into blocks before traces are taken out.
-    pub lanes: Lanes,
-    /// The other processes of a cluster: they have recent spans, too, and each plans for some of the tenants.
-    pub peers: Option<Peers>,
+    /// Flushes recent spans to blocks before a job needs them, and knows the other processes.
+    pub placement: Placement,
     /// What could not be in a block.
     pub set_aside: SetAside,
     /// Where dropped traces are, if they stay for a while.

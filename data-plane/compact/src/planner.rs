@@ -14,6 +14,7 @@ use takt_journal::{LogId, Offset};
 use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_peers::{Journals, Peers, Seat};
+use takt_recent::ReadPlacement as _;
 use takt_store::Blocks;
 use takt_store::catalogue::CommitError;
 use takt_wire::takt::control::log::v1 as log;
@@ -215,7 +216,7 @@ impl<S: Source> Planner<S> {
     /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle. Over Kafka, who is told to plan
     /// does so for all.
     fn is_planned_here(&self, tenant: &TenantId) -> bool {
-        let peers = self.parts.peers.as_ref();
+        let peers = self.parts.placement.peers();
         let sharing = peers.filter(|peers| matches!(peers.journals(), Journals::Bucket(_)));
         let owner = |peers: &Peers| peers.owner_of(Role::LiveStore, tenant.as_str().as_bytes());
         matches!(sharing.map(owner), None | Some(Seat::Here))
@@ -227,7 +228,7 @@ impl<S: Source> Planner<S> {
             let range = meta.takt.journal?;
             Some((LogId(range.log?), Offset(range.to)))
         };
-        let Some(peers) = &self.parts.peers else {
+        let Some(peers) = self.parts.placement.peers() else {
             return Ok(plan::settled(blocks));
         };
         let mut blocks = blocks.to_vec();
@@ -244,7 +245,8 @@ impl<S: Source> Planner<S> {
         let view = self.parts.view.load();
         for (tenant, known) in &mut self.tenants {
             // The catalogue in memory shows neither the blocks of other processes, nor dropped traces and decision segments.
-            let may_have_changed = self.parts.peers.is_some() || view.sampling.weighs(tenant);
+            let may_have_changed =
+                self.parts.placement.peers().is_some() || view.sampling.weighs(tenant);
             if may_have_changed || self.parts.catalogue.is_untidy(tenant) {
                 known.due = known.due.min(now);
             }

@@ -227,7 +227,8 @@ impl<S: Source> Worker<S> {
 
     /// Meanwhile this process brings no dropped trace back.
     async fn hold_restores(&self, tenant: &TenantId) -> tokio::sync::OwnedMutexGuard<()> {
-        self.parts.lanes.restoring(tenant).lock_owned().await
+        let lanes = self.parts.placement.local_lanes();
+        lanes.restore_lock(tenant).lock_owned().await
     }
 
     /// The same worker for what was dropped.
@@ -242,7 +243,7 @@ impl<S: Source> Worker<S> {
 
     /// Brings recent spans into blocks, kept and dropped ones, of all processes.
     async fn flush(&self) -> Result<(), Failure> {
-        match self.parts.lanes.flush(self.parts.peers.as_ref()).await {
+        match self.parts.placement.flush().await {
             true => Ok(()),
             false => Err(Failure::Later(
                 "the job must wait until all recent spans are stored in blocks: some are not flushed to blocks yet, or a process that has recent spans is not responding".to_owned(),

@@ -7,13 +7,14 @@ use std::time::Duration;
 use http::Extensions;
 use takt_cells::{Cells, FromCell};
 use takt_follower::{View, ViewHandle};
-use takt_ingest::Lanes;
-use takt_ingest::sampler::Arrivals;
 use takt_kit::{Clock, Credential, Shares};
+use takt_lane::Lanes;
+use takt_lane::sampler::SamplerHandle;
 use takt_meter::Dimension;
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_peers::Peers;
 use takt_policy::sight::Sight;
+use takt_recent::{ReadPlacement, Rejections};
 use takt_store::{Catalogue, Store};
 use takt_traceql::{Filter, Query};
 
@@ -42,8 +43,6 @@ pub struct Frontend {
     /// What tells the caller from others of the tenant.
     credential: Option<Credential>,
     cells: Cells,
-    /// The other processes of its cluster.
-    peers: Option<Peers>,
     /// Another cell asks: what is elsewhere, it asks for itself.
     is_asked_by_cell: bool,
     /// Reads what was dropped, and not what was kept.
@@ -68,6 +67,8 @@ struct Inner {
 #[derive(Debug)]
 pub struct Parts {
     pub settings: Settings,
+    pub placement: Arc<dyn ReadPlacement>,
+    /// For restoring dropped traces.
     pub lanes: Lanes,
     pub catalogue: Catalogue,
     /// Where dropped traces are, if they stay for a while.
@@ -116,7 +117,6 @@ impl Frontend {
             seen: None,
             credential: None,
             cells,
-            peers: None,
             is_asked_by_cell: false,
             is_of_dropped: false,
         })
@@ -126,12 +126,6 @@ impl Frontend {
     #[must_use]
     pub fn among(self, cells: Cells) -> Self {
         Self { cells, ..self }
-    }
-
-    /// The same one for a cluster: it asks all processes for their recent spans, and each block where its cache is.
-    #[must_use]
-    pub fn beside(self, peers: Option<Peers>) -> Self {
-        Self { peers, ..self }
     }
 
     /// The same one for a caller, who may see a part of what there is: the gateway says who and what beside their request.
@@ -201,7 +195,7 @@ impl Frontend {
     pub(crate) fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
         let parts = &self.inner.parts;
         Some(Bill {
-            meter: parts.lanes.meter()?,
+            meter: parts.placement.meter()?,
             view: parts.view.clone(),
             clock: Arc::clone(&parts.clock),
             tenants: tenants.to_vec(),
@@ -210,7 +204,7 @@ impl Frontend {
 
     /// Whose the bytes are that tenants sent, in the text form of Prometheus.
     pub(crate) fn costs(&self) -> String {
-        let meter = self.lanes().meter();
+        let meter = self.placement().meter();
         meter.map_or_else(String::new, |meter| {
             meter.costs(self.inner.parts.clock.now())
         })
@@ -248,12 +242,15 @@ impl Frontend {
     }
 
     /// Those of this process, its own first.
-    pub(crate) fn samplers(&self) -> Vec<Arrivals> {
+    pub(crate) fn samplers(&self) -> Vec<SamplerHandle> {
         let lanes = self.lanes().all();
-        lanes.iter().filter_map(|it| it.arrivals.clone()).collect()
+        lanes
+            .iter()
+            .filter_map(|it| it.sampler_handle().cloned())
+            .collect()
     }
 
-    pub(crate) fn refusals(&self) -> Option<&takt_ingest::Refusals> {
+    pub(crate) fn refusals(&self) -> Option<&Rejections> {
         Some(&self.inner.parts.dropped.as_ref()?.refusals)
     }
 
@@ -266,7 +263,11 @@ impl Frontend {
     }
 
     pub(crate) fn peers(&self) -> Option<&Peers> {
-        self.peers.as_ref()
+        self.placement().peers()
+    }
+
+    pub(crate) fn placement(&self) -> &dyn ReadPlacement {
+        &*self.inner.parts.placement
     }
 
     pub(crate) fn journal_wait(&self) -> Duration {

@@ -15,13 +15,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use takt_block::TraceFilter;
-use takt_ingest::Lane;
-use takt_ingest::sampler::Arrivals;
 use takt_journal::Topic;
 use takt_journal::bucket::{Duty, Name};
 use takt_live::{Live, Segment};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{Census, Journals, Tenure};
+use takt_recent::{LaneReader, SamplerReader};
 use takt_store::News;
 
 pub(crate) use self::observe::{Observed, Standing};
@@ -192,8 +191,8 @@ impl Frontend {
     /// What this process has, after a bounded wait for its logs.
     async fn snapshot(&self, tenants: &[TenantId], about: Option<TraceId>) -> Snapshot {
         let wait = self.journal_wait();
-        let is_sent = self.is_of_dropped() || self.lanes().catch_up(wait).await;
-        let lanes = self.lanes().all();
+        let is_sent = self.is_of_dropped() || self.placement().catch_up(wait).await;
+        let lanes = self.placement().lanes();
         let lives = lanes.iter().map(|lane| lane.live_of(self.topic()).cloned());
         let lives: Vec<Option<Live>> = lives.collect();
         let progress = lanes.iter().map(|lane| self.progress(lane));
@@ -202,11 +201,16 @@ impl Frontend {
             own.is_read &= is_sent;
         }
         // Who has a lane for one of them has said more.
-        progress.extend(self.lanes().unread().into_iter().map(|log| Progress {
-            tenure: Some(Tenure { log, term: 0 }),
-            is_read: false,
-            lag: NOT_HERE,
-        }));
+        progress.extend(
+            self.placement()
+                .unread_journals()
+                .into_iter()
+                .map(|log| Progress {
+                    tenure: Some(Tenure { log, term: 0 }),
+                    is_read: false,
+                    lag: NOT_HERE,
+                }),
+        );
         // Before its spans: what leaves the sampler meanwhile is found where it went.
         let trace = about.map(|id| self.trace_state(&lanes, tenants, id));
         let of = tenants.to_vec();
@@ -236,9 +240,9 @@ impl Frontend {
         }
     }
 
-    async fn progress(&self, lane: &Lane) -> Progress {
-        let is_apart = lane.live_of(Topic::SPANS).is_none();
-        let sampler = lane.arrivals.as_ref().map(Arrivals::lag);
+    async fn progress(&self, lane: &LaneReader) -> Progress {
+        let is_apart = lane.kept.is_none();
+        let sampler = lane.sampler.as_ref().map(SamplerReader::lag);
         let sampler = sampler.filter(|lag| is_apart && *lag > SAMPLER_BEHIND);
         let (is_read, lag) = match (sampler, lane.live_of(self.topic())) {
             (Some(lag), _) => (false, lag),
@@ -252,7 +256,7 @@ impl Frontend {
         }
     }
 
-    fn trace_state(&self, lanes: &[Arc<Lane>], tenants: &[TenantId], id: TraceId) -> TraceState {
+    fn trace_state(&self, lanes: &[LaneReader], tenants: &[TenantId], id: TraceId) -> TraceState {
         let (view, mut state) = (self.view(), TraceState::default());
         for (lane, tenant) in lanes
             .iter()
@@ -261,7 +265,7 @@ impl Frontend {
             let live = lane.live_of(self.topic());
             state.is_oversized |= live.is_some_and(|live| live.is_oversized(tenant, id));
             let sampler = lane
-                .arrivals
+                .sampler
                 .as_ref()
                 .filter(|_| view.sampling.of(tenant).is_some());
             state.is_held_back |= sampler.is_some_and(|it| it.holds_back(tenant, id));

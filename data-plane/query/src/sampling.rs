@@ -13,9 +13,9 @@ mod trial;
 
 use std::collections::HashSet;
 
-use takt_ingest::Refusals;
 use takt_model::{TenantId, TraceId};
 use takt_policy::trace_state::{Back, Told};
+use takt_recent::Rejections;
 use takt_store::Catalogue;
 use takt_trace::{Projection, SpanColumns, reorder};
 use takt_traceql::Static;
@@ -38,7 +38,7 @@ const GONE: &str = "the earlier spans of this trace were dropped and cannot be r
 #[derive(Debug, Clone)]
 pub struct Dropped {
     pub catalogue: Catalogue,
-    pub refusals: Refusals,
+    pub refusals: Rejections,
 }
 
 /// The spans of a trace, each once, and why some may lack.

@@ -23,9 +23,9 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prometheus_client::registry::Registry;
 use prost::Message as _;
 use takt_cells::Cells;
+use takt_distributor::Distributor;
 use takt_follower::{View, ViewHandle};
 use takt_gateway::Gateway;
-use takt_ingest::Distributor;
 use takt_journal::{Fsync, Journal};
 use takt_kit::{SystemClock, Tasks};
 use takt_live::Live;
@@ -134,7 +134,9 @@ fn distributor(dir: &std::path::Path, registry: &mut Registry) -> Arc<Distributo
     let live = Live::new(takt_live::Settings::default(), parts);
     let clock = Arc::new(SystemClock);
     Arc::new(Distributor::new(
-        takt_ingest::Lane::new(live, Arc::new(journal)).into(),
+        takt_placement::Placement::Local(
+            takt_lane::Lane::unmanaged(live, Arc::new(journal)).into(),
+        ),
         view,
         clock,
         registry,

@@ -9,9 +9,9 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use http_body::Body;
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
+use takt_distributor::Accepted;
 use takt_formats::Format;
 use takt_http::Peer;
-use takt_ingest::Accepted;
 
 use crate::encoding::{self, Encoding};
 use crate::receiver::{Arrived, Receiver, Sent};

@@ -11,9 +11,9 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 };
 use prost::Message as _;
 use serde_json::json;
+use takt_distributor::Accepted;
 use takt_formats::Format;
 use takt_http::{Peer, discard};
-use takt_ingest::Accepted;
 use takt_kit::Reject;
 
 use crate::encoding::{self, Encoding};

@@ -9,11 +9,11 @@ use futures::future::OptionFuture;
 use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
-use takt_cells::{CELL_REFUSED, Cells, FROM_CELL};
+use takt_cells::{CELL_REFUSED, Cell, Cells, FROM_CELL};
+use takt_distributor::{Accepted, Distributor, Rejected};
 use takt_formats::{Format, Options};
 use takt_gateway::{Admitted, Gateway};
 use takt_http::{Acceptor, Peer, TlsError, Unread, read_body};
-use takt_ingest::{Accepted, Distributor, Refused};
 use takt_kit::shares::Seat;
 use takt_kit::{Clock, Code, Reject, Share, Shares};
 use takt_model::TenantId;
@@ -389,14 +389,14 @@ impl Receiver {
         tenant: &TenantId,
         request: Bytes,
         is_cell: bool,
-    ) -> Result<Accepted, Refused> {
+    ) -> Result<Accepted, Rejected> {
         let Parts {
             cells, distributor, ..
         } = &self.0.parts;
         let cell = cells.writes(tenant, is_cell);
-        let cell = cell.map_err(|reject| Refused { reject, spans: 0 })?;
+        let cell = cell.map_err(|reject| Rejected { reject, spans: 0 })?;
         let accepted = match cell {
-            Some(cell) => cell.push(tenant, request.clone()).await?,
+            Some(cell) => push_to_cell(&cell, tenant, request.clone()).await?,
             None => distributor.push(tenant, request.clone()).await?,
         };
         if !is_cell {
@@ -404,6 +404,24 @@ impl Receiver {
         }
         Ok(accepted)
     }
+}
+
+async fn push_to_cell(
+    cell: &Cell,
+    tenant: &TenantId,
+    request: Bytes,
+) -> Result<Accepted, Rejected> {
+    let pushed = cell.push(tenant, request.clone()).await;
+    // The scan only counts spans. The cell has validated the request.
+    let count = move || takt_trace::scan::scan(&request, |_| true).map_or(0, |found| found.spans);
+    let spans = takt_kit::blocking(count).await;
+    let partial = pushed.map_err(|reject| Rejected { reject, spans })?;
+    let rejected_spans = u64::try_from(partial.rejected_spans).unwrap_or(0);
+    Ok(Accepted {
+        accepted_spans: spans.saturating_sub(rejected_spans),
+        rejected_spans,
+        reason: Some(partial.error_message).filter(|reason| !reason.is_empty()),
+    })
 }
 
 /// The request as protobuf. Work that takes long leaves the thread that serves connections.

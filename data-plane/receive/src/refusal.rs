@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use takt_cells::CELL_REFUSED;
-use takt_ingest::RETRY_AFTER;
+use takt_distributor::RETRY_AFTER;
 use takt_kit::{Code, Reject, shares};
 use takt_model::IdError;
 

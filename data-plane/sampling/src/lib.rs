@@ -9,7 +9,7 @@
 //!   others. What those have learned is the tenant's [`Traffic`].
 //! - A [`Backtest`] does the same with traces that are stored.
 //!
-//! What runs it is `takt_ingest::sampler`. Start reading at [`Window`].
+//! What runs it is `takt_lane::sampler`. Start reading at [`Window`].
 
 mod backtest;
 mod decision;

@@ -55,12 +55,14 @@ impl World {
         };
         let live = Live::new(takt_live::Settings::default(), parts);
         live.begin(&taken.cuts);
+        let lanes: takt_lane::Lanes = takt_lane::Lane::unmanaged(live, taken.intake).into();
         let frontend = Frontend::new(takt_query::Parts {
             settings: takt_query::Settings {
                 multitenancy_enabled: true,
                 ..takt_query::Settings::default()
             },
-            lanes: takt_ingest::Lane::new(live, taken.intake).into(),
+            placement: Arc::new(lanes.clone()),
+            lanes,
             catalogue: catalogue.clone(),
             dropped: None,
             view: ViewHandle::default(),

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use takt_block::partition::PartitionId;
 use takt_follower::{View, ViewHandle};
-use takt_ingest::Lanes;
-use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock as _, Problems};
+use takt_lane::Lanes;
+use takt_lane::set_aside::SetAside;
 use takt_model::{Limits, UnixNano};
+use takt_placement::Placement;
 use takt_wire::takt::admin::v1::{Segment, SegmentState};
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::log::v1::{IndexJob, RetireReason, SegmentSpec};
@@ -55,8 +56,7 @@ impl Sampled {
         Parts {
             catalogue: self.kept.catalogue(),
             view: ViewHandle::new(View::default()),
-            lanes: Lanes::default(),
-            peers: None,
+            placement: Placement::Local(Lanes::default()),
             set_aside: set_aside("kept"),
             dropped: Some(Dropped {
                 catalogue: self.dropped.catalogue(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use takt_block::{Meta, TraceFilter};
 use takt_follower::Source;
-use takt_ingest::set_aside::Spans;
+use takt_lane::set_aside::Spans;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
 use takt_store::{Blocks, Disposal, Group};
 use takt_trace::{SpanColumns, reorder};

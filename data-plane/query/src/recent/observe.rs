@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use takt_ingest::sampler::Arrivals;
 use takt_model::{TenantId, TraceId};
+use takt_recent::SamplerReader;
 use takt_sampling::{Anomaly, Day};
 use takt_wire::takt::query::v1::ObserveRequest;
 use tokio::time::timeout;
@@ -120,7 +120,8 @@ impl Frontend {
             }
             (None, _) => {}
         }
-        for sampler in self.samplers() {
+        let lanes = self.placement().lanes();
+        for sampler in lanes.into_iter().filter_map(|lane| lane.sampler) {
             all.join(match about {
                 Some(id) => self.standing(&sampler, tenant, id).await,
                 None => {
@@ -140,22 +141,22 @@ impl Frontend {
         all
     }
 
-    async fn standing(&self, sampler: &Arrivals, tenant: &TenantId, id: TraceId) -> Observed {
+    async fn standing(&self, sampler: &SamplerReader, tenant: &TenantId, id: TraceId) -> Observed {
         let (view, wait, mut observed) = (
             self.view(),
             self.settings().journal_wait,
             Observed::default(),
         );
         if view.sampling.of(tenant).is_some()
-            && !(self.lanes().catch_up(wait).await && sampler.catch_up(wait).await)
+            && !(self.placement().catch_up(wait).await && sampler.catch_up(wait).await)
         {
             observed
                 .missing
                 .push("the sampler is still reading the journal".to_owned());
         }
         let stays = !view.limits(tenant).dropped_retention.is_zero();
-        observed.waits_for_root = sampler.holds(tenant, id);
-        observed.standing = match sampler.about(tenant, id) {
+        observed.waits_for_root = sampler.waits_for_root(tenant, id);
+        observed.standing = match sampler.status(tenant, id) {
             (_, Some(decision))
                 if !decision.is_kept && (!stays || sampler.has_copied(&decision)) =>
             {

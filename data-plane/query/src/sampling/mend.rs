@@ -144,7 +144,7 @@ impl Frontend {
     ) -> Result<bool, Failure> {
         let traces = dropped.store().opened(meta).await?.numbered(numbers);
         for traces in traces.chunks(TRACES_AT_ONCE) {
-            let Ok(_alone) = self.lanes().restoring(&meta.tenant).try_lock_owned() else {
+            let Ok(_alone) = self.lanes().restore_lock(&meta.tenant).try_lock_owned() else {
                 return Ok(false);
             };
             // Nothing is written for one who is being purged.

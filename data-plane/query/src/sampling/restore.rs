@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use serde::Serialize;
 use takt_block::{Meta, Spec};
-use takt_ingest::sampler::Arrivals;
 use takt_kit::Tasks;
+use takt_lane::sampler::SamplerHandle;
 use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold};
@@ -54,7 +54,7 @@ impl Frontend {
         ids: &[TraceId],
     ) -> Result<Restored, Failure> {
         let tenant = self.one(tenants)?;
-        let _alone = self.lanes().restoring(tenant).lock_owned().await;
+        let _alone = self.lanes().restore_lock(tenant).lock_owned().await;
         let traces = BTreeSet::from_iter(ids).into_iter();
         let traces = traces.map(|id| (*id, self.cause(tenant, *id))).collect();
         let restored = Box::pin(self.bring_back(tenant, traces)).await?;
@@ -72,7 +72,7 @@ impl Frontend {
         let mut decisions = self
             .samplers()
             .into_iter()
-            .filter_map(|it| it.about(tenant, id).1);
+            .filter_map(|it| it.reader.status(tenant, id).1);
         let revived = decisions.find(|it| it.timing == Timing::Reviving && !it.is_asked_for);
         revived.map_or(Cause::Asked, Cause::Revived)
     }
@@ -100,12 +100,12 @@ impl Frontend {
 
     async fn revive_of(
         &self,
-        arrivals: &Arrivals,
+        arrivals: &SamplerHandle,
         tenant: TenantId,
         traces: Vec<(TraceId, Decision)>,
     ) {
         // Nobody else is to wait for a redaction.
-        let Ok(_alone) = self.lanes().restoring(&tenant).try_lock_owned() else {
+        let Ok(_alone) = self.lanes().restore_lock(&tenant).try_lock_owned() else {
             return;
         };
         let wanted: Vec<_> = traces
@@ -121,7 +121,7 @@ impl Frontend {
         }
     }
 
-    /// For who holds [`restoring`](takt_ingest::Lanes::restoring).
+    /// For who holds [`restoring`](takt_lane::Lanes::restore_lock).
     pub(super) async fn bring_back(
         &self,
         tenant: &TenantId,

@@ -27,9 +27,9 @@ use prost::Message as _;
 use serde_json::Value;
 use takt_block::{Meta, Spec};
 use takt_follower::{Tenant, TenantState, View, ViewHandle};
-use takt_ingest::Lane;
 use takt_journal::{Intake as _, Journal, Log as _, Offset};
 use takt_kit::{Clock, SystemClock, Tasks};
+use takt_lane::{Lane, Lanes};
 use takt_live::{Live, Segment};
 use takt_meter::Meter;
 use takt_model::{BlockId, Limits, OverridesPatch, TenantId, TraceId};
@@ -347,12 +347,14 @@ impl Fixture {
         live.begin(&cuts);
         let dropped = Dropped {
             catalogue: catalogue(dir.path().join("dropped"), store_cache_bytes),
-            refusals: takt_ingest::Refusals::default(),
+            refusals: takt_recent::Rejections::default(),
         };
         let catalogue = catalogue(dir.path().join("blocks"), store_cache_bytes);
+        let lanes: Lanes = Lane::unmanaged(live.clone(), Arc::new(journal.clone())).into();
         let parts = Parts {
             settings,
-            lanes: Lane::new(live.clone(), Arc::new(journal.clone())).into(),
+            placement: Arc::new(lanes.clone()),
+            lanes,
             catalogue: catalogue.clone(),
             dropped: Some(dropped.clone()),
             view: view.clone(),
@@ -380,9 +382,12 @@ impl Fixture {
 
     /// Another frontend over the same spans.
     pub(crate) fn another(&self, settings: Settings) -> Frontend {
+        let lanes: Lanes =
+            Lane::unmanaged(self.live.clone(), Arc::new(self.journal.clone())).into();
         let parts = Parts {
             settings,
-            lanes: Lane::new(self.live.clone(), Arc::new(self.journal.clone())).into(),
+            placement: Arc::new(lanes.clone()),
+            lanes,
             catalogue: self.catalogue.clone(),
             dropped: Some(self.dropped.clone()),
             view: self.view.clone(),

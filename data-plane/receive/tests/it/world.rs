@@ -11,13 +11,15 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prometheus_client::registry::Registry;
 use prost::Message as _;
 use takt_cells::Cells;
+use takt_distributor::Distributor;
 use takt_follower::{Access, Key, Rows, View, ViewHandle};
 use takt_gateway::Auth;
-use takt_ingest::{Distributor, FirstView};
 use takt_journal::{Fsync, Journal, Metrics, Offset};
 use takt_kit::{Clock, SystemClock, Tasks};
+use takt_lane::{FirstView, Lane};
 use takt_live::Live;
 use takt_model::Limits;
+use takt_placement::Placement;
 use takt_policy::secret::Secret;
 use takt_receive::{Forwarders, Parts, Receiver, Settings, Transport, serve};
 use takt_wire::takt::admin::v1 as admin;
@@ -95,8 +97,13 @@ impl World {
             &mut registry,
         )
         .unwrap();
-        let lane = takt_ingest::Lane::new(live, Arc::new(journal.clone()));
-        let distributor = Distributor::new(lane.into(), view.clone(), clock, &mut registry);
+        let lane = Lane::unmanaged(live, Arc::new(journal.clone()));
+        let distributor = Distributor::new(
+            Placement::Local(lane.into()),
+            view.clone(),
+            clock,
+            &mut registry,
+        );
         let distributor = Arc::new(distributor.with_first_view(first_view));
         let listeners = [
             (Transport::Grpc, listener().await),

@@ -87,7 +87,7 @@ async fn main() -> ExitCode {
     exit
 }
 
-/// Spans a second, and bytes of a span that waits. As in `takt_ingest::sampler`, but for the journal: requests are decoded in batches, and
+/// Spans a second, and bytes of a span that waits. As in `takt_lane::sampler`, but for the journal: requests are decoded in batches, and
 /// gone through again for what is kept, for what is dropped, and, if they have any, for what goes ahead.
 fn cost(corpus: &Corpus, set: &Arc<Policies>) -> (f64, f64) {
     let second = |salt| {

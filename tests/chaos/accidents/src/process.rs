@@ -10,10 +10,11 @@ use prometheus_client::registry::Registry;
 use takt_domain::overrides::{Command, Wish};
 use takt_domain::{CommandId, Layer};
 use takt_follower::{Following, Replicas, UnknownTenants};
-use takt_ingest::Lanes;
-use takt_ingest::set_aside::SetAside;
 use takt_kit::{Clock, Problems, Tasks};
+use takt_lane::Lanes;
+use takt_lane::set_aside::SetAside;
 use takt_model::Limits;
+use takt_placement::Placement;
 use takt_reconcile::installation::{self, Control, Installation, Location};
 use takt_server::Services;
 use takt_store::{Catalogue, Store, catalogue};
@@ -157,8 +158,7 @@ impl Process {
         let parts = takt_compact::Parts {
             catalogue: self.catalogue.clone(),
             view: self.following.view().clone(),
-            lanes: Lanes::default(),
-            peers: None,
+            placement: Placement::Local(Lanes::default()),
             set_aside: SetAside::in_dir(PathBuf::new()),
             dropped: None,
             clock: Arc::clone(&self.clock),

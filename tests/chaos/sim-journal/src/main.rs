@@ -1,6 +1,6 @@
 //! Processes with their journals in a bucket, under faults. One seed decides everything.
 //!
-//! Distributor, bucket log, keeper, live store, block builder, catalogue and census run as they are shipped, on one thread and a clock that
+//! Distributor, bucket log, placement, live store, block builder, catalogue and census run as they are shipped, on one thread and a clock that
 //! jumps. They know of each other through a bucket in memory that delays, refuses, loses answers, tells of conflicts that were none, and carries
 //! requests out twice and late. Processes are killed, stopped, put to sleep and cut off, and logs are taken from those that are well.
 //! Leases and greetings are played by `process.rs`; questions are put together from segments and blocks by `run.rs`, not by a frontend.

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
+use takt_distributor::Distributor;
 use takt_follower::ViewHandle;
-use takt_ingest::keeper::{self, Control, Keeper};
-use takt_ingest::pipeline::{self, LaneSettings};
-use takt_ingest::{Distributor, Lanes, builder};
 use takt_journal::bucket::{self, Name};
 use takt_kit::{Clock, Tasks};
+use takt_lane::{LaneSettings, Lanes, builder};
 use takt_meter::Meter;
 use takt_model::UnixNano;
-use takt_peers::{Census, GREET_EVERY};
+use takt_peers::{Census, GREET_EVERY, Identity, Journals, Peers};
+use takt_placement::bucket::{self as placement, BucketCluster};
+use takt_placement::{Control, Placement};
 use takt_store::{Catalogue, Store, catalogue};
+use takt_wire::takt::control::v1::PartitionReport;
 use tokio::time::{Instant, sleep};
 
 use crate::link::{Bucket, Life, Link};
@@ -48,7 +50,7 @@ pub(crate) struct Process {
     pub(crate) census: Census,
     pub(crate) catalogue: Catalogue,
     pub(crate) metrics: takt_journal::Metrics,
-    /// Once it has a log, and the others have been told.
+    /// Set when the process has started.
     pub(crate) serving: Mutex<Option<(Lanes, Arc<Distributor>)>>,
     /// Until then it reaches nothing but the bucket.
     pub(crate) cut_off: Mutex<Instant>,
@@ -126,6 +128,17 @@ impl World {
 }
 
 impl Process {
+    /// Returns peers that know no other process, so every span stays in the process that receives it.
+    fn peers(&self, journals: Journals) -> Peers {
+        let own = Identity {
+            node: self.node.clone(),
+            zone: String::new(),
+            address: self.node.clone(),
+        };
+        let (view, dial) = (ViewHandle::default(), Box::new(|_: &str| None));
+        Peers::new(own, view, journals, dial, &mut Registry::default())
+    }
+
     pub(crate) fn is_connected(&self) -> bool {
         self.link.is(Life::Awake) && Instant::now() >= *self.cut_off.lock()
     }
@@ -157,10 +170,10 @@ impl Neighbourhood {
                 set_aside: "/nonexistent".into(),
             },
         };
-        let settings = keeper::Settings {
-            node: process.node.clone(),
-            max_lanes: MAX_LANES,
-            pipeline: pipeline::Settings {
+        let settings = placement::Settings {
+            max_adopted: MAX_LANES,
+            max_request_bytes: bucket::Settings::default().max_record_bytes,
+            lane: takt_lane::Settings {
                 kept: lane.clone(),
                 dropped: lane,
                 sampler: takt_sampling::Settings {
@@ -172,32 +185,31 @@ impl Neighbourhood {
                 learned: None,
             },
         };
-        let parts = keeper::Parts {
+        let parts = placement::Parts {
+            peers: process.peers(Journals::Bucket(process.census.clone())),
             census: process.census.clone(),
             control: Arc::new(self.clone()),
-            pipeline: pipeline::Parts {
+            lane: takt_lane::Parts {
                 kept: process.catalogue.clone(),
                 dropped: world.catalogue(&process.link, "dropped"),
                 view: ViewHandle::default(),
                 clock: world.clone(),
-                metrics: pipeline::Metrics::default(),
+                metrics: takt_lane::Metrics::default(),
             },
+            spool: None,
             generators: None,
             meters: takt_meter::Metrics::default(),
-            metrics: keeper::Metrics::default(),
+            metrics: placement::Metrics::default(),
         };
-        let Ok((keeper, lanes)) = Keeper::start(settings, parts).await else {
-            return;
-        };
-        self.announce().await;
+        let cluster = BucketCluster::new(settings, parts);
         let distributor = Distributor::new(
-            lanes.clone(),
+            Placement::Bucket(Arc::clone(&cluster)),
             ViewHandle::default(),
             world.clone(),
             &mut Registry::default(),
         );
-        *process.serving.lock() = Some((lanes, Arc::new(distributor)));
-        let kept = Box::pin(keeper.run(process.tasks.clone())).await;
+        *process.serving.lock() = Some((cluster.lanes().clone(), Arc::new(distributor)));
+        let kept = Box::pin(cluster.run(process.tasks.clone())).await;
         world
             .bucket
             .oracle
@@ -248,7 +260,7 @@ impl Neighbourhood {
 
 #[async_trait::async_trait]
 impl Control for Neighbourhood {
-    async fn announce(&self) {
+    async fn announce(&self, _: &Peers) {
         // As long as a greeting is waited for; whoever wakes up meanwhile answers it.
         for _ in 0..300 {
             if self.tell() {
@@ -256,6 +268,10 @@ impl Control for Neighbourhood {
             }
             sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    fn view_confirmed_at(&self) -> Option<UnixNano> {
+        Some(self.0.now().minus(self.1.heard.lock().elapsed()))
     }
 
     fn is_free(&self, log: &Name) -> bool {
@@ -282,9 +298,11 @@ impl Control for Neighbourhood {
         }
     }
 
-    fn report(&self, _: Meter, _: &Tasks) {}
+    fn report_partitions(&self, _: Vec<PartitionReport>) {}
 
-    async fn report_rest(&self, _: &Meter) -> bool {
+    fn report_usage(&self, _: Meter, _: &Tasks) {}
+
+    async fn report_remaining_usage(&self, _: &Meter) -> bool {
         self.1.is_connected()
     }
 }

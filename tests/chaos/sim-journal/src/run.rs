@@ -398,7 +398,7 @@ impl Run {
 }
 
 impl Process {
-    fn serving(&self) -> Option<(takt_ingest::Lanes, Arc<takt_ingest::Distributor>)> {
+    fn serving(&self) -> Option<(takt_lane::Lanes, Arc<takt_distributor::Distributor>)> {
         self.serving
             .lock()
             .clone()

@@ -19,11 +19,12 @@ use rand::rngs::SmallRng;
 use takt_block::Spec;
 use takt_compact::Control;
 use takt_follower::{Replicas, Tenant, TenantState, View, ViewHandle};
-use takt_ingest::set_aside::SetAside;
-use takt_ingest::{Lane, builder, lane};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_kit::{Clock as _, ManualClock, Tasks};
+use takt_lane::set_aside::SetAside;
+use takt_lane::{Lane, LaneSettings, Stages, builder};
 use takt_model::{Limits, TenantId, TimeRange, UnixNano};
+use takt_placement::Placement;
 use takt_store::{Catalogue, Store, catalogue};
 use takt_testkit::Shim;
 use takt_trace::{Column, Projection};
@@ -94,22 +95,27 @@ impl World {
             write_bytes: 1 << 20,
             set_aside: dir.path().join("set-aside"),
         };
-        let parts = lane::Parts {
-            catalogue: catalogue_over(&shim, &clock),
+        let catalogue = catalogue_over(&shim, &clock);
+        let parts = takt_lane::Parts {
+            kept: catalogue.clone(),
+            dropped: catalogue,
             view: view.clone(),
-            has_formats: true,
             clock: Arc::new(clock.clone()),
-            live_metrics: takt_live::Metrics::default(),
-            builder_metrics: builder::metrics::Metrics::default(),
-            meter: None,
+            metrics: takt_lane::Metrics::default(),
         };
-        let stages = lane::Stages {
-            build: &tasks,
-            live: &tasks,
+        let stages = Stages {
+            build: tasks.clone(),
+            live: tasks.clone(),
+            ..Stages::default()
+        };
+        let cx = takt_lane::Context {
+            parts: &parts,
+            stages: &stages,
+            tenure: None,
         };
         let live = takt_live::Settings::default();
         Ok(Self {
-            lane: Lane::start(taken, live, builder, parts, stages),
+            lane: Lane::builder(taken, None, LaneSettings { live, builder }, &cx),
             clock,
             begun,
             shim,
@@ -144,8 +150,7 @@ impl World {
         let parts = takt_compact::Parts {
             catalogue: catalogue_over(&self.shim, &self.clock),
             view: self.view.clone(),
-            lanes: self.lane.clone().into(),
-            peers: None,
+            placement: Placement::Local(self.lane.clone().into()),
             set_aside: SetAside::in_dir(self.dir.path().join("set-aside")),
             dropped: None,
             clock: Arc::new(self.clock.clone()),

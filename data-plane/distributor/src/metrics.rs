@@ -1,0 +1,146 @@
+//! What the distributor counts, under the names Tempo's dashboards ask for.
+
+use std::sync::Arc;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Registry;
+use takt_kit::TenantNames;
+use takt_model::TenantId;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Tenant {
+    tenant: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TenantReason {
+    reason: String,
+    tenant: String,
+}
+
+#[derive(Debug)]
+pub(crate) struct DistributorMetrics {
+    pub(crate) push_duration: Histogram,
+    pub(crate) routing: takt_placement::RouteMetrics,
+    ingress_bytes: Family<Tenant, Counter>,
+    received_bytes: Family<Tenant, Counter>,
+    received_spans: Family<Tenant, Counter>,
+    refused_spans: Family<TenantReason, Counter>,
+    refused_bytes: Family<TenantReason, Counter>,
+    tenants: TenantNames<Arc<TenantCounters>>,
+}
+
+/// The counters of one tenant.
+#[derive(Debug)]
+pub(crate) struct TenantCounters {
+    pub(crate) ingress_bytes: Counter,
+    pub(crate) received_bytes: Counter,
+    pub(crate) received_spans: Counter,
+    /// What the tenant is called in metrics.
+    name: String,
+}
+
+impl DistributorMetrics {
+    pub(crate) fn register(registry: &mut Registry) -> Self {
+        let metrics = Self {
+            push_duration: Histogram::new(exponential_buckets(0.0005, 2.0, 16)),
+            routing: takt_placement::RouteMetrics::default(),
+            ingress_bytes: Family::default(),
+            received_bytes: Family::default(),
+            received_spans: Family::default(),
+            refused_spans: Family::default(),
+            refused_bytes: Family::default(),
+            tenants: TenantNames::default(),
+        };
+        registry.register(
+            "tempo_distributor_push_duration_seconds",
+            "Time from receiving a complete request to acknowledging it",
+            metrics.push_duration.clone(),
+        );
+        registry.register(
+            "takt_distributor_handed_bytes",
+            "Bytes of spans sent to the process that owns their trace",
+            metrics.routing.forwarded_bytes.clone(),
+        );
+        registry.register(
+            "takt_distributor_diverted_pieces",
+            "Batches of spans sent to a fallback process because the process that owns the traces did not accept the batch",
+            metrics.routing.diverted.clone(),
+        );
+        registry.register(
+            "tempo_distributor_ingress_bytes",
+            "Bytes of spans received, before limits are applied",
+            metrics.ingress_bytes.clone(),
+        );
+        registry.register(
+            "tempo_distributor_bytes_received",
+            "Bytes of spans accepted and acknowledged",
+            metrics.received_bytes.clone(),
+        );
+        registry.register(
+            "tempo_distributor_spans_received",
+            "Spans accepted and acknowledged",
+            metrics.received_spans.clone(),
+        );
+        registry.register(
+            "tempo_discarded_spans",
+            "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span",
+            metrics.refused_spans.clone(),
+        );
+        registry.register(
+            "takt_ingest_refused_bytes",
+            "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size",
+            metrics.refused_bytes.clone(),
+        );
+        metrics
+    }
+
+    pub(crate) fn tenant(&self, tenant: &TenantId) -> Arc<TenantCounters> {
+        self.tenants.get(tenant, |name| {
+            let tenant = Tenant {
+                tenant: name.to_owned(),
+            };
+            Arc::new(TenantCounters {
+                ingress_bytes: self.ingress_bytes.get_or_create_owned(&tenant),
+                received_bytes: self.received_bytes.get_or_create_owned(&tenant),
+                received_spans: self.received_spans.get_or_create_owned(&tenant),
+                name: name.to_owned(),
+            })
+        })
+    }
+
+    pub(crate) fn refused(&self, tenant: &TenantId, reason: &str, (spans, bytes): (u64, u64)) {
+        let labels = TenantReason {
+            reason: reason.to_owned(),
+            tenant: self.tenant(tenant).name.clone(),
+        };
+        self.refused_spans.get_or_create(&labels).inc_by(spans);
+        self.refused_bytes.get_or_create(&labels).inc_by(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_are_counted_under_tempos_names() {
+        let mut registry = Registry::default();
+        let metrics = DistributorMetrics::register(&mut registry);
+        let tenant = TenantId::single();
+        metrics.refused(&tenant, "trace_too_large", (3, 70));
+        metrics.tenant(&tenant).received_spans.inc_by(5);
+        let mut text = String::new();
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        for line in [
+            "tempo_discarded_spans_total{reason=\"trace_too_large\",tenant=\"single-tenant\"} 3",
+            "takt_ingest_refused_bytes_total{reason=\"trace_too_large\",tenant=\"single-tenant\"} 70",
+            "tempo_distributor_spans_received_total{tenant=\"single-tenant\"} 5",
+        ] {
+            assert!(text.contains(line), "{line} is not in\n{text}");
+        }
+    }
+}

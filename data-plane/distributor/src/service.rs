@@ -1,0 +1,84 @@
+//! The gRPC service `takt.ingest.v1`, which the other processes of a cluster call.
+
+use std::sync::Arc;
+
+use takt_kit::Tasks;
+use takt_model::TenantId;
+use takt_peers::Peers;
+use takt_placement::{Owner as _, RouteError};
+use takt_wire::takt::ingest::v1 as wire;
+use takt_wire::takt::ingest::v1::ingest_service_server::{self, IngestServiceServer};
+use tonic::codec::CompressionEncoding;
+use tonic::{Request, Response, Status};
+
+use crate::Distributor;
+
+#[derive(Debug, Clone)]
+pub struct IngestService {
+    pub distributor: Arc<Distributor>,
+    pub peers: Peers,
+    /// The service rejects spans once these tasks have stopped.
+    pub receiving: Tasks,
+}
+
+impl IngestService {
+    #[must_use]
+    pub fn server(self) -> IngestServiceServer<Self> {
+        let max_spans_bytes = self.distributor.placement.max_request_bytes();
+        IngestServiceServer::new(self)
+            .accept_compressed(CompressionEncoding::Zstd)
+            .max_decoding_message_size(max_spans_bytes.saturating_add(1024))
+    }
+}
+
+#[tonic::async_trait]
+impl ingest_service_server::IngestService for IngestService {
+    async fn append(
+        &self,
+        request: Request<wire::AppendRequest>,
+    ) -> Result<Response<wire::AppendResponse>, Status> {
+        let wire::AppendRequest { tenant, spans } = request.into_inner();
+        let tenant = TenantId::new(&tenant);
+        let tenant = tenant.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if self.receiving.is_stopped() {
+            return Err(Status::unavailable("this process is stopping"));
+        }
+        Ok(Response::new(
+            match self.distributor.accept(&tenant, spans).await {
+                Ok(partial) => wire::AppendResponse {
+                    rejected_spans: partial.rejected_spans,
+                    reason: partial.reason.unwrap_or_default(),
+                    too_many_traces: false,
+                },
+                Err(RouteError::TooManyTraces) => wire::AppendResponse {
+                    too_many_traces: true,
+                    ..wire::AppendResponse::default()
+                },
+                Err(RouteError::OutcomeUnknown) => {
+                    return Err(Status::deadline_exceeded("the bucket is not responding"));
+                }
+                Err(RouteError::Journal(error)) => {
+                    return Err(Status::unavailable(error.to_string()));
+                }
+            },
+        ))
+    }
+
+    async fn greet(
+        &self,
+        request: Request<wire::GreetRequest>,
+    ) -> Result<Response<wire::GreetResponse>, Status> {
+        Ok(Response::new(self.peers.greeted(request.get_ref())))
+    }
+
+    async fn flush(
+        &self,
+        _: Request<wire::FlushRequest>,
+    ) -> Result<Response<wire::FlushResponse>, Status> {
+        let logs = self.distributor.placement.flush_here().await;
+        let logs = logs.ok_or_else(|| {
+            Status::unavailable("recent spans have not been flushed to blocks yet")
+        })?;
+        Ok(Response::new(wire::FlushResponse { logs }))
+    }
+}

@@ -1,0 +1,132 @@
+//! The set of lanes that run in one process.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use takt_follower::View;
+use takt_journal::AppendError;
+use takt_meter::Meter;
+use takt_model::{TenantId, UnixNano};
+use takt_recent::{LaneReader, ReadPlacement};
+use tokio::sync::watch;
+
+use crate::Lane;
+
+/// The lanes that run in this process. Clones share the set.
+#[derive(Debug, Clone, Default)]
+pub struct Lanes {
+    /// Only appends that wait for an own lane subscribe to this.
+    running: watch::Sender<Running>,
+    restore_locks: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
+}
+
+#[derive(Debug, Default)]
+struct Running {
+    own: Option<Arc<Lane>>,
+    others: Vec<Arc<Lane>>,
+}
+
+impl From<Lane> for Lanes {
+    fn from(own: Lane) -> Self {
+        let lanes = Self::default();
+        lanes.set_own(Some(Arc::new(own)));
+        lanes
+    }
+}
+
+impl Lanes {
+    /// Returns the lane that accepts new spans. There is none with Kafka, or while this process has no journal.
+    #[must_use]
+    pub fn own(&self) -> Option<Arc<Lane>> {
+        self.running.borrow().own.clone()
+    }
+
+    /// Returns all lanes, starting with the own one.
+    #[must_use]
+    pub fn all(&self) -> Vec<Arc<Lane>> {
+        let running = self.running.borrow();
+        running.own.iter().chain(&running.others).cloned().collect()
+    }
+
+    pub fn set_own(&self, own: Option<Arc<Lane>>) {
+        self.running.send_modify(|running| running.own = own);
+    }
+
+    /// Makes a lane that accepts no new spans visible to queries.
+    pub fn add(&self, lane: Arc<Lane>) {
+        self.running
+            .send_modify(|running| running.others.push(lane));
+    }
+
+    pub fn remove(&self, lane: &Arc<Lane>) {
+        self.running
+            .send_modify(|running| running.others.retain(|it| !Arc::ptr_eq(it, lane)));
+    }
+
+    /// Appends spans to the own lane, or to its sampler if the tenant has sampling policies. Waits while there is no own lane.
+    ///
+    /// If another process has taken the journal over, the spans go to the next journal, so the client sees no error.
+    ///
+    /// # Errors
+    /// When the journal rejects the spans for another reason.
+    pub async fn append(
+        &self,
+        tenant: &TenantId,
+        view: &View,
+        now: UnixNano,
+        spans: Bytes,
+    ) -> Result<(), AppendError> {
+        let is_sampled = view.sampling.of(tenant).is_some();
+        let mut own = self.next_own(None).await?;
+        loop {
+            let sampler = own.sampler_handle().filter(|_| is_sampled);
+            let intake = sampler.map_or(&own.intake, |sampler| &sampler.intake);
+            match intake.append(tenant, now, spans.clone()).await {
+                Err(AppendError::Fenced) => {}
+                Err(AppendError::Closed)
+                    if self.own().is_none_or(|now| !Arc::ptr_eq(&own, &now)) => {}
+                appended => return appended,
+            }
+            own = self.next_own(Some(&own)).await?;
+        }
+    }
+
+    /// Waits for an own lane other than `failed`.
+    async fn next_own(&self, failed: Option<&Arc<Lane>>) -> Result<Arc<Lane>, AppendError> {
+        let is_next = |own: &Arc<Lane>| failed.is_none_or(|failed| !Arc::ptr_eq(failed, own));
+        if let Some(own) = self.own().filter(is_next) {
+            return Ok(own);
+        }
+        let mut running = self.running.subscribe();
+        let running = running.wait_for(|it| it.own.as_ref().is_some_and(is_next));
+        let own = running.await.ok().and_then(|it| it.own.clone());
+        own.ok_or(AppendError::Closed)
+    }
+
+    /// Returns whether an append is waiting for this process to open a journal.
+    #[must_use]
+    pub fn is_own_awaited(&self) -> bool {
+        self.running.receiver_count() > 0
+    }
+
+    /// Returns the lock that serializes restores and redactions of a tenant's traces. Without it, a trace could be restored twice,
+    /// or after its redaction.
+    #[must_use]
+    pub fn restore_lock(&self, tenant: &TenantId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.restore_locks.lock();
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(tenant.clone()).or_default())
+    }
+}
+
+impl ReadPlacement for Lanes {
+    fn lanes(&self) -> Vec<LaneReader> {
+        self.all().iter().map(|lane| lane.to_reader()).collect()
+    }
+
+    fn meter(&self) -> Option<Meter> {
+        self.own()?.live.meter().cloned()
+    }
+}

@@ -1,0 +1,324 @@
+//! A lane when it cannot write what it must: blocks are late, nothing ends, nobody else waits, nothing is lost.
+#![expect(clippy::unwrap_used, reason = "helpers of tests may fail loudly")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path as ObjectPath;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prometheus_client::registry::Registry;
+use prost::Message as _;
+use takt_follower::ViewHandle;
+use takt_journal::{
+    AppendError, Batch, Local, Log, LogId, Logs as _, Note, Offset, ReadError, Taken, Topic,
+};
+use takt_kit::{Clock as _, SystemClock, Tasks};
+use takt_lane::{Context, Lane, LaneSettings, Metrics, Parts, Stages, builder};
+use takt_model::TenantId;
+use takt_store::{Catalogue, Store, catalogue};
+use takt_testkit::Shim;
+use tokio::sync::watch;
+
+const WAIT: Duration = Duration::from_secs(20);
+
+/// A log that refuses notes when it is told to.
+#[derive(Debug, Clone)]
+struct Refusing {
+    log: Arc<dyn Log>,
+    refuses: Arc<dyn Refuses>,
+}
+
+trait Refuses: std::fmt::Debug + Send + Sync {
+    fn refuses(&self, note: &Note) -> bool;
+}
+
+#[derive(Debug, Default)]
+struct All(AtomicBool);
+
+impl Refuses for All {
+    fn refuses(&self, _: &Note) -> bool {
+        self.0.load(Ordering::SeqCst)
+    }
+}
+
+/// As a kill between the block and the note leaves it.
+#[derive(Debug)]
+struct Ends;
+
+impl Refuses for Ends {
+    fn refuses(&self, note: &Note) -> bool {
+        !matches!(note, Note::Begun(..))
+    }
+}
+
+#[async_trait]
+impl Log for Refusing {
+    fn id(&self) -> LogId {
+        self.log.id()
+    }
+
+    fn watch(&self) -> watch::Receiver<Offset> {
+        self.log.watch()
+    }
+
+    async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
+        self.log.read(from, max_bytes).await
+    }
+
+    async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError> {
+        if notes.iter().any(|note| self.refuses.refuses(note)) {
+            return Err(AppendError::Full);
+        }
+        self.log.note(notes).await
+    }
+
+    async fn forget(&self, before: Offset) -> Result<(), AppendError> {
+        if self.refuses.refuses(&Note::Mark(before)) {
+            return Err(AppendError::Full);
+        }
+        self.log.forget(before).await
+    }
+
+    async fn part(&self) -> Result<Offset, AppendError> {
+        self.log.part().await
+    }
+
+    async fn close(&self) {
+        self.log.close().await;
+    }
+}
+
+/// One run of the process over a directory.
+struct Run {
+    lane: Lane,
+    catalogue: Catalogue,
+    objects: Shim,
+    tasks: Tasks,
+}
+
+impl Run {
+    async fn start(dir: &Path) -> Self {
+        Self::refusing(dir, Arc::new(All::default()), false).await
+    }
+
+    async fn refusing(dir: &Path, refuses: Arc<dyn Refuses>, is_away: bool) -> Self {
+        let mut registry = Registry::default();
+        let blocks = dir.join("blocks");
+        fs::create_dir_all(&blocks).unwrap();
+        let files = LocalFileSystem::new_with_prefix(blocks).unwrap();
+        let objects = Shim::new(Arc::new(files), Duration::ZERO);
+        objects.go_away(is_away);
+        let metrics = takt_store::Metrics::register(&mut registry);
+        let root = ObjectPath::default();
+        let store = Store::over(Arc::new(objects.clone()), root, 1 << 20, metrics.clone());
+        let catalogue = catalogue::Settings::default();
+        let catalogue = Catalogue::new(store, catalogue, Arc::new(SystemClock), metrics);
+        let journal = takt_journal::Settings::in_dir(&dir.join("journal"));
+        let journal = Local::new(journal, takt_journal::Metrics::register(&mut registry));
+        let taken = journal.take(Topic::SPANS).await.unwrap();
+        let taken = Taken {
+            log: Arc::new(Refusing {
+                log: taken.log,
+                refuses,
+            }),
+            ..taken
+        };
+        let live = takt_live::Settings {
+            trace_idle: Duration::ZERO,
+            ..takt_live::Settings::default()
+        };
+        let builder = builder::Settings {
+            max_block_age: Duration::ZERO,
+            check_period: Duration::from_millis(5),
+            write_bytes: 64 << 20,
+            set_aside: dir.join("set_aside"),
+        };
+        let parts = Parts {
+            kept: catalogue.clone(),
+            dropped: catalogue.clone(),
+            view: ViewHandle::default(),
+            clock: Arc::new(SystemClock),
+            metrics: Metrics::register(&mut registry),
+        };
+        let tasks = Tasks::default();
+        let stages = Stages {
+            build: tasks.clone(),
+            live: tasks.clone(),
+            ..Stages::default()
+        };
+        let cx = Context {
+            parts: &parts,
+            stages: &stages,
+            tenure: None,
+        };
+        let lane = Lane::builder(taken, None, LaneSettings { live, builder }, &cx);
+        Self {
+            lane,
+            catalogue,
+            objects,
+            tasks,
+        }
+    }
+
+    async fn append(&self, tenant: &TenantId, trace: u8) {
+        let request = request(trace).into();
+        let appended = self.lane.intake.append(tenant, SystemClock.now(), request);
+        appended.await.unwrap();
+    }
+
+    fn live_spans(&self, tenant: &TenantId) -> usize {
+        let segments = self.lane.live.segments(tenant);
+        segments.iter().map(|segment| segment.columns().len()).sum()
+    }
+
+    async fn stored_spans(&self, tenant: &TenantId) -> u64 {
+        let blocks = self.catalogue.refresh(tenant).await.unwrap();
+        blocks.metas.iter().map(|meta| meta.takt.spans).sum()
+    }
+
+    /// Until so many spans of a tenant are in blocks, and none is live.
+    async fn stored(&self, tenant: &TenantId, spans: u64) {
+        let done = async {
+            assert!(self.lane.live.catch_up(WAIT).await);
+            while self.live_spans(tenant) > 0 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(WAIT, done).await.unwrap();
+        assert_eq!(self.stored_spans(tenant).await, spans);
+    }
+
+    /// Long enough for several attempts.
+    async fn stays_live(&self, tenant: &TenantId) {
+        assert!(self.lane.live.catch_up(WAIT).await);
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert!(!self.tasks.is_stopped(), "a failure must not end the task");
+        assert_eq!(self.live_spans(tenant), 1);
+    }
+
+    async fn stop(self) {
+        self.tasks.stop();
+        assert!(self.tasks.drain(WAIT).await.is_empty());
+        self.lane.close().await;
+    }
+}
+
+fn request(trace: u8) -> Vec<u8> {
+    let span = Span {
+        trace_id: vec![trace; 16],
+        span_id: vec![trace; 8],
+        start_time_unix_nano: 1_000,
+        end_time_unix_nano: 2_000,
+        ..Span::default()
+    };
+    let scope_spans = vec![ScopeSpans {
+        spans: vec![span],
+        ..ScopeSpans::default()
+    }];
+    ExportTraceServiceRequest {
+        resource_spans: vec![ResourceSpans {
+            scope_spans,
+            ..ResourceSpans::default()
+        }],
+    }
+    .encode_to_vec()
+}
+
+fn tenant(name: &str) -> TenantId {
+    TenantId::new(name).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cut_that_cannot_be_noted_delays_blocks_and_ends_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let refuses = Arc::new(All(AtomicBool::new(true)));
+    let run = Run::refusing(dir.path(), Arc::<All>::clone(&refuses), false).await;
+    let tenant = TenantId::single();
+    run.append(&tenant, 1).await;
+    run.stays_live(&tenant).await;
+    refuses.0.store(false, Ordering::SeqCst);
+    run.stored(&tenant, 1).await;
+    run.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_whose_blocks_are_refused_holds_up_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = Run::start(dir.path()).await;
+    let (refused, other) = (tenant("refused"), tenant("other"));
+    // Where the tenant's directory should be.
+    let file: PathBuf = dir.path().join("blocks").join(refused.as_str());
+    fs::write(&file, "in the way").unwrap();
+    run.append(&refused, 1).await;
+    run.stays_live(&refused).await;
+    for trace in 1..=3 {
+        run.append(&other, trace).await;
+        run.stored(&other, trace.into()).await;
+    }
+    fs::remove_file(file).unwrap();
+    run.stored(&refused, 1).await;
+    run.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_block_whose_end_was_not_noted_is_found_by_the_next_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let tenant = TenantId::single();
+    let run = Run::refusing(dir.path(), Arc::new(Ends), false).await;
+    run.append(&tenant, 1).await;
+    run.stored(&tenant, 1).await;
+    run.stop().await;
+
+    let again = Run::start(dir.path()).await;
+    again.append(&tenant, 2).await;
+    again.stored(&tenant, 2).await;
+    again.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_without_the_store_finds_what_was_acknowledged_and_stores_it_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let tenant = TenantId::single();
+    let run = Run::refusing(dir.path(), Arc::new(Ends), false).await;
+    run.append(&tenant, 1).await;
+    run.stored(&tenant, 1).await;
+    run.stop().await;
+
+    // The first span is in a block that nobody noted as stored, and nobody can say whether it is.
+    let again = Run::refusing(dir.path(), Arc::new(All::default()), true).await;
+    again.append(&tenant, 2).await;
+    assert!(again.lane.live.catch_up(WAIT).await);
+    assert_eq!(again.lane.check_ready(), Ok(()), "it may take spans in");
+    assert_eq!(again.live_spans(&tenant), 2);
+    again.objects.go_away(false);
+    again.stored(&tenant, 2).await;
+    again.stop().await;
+    let last = Run::start(dir.path()).await;
+    last.append(&tenant, 3).await;
+    last.stored(&tenant, 3).await;
+    last.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_of_the_store_costs_journal_space_and_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let tenant = TenantId::single();
+    let run = Run::start(dir.path()).await;
+    run.objects.go_away(true);
+    for trace in 1..=50 {
+        run.append(&tenant, trace).await;
+    }
+    assert!(run.lane.live.catch_up(WAIT).await);
+    assert_eq!(run.live_spans(&tenant), 50, "and they are found meanwhile");
+    run.objects.go_away(false);
+    run.stored(&tenant, 50).await;
+    let blocks = run.catalogue.refresh(&tenant).await.unwrap().metas.len();
+    assert!(blocks < 10, "{blocks} blocks for what came in one outage");
+    run.stop().await;
+}

@@ -1,0 +1,112 @@
+//! With `cluster.ack: disk`, a process acknowledges spans from a journal on its own disk and uploads them to the bucket afterwards.
+//!
+//! A process that is killed uploads the rest at its next start, and may then upload the last batch twice.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use takt_follower::ViewHandle;
+use takt_journal::{AppendError, Intake, Offset, ReadError, Record, Taken};
+use takt_kit::{Clock, Tasks};
+use takt_lane::Lanes;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// The size of one entry of the bucket journal.
+const BATCH_BYTES: usize = 8 << 20;
+const RETRY: Duration = Duration::from_millis(250);
+/// The usual time to upload the entry in flight and the next one, with a margin.
+const SENT_WITHIN: Duration = Duration::from_secs(2);
+
+/// The journal on disk. Clones refer to the same one.
+#[derive(Debug, Clone)]
+pub struct Spool {
+    taken: Taken,
+    /// False if the spool only remains from a run with `cluster.ack: disk`.
+    accepts_spans: bool,
+    /// The offset after the last uploaded record.
+    sent: watch::Sender<Offset>,
+}
+
+impl Spool {
+    #[must_use]
+    pub fn new(taken: Taken, accepts_spans: bool) -> Self {
+        Self {
+            sent: watch::Sender::new(taken.cuts.mark()),
+            taken,
+            accepts_spans,
+        }
+    }
+
+    pub(crate) fn intake(&self) -> Option<&Arc<dyn Intake>> {
+        self.accepts_spans.then_some(&self.taken.intake)
+    }
+
+    /// Uploads records until `tasks` stop, and then the remaining ones while the bucket accepts them.
+    ///
+    /// # Errors
+    /// When the journal cannot be read. Continuing would hide the loss of acknowledged spans.
+    pub async fn run(
+        self,
+        lanes: Lanes,
+        view: ViewHandle,
+        clock: Arc<dyn Clock>,
+        tasks: Tasks,
+    ) -> Result<(), ReadError> {
+        let log = &self.taken.log;
+        let mut end = log.watch();
+        loop {
+            let from = *self.sent.borrow();
+            tokio::select! {
+                biased;
+                _ = end.wait_for(|end| *end > from) => {}
+                () = tasks.stopped() => return Ok(()),
+            }
+            let batch = log.read(from, BATCH_BYTES).await?;
+            let mut left: Vec<Record> = batch.records;
+            while !left.is_empty() {
+                let (view, now) = (view.load(), clock.now());
+                let send = |it: &Record| {
+                    let (lanes, view, record) = (&lanes, &view, it.clone());
+                    async move { lanes.append(&record.tenant, view, now, record.body).await }
+                };
+                let mut sent = join_all(left.iter().map(send)).await.into_iter();
+                left.retain(|record| match sent.next() {
+                    Some(Err(error @ AppendError::TooLarge { .. })) => {
+                        tracing::error!(%error, tenant = %record.tenant, "acknowledged spans are lost: the journal's record size limit was lowered after the spans were accepted, and their record is now too large");
+                        false
+                    }
+                    Some(Ok(())) => false,
+                    Some(Err(_)) | None => true,
+                });
+                if !left.is_empty() {
+                    tokio::select! {
+                        () = tasks.stopped() => return Ok(()),
+                        () = sleep(RETRY) => {}
+                    }
+                }
+            }
+            if let Err(error) = log.forget(batch.next).await {
+                tracing::warn!(%error, "cannot truncate the local journal after uploading to the bucket; after a crash these records are uploaded again");
+            }
+            self.sent.send_replace(batch.next);
+        }
+    }
+
+    /// Waits until all acknowledged spans are in the bucket. Returns false after the usual upload time plus `more`.
+    pub(crate) async fn catch_up(&self, more: Duration) -> bool {
+        let (end, mut sent) = (*self.taken.log.watch().borrow(), self.sent.subscribe());
+        let sent = sent.wait_for(|sent| *sent >= end);
+        matches!(timeout(SENT_WITHIN + more, sent).await, Ok(Ok(_)))
+    }
+
+    /// Uploads all acknowledged spans and removes them from the disk.
+    pub(crate) async fn flush(&self, timeout: Duration) -> bool {
+        let log = &self.taken.log;
+        let Ok(to) = log.part().await else {
+            return false;
+        };
+        self.catch_up(timeout).await && log.forget(to).await.is_ok()
+    }
+}

@@ -1,0 +1,135 @@
+//! The calls that placement makes to the control plane and to other processes. The simulation replaces them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use takt_follower::{Following, Replicas, Source};
+use takt_journal::bucket::Name;
+use takt_kit::{Clock, Tasks};
+use takt_meter::Meter;
+use takt_model::UnixNano;
+use takt_peers::Peers;
+use takt_wire::takt::control::v1::lease_service_client::LeaseServiceClient;
+use takt_wire::takt::control::v1::{AcquireLeaseRequest, PartitionReport, ReleaseLeaseRequest};
+use tokio::time::timeout;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// No acknowledged span depends on the success of these calls.
+#[async_trait]
+pub trait Control: fmt::Debug + Send + Sync {
+    /// Tells the other processes which journals this one serves. This must precede the first append to a new journal.
+    async fn announce(&self, peers: &Peers);
+
+    /// Returns when the control plane last confirmed this process's view.
+    fn view_confirmed_at(&self) -> Option<UnixNano>;
+
+    /// Returns whether the view shows no holder for the lease of a journal.
+    fn is_free(&self, log: &Name) -> bool;
+
+    /// Requests the lease of a journal, and returns whether this process holds it now.
+    async fn acquire(&self, log: &Name) -> bool;
+
+    /// Releases this process's leases, except those of `kept`.
+    async fn release_others(&self, kept: &BTreeSet<Name>);
+
+    /// Sets the state of Kafka partitions that the following heartbeats report.
+    fn report_partitions(&self, reports: Vec<PartitionReport>);
+
+    /// Reports a meter's usage periodically, until `tasks` stop.
+    fn report_usage(&self, meter: Meter, tasks: &Tasks);
+
+    /// Reports the usage that is still unreported. Returns whether the control plane accepted it.
+    async fn report_remaining_usage(&self, meter: &Meter) -> bool;
+}
+
+/// Implements [`Control`] with gRPC calls.
+pub struct ControlPlane<S> {
+    pub replicas: Replicas<S>,
+    pub following: Following,
+    pub node: String,
+    /// Identifies this run of the process, as in its heartbeats.
+    pub incarnation: u64,
+    pub report_every: Duration,
+    pub clock: Arc<dyn Clock>,
+}
+
+impl<S> fmt::Debug for ControlPlane<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ControlPlane").finish_non_exhaustive()
+    }
+}
+
+#[async_trait]
+impl<S: Source> Control for ControlPlane<S> {
+    async fn announce(&self, peers: &Peers) {
+        peers.greet_all().await;
+    }
+
+    fn view_confirmed_at(&self) -> Option<UnixNano> {
+        self.following.status().confirmed_at
+    }
+
+    fn is_free(&self, log: &Name) -> bool {
+        self.following
+            .view()
+            .load()
+            .holder_of(&log.lease())
+            .is_none()
+    }
+
+    async fn acquire(&self, log: &Name) -> bool {
+        let request = AcquireLeaseRequest {
+            command_id: takt_kit::ids::random().to_string(),
+            lease: log.lease(),
+            node: self.node.clone(),
+            incarnation: self.incarnation,
+        };
+        let mut client = LeaseServiceClient::new(self.replicas.source());
+        let response = timeout(CALL_TIMEOUT, client.acquire_lease(request)).await;
+        response.is_ok_and(|response| {
+            self.replicas
+                .heard(response)
+                .is_ok_and(|it| it.lease.is_some())
+        })
+    }
+
+    async fn release_others(&self, kept: &BTreeSet<Name>) {
+        let kept: BTreeSet<String> = kept.iter().map(Name::lease).collect();
+        let mut others: Vec<_> = self.following.view().load().leases("").collect();
+        others.retain(|it| {
+            it.node == self.node && Name::is_lease(&it.lease) && !kept.contains(&it.lease)
+        });
+        for held in others {
+            let request = ReleaseLeaseRequest {
+                command_id: takt_kit::ids::random().to_string(),
+                lease: held.lease,
+                node: held.node,
+                fence: held.fence,
+            };
+            let mut client = LeaseServiceClient::new(self.replicas.source());
+            // After a failure the view still shows the lease, so the next call retries.
+            let _tried = timeout(CALL_TIMEOUT, client.release_lease(request)).await;
+        }
+    }
+
+    fn report_partitions(&self, reports: Vec<PartitionReport>) {
+        self.following.say(|it| it.partitions = reports);
+    }
+
+    fn report_usage(&self, meter: Meter, tasks: &Tasks) {
+        let (replicas, clock) = (self.replicas.clone(), Arc::clone(&self.clock));
+        tasks.spawn(
+            "usage",
+            meter.report(replicas, self.report_every, clock, tasks.clone()),
+        );
+    }
+
+    async fn report_remaining_usage(&self, meter: &Meter) -> bool {
+        let reported = meter.report_rest(&self.replicas, &*self.clock);
+        matches!(timeout(CALL_TIMEOUT, reported).await, Ok(Ok(())))
+    }
+}

@@ -1,0 +1,91 @@
+//! Consumer lag and restarts of Kafka jobs. The lag metrics have Tempo's names, so Tempo's alerts work.
+
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use takt_kafka::kafka_offset;
+use takt_lane::Lane;
+
+use super::{Job, Work};
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Labels {
+    group: &'static str,
+    partition: u32,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    records: Family<Labels, Gauge>,
+    seconds: Family<Labels, Gauge<f64, AtomicU64>>,
+    pub(super) restarts: Counter,
+    pub(super) rescued: Counter,
+}
+
+impl Metrics {
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register(
+            "tempo_ingest_group_partition_lag",
+            "Records in a partition that this process has not read yet",
+            metrics.records.clone(),
+        );
+        registry.register(
+            "tempo_ingest_group_partition_lag_seconds",
+            "Consumer lag: the age of the last record read from a partition. Reported while unread records remain or Kafka is not responding",
+            metrics.seconds.clone(),
+        );
+        registry.register(
+            "takt_kafka_lane_restarts",
+            "Times that reading a partition was restarted after a takeover by another process or a failure",
+            metrics.restarts.clone(),
+        );
+        registry.register(
+            "takt_kafka_rescued_spans",
+            "Spans that a live store wrote to blocks itself, because Kafka lost records before a block builder stored them",
+            metrics.rescued.clone(),
+        );
+        metrics
+    }
+
+    pub(super) fn observe_lane(&self, job: Job, lane: &Lane) {
+        let (log, read, lag) = match lane.sampler_handle() {
+            Some(sampler) => {
+                let read = *sampler.reader.progress().read.borrow();
+                (&sampler.log, read, sampler.reader.lag())
+            }
+            None => (lane.live.log(), lane.live.consumed(), lane.live.log().lag()),
+        };
+        let (end, read) = (kafka_offset(*log.watch().borrow()), kafka_offset(read));
+        self.observe(job, end.0.saturating_sub(read.0), lag);
+    }
+
+    pub(super) fn observe(&self, job: Job, records: u64, lag: Duration) {
+        let labels = labels(job);
+        self.records
+            .get_or_create(&labels)
+            .set(records.cast_signed());
+        self.seconds.get_or_create(&labels).set(lag.as_secs_f64());
+    }
+
+    pub(super) fn forget(&self, job: Job) {
+        self.records.remove(&labels(job));
+        self.seconds.remove(&labels(job));
+    }
+}
+
+fn labels(Job { work, partition }: Job) -> Labels {
+    let group = match work {
+        Work::Read => "live-store",
+        Work::Build => "block-builder",
+        Work::Sample => "sampler",
+        Work::Generate => "metrics-generator",
+    };
+    Labels { group, partition }
+}

@@ -1,0 +1,162 @@
+//! Stores the spans that only exist in memory because Kafka has lost their records, and reports the loss (ADR 80).
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use takt_block::{Encoded, Spec, write};
+use takt_journal::bucket::Name;
+use takt_journal::{OpenError, Taken, Topic};
+use takt_kafka::Opened;
+use takt_kit::Tasks;
+use takt_live::{Live, Segment};
+use takt_model::{TenantId, TimeRange};
+use takt_peers::Loss;
+use tokio::time::sleep;
+
+use super::{DRAIN_TIMEOUT, KafkaCluster};
+use crate::LaneError;
+use crate::lifecycle::{LaneTasks, Lifecycle, RETRY};
+
+const STORED_CHECK: Duration = Duration::from_millis(50);
+
+/// Stops adding spans to the live store of a lane.
+pub(super) async fn stop_consumer(tasks: &LaneTasks) {
+    tasks.stages.live.stop();
+    tasks.stages.live.drain(DRAIN_TIMEOUT).await;
+}
+
+/// Makes the block builder of `live` store all spans that it has read. The consumer of `live` must have stopped.
+async fn flush_builder(live: &Live) {
+    let sealing = live.clone();
+    takt_kit::blocking(move || sealing.tenants().iter().for_each(|it| sealing.seal_all(it))).await;
+    while live.tenants().iter().any(|it| live.sealed(it).is_some()) {
+        sleep(STORED_CHECK).await;
+    }
+    if let Some(meter) = live.meter() {
+        meter.write_down().await;
+    }
+    if let Err(error) = live.log().forget(live.low_watermark()).await {
+        tracing::warn!(%error, "cannot save the block builder's position in the Kafka partition; Takt may later report records as lost although they are stored in blocks");
+    }
+}
+
+impl KafkaCluster {
+    /// Opens a partition, and reports it if the partition has lost records. `source` stops if it loses records later.
+    pub(super) async fn open_partition(
+        &self,
+        name: &Name,
+        topic: Topic,
+        checkpoints: Opened,
+        source: &Tasks,
+    ) -> Result<Taken, LaneError> {
+        let (at, report) = ((topic, name.slot), Box::pin(self.report_loss(name)));
+        self.broker().open(at, checkpoints, report, source).await
+    }
+
+    /// Reports that a partition has lost records. A block builder also stores the spans that it still has in `unstored`.
+    pub(super) async fn end_after_loss(&self, life: &Lifecycle, unstored: Option<Live>) {
+        let flush = async {
+            if let Some(live) = unstored {
+                stop_consumer(&life.tasks).await;
+                flush_builder(&live).await;
+            }
+        };
+        let report = self.report_loss_with_retries(life.held.name());
+        let shutdown = async {
+            self.tasks.stopped().await;
+            sleep(DRAIN_TIMEOUT).await;
+        };
+        tokio::select! {
+            ((), ()) = futures::future::join(flush, report) => {}
+            () = life.held.lost() => {}
+            () = shutdown => {}
+        }
+    }
+
+    async fn report_loss(&self, log: &Name) -> Result<(), OpenError> {
+        let loss = Loss {
+            log: log.clone(),
+            detected: self.parts.lane.clock.now(),
+        };
+        self.losses().report(&loss).await
+    }
+
+    /// Reports a loss that reopening the partition might not detect again.
+    pub(super) async fn report_loss_with_retries(&self, log: &Name) {
+        self.retry("report that Kafka has lost records", || {
+            self.report_loss(log)
+        })
+        .await;
+    }
+
+    /// Writes the spans of a live store to blocks without a block builder. The consumer of `live` must have stopped.
+    ///
+    /// Another zone or the builder may store the same spans. Queries return each span once, and compaction removes the copies.
+    pub(super) async fn rescue(&self, live: &Live) {
+        for tenant in live.tenants() {
+            let (live, of) = (live.clone(), tenant.clone());
+            for segment in takt_kit::blocking(move || live.segments(&of)).await {
+                let spans = segment.columns().len();
+                match self.encode(&tenant, segment).await {
+                    Ok(block) => self.store(block, spans).await,
+                    Err(error) => {
+                        tracing::error!(%tenant, spans, %error, "Kafka has lost spans, and the copy in memory cannot be encoded as a block; these spans are not stored");
+                    }
+                }
+            }
+        }
+    }
+
+    async fn encode(
+        &self,
+        tenant: &TenantId,
+        segment: Segment,
+    ) -> Result<Encoded, takt_block::Error> {
+        let clock = &self.parts.lane.clock;
+        let (start, end) = (clock.now(), clock.now());
+        let spec = Spec {
+            format: self.view().block_format(tenant),
+            arrived: Some(TimeRange { start, end }),
+            ..Spec::new(takt_kit::ids::block(&**clock), tenant.clone())
+        };
+        takt_kit::blocking(move || write(segment.columns(), &spec)).await
+    }
+
+    async fn store(&self, block: Encoded, spans: usize) {
+        let catalogue = &self.parts.lane.kept;
+        let put = || async {
+            catalogue.store().put_block(&block).await?;
+            catalogue
+                .announce_if_late(&block.meta.tenant, block.meta.block)
+                .await
+        };
+        if self
+            .retry("store the in-memory copy of spans that Kafka has lost", put)
+            .await
+        {
+            let meta = block.meta;
+            tracing::warn!(tenant = %meta.tenant, block = %meta.block, spans, "Kafka has lost records, so the live store wrote its in-memory copy of their spans to a block");
+            self.parts.metrics.rescued.inc_by(spans as u64);
+            catalogue.add(meta);
+        }
+    }
+
+    /// Repeats an operation until it succeeds. Returns false if it fails while the process is stopping.
+    async fn retry<E: Display, F: Future<Output = Result<(), E>>>(
+        &self,
+        action: &str,
+        attempt: impl Fn() -> F,
+    ) -> bool {
+        loop {
+            match attempt().await {
+                Ok(()) => return true,
+                Err(error) if self.tasks.is_stopped() => {
+                    tracing::error!(%error, "cannot {action}; giving up, because the process is stopping");
+                    return false;
+                }
+                Err(error) => tracing::warn!(%error, "cannot {action}; retrying"),
+            }
+            sleep(RETRY).await;
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Placement decides which lanes run in this process, and where each span is sent.
+//!
+//! [`Placement`] has one variant for each way to deploy Takt. The two cluster variants have different policies: [`bucket`] adopts
+//! the journals of failed processes, and [`kafka`] holds the partitions that the view assigns to it. Both run their lanes
+//! through the same `lifecycle`, and keep their `leases` with the same loop.
+//!
+//! Start reading at [`Placement::route`].
+
+pub mod bucket;
+mod control;
+mod flush;
+pub mod kafka;
+mod leases;
+mod lifecycle;
+mod route;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use takt_journal::bucket::Name;
+use takt_lane::{Context, Lane, Lanes, Stages, Topics};
+use takt_meter::Meter;
+use takt_peers::Peers;
+use takt_recent::{LaneReader, ReadPlacement};
+
+use crate::bucket::BucketCluster;
+pub use crate::control::{Control, ControlPlane};
+use crate::kafka::KafkaCluster;
+pub use crate::lifecycle::LaneError;
+pub use crate::route::{
+    LONG_REQUEST_BYTES, Owner, PartialSuccess, Route, RouteError, RouteMetrics,
+};
+
+/// The deployment mode of a process, with its lanes. Clones refer to the same lanes.
+#[derive(Debug, Clone)]
+pub enum Placement {
+    /// A single process with its journal on its own disk.
+    Local(Lanes),
+    /// A cluster in which each process keeps a journal in a bucket.
+    Bucket(Arc<BucketCluster>),
+    /// A cluster in which each Kafka partition is a journal.
+    Kafka(Arc<KafkaCluster>),
+}
+
+impl Placement {
+    /// Starts the lane of a single process. No other process can take its journal over, so it needs no lease and runs in the
+    /// process's own `stages`.
+    #[must_use]
+    pub fn local(
+        topics: Topics,
+        meter: Meter,
+        settings: takt_lane::Settings,
+        parts: &takt_lane::Parts,
+        stages: &Stages,
+        control: &dyn Control,
+    ) -> Self {
+        let cx = Context {
+            parts,
+            stages,
+            tenure: None,
+        };
+        let lane = Lane::complete(topics, &meter, settings, &cx);
+        control.report_usage(meter, &stages.build);
+        Self::Local(lane.into())
+    }
+
+    /// Returns the lanes that run in this process.
+    #[must_use]
+    pub fn local_lanes(&self) -> &Lanes {
+        match self {
+            Self::Local(lanes) => lanes,
+            Self::Bucket(cluster) => &cluster.lanes,
+            Self::Kafka(cluster) => &cluster.lanes,
+        }
+    }
+
+    /// Returns the size of the largest request that the journal accepts.
+    #[must_use]
+    pub fn max_request_bytes(&self) -> usize {
+        match self {
+            Self::Local(lanes) => lanes.own().map_or(0, |own| own.intake.max_record_bytes()),
+            Self::Bucket(cluster) => cluster.settings.max_request_bytes,
+            Self::Kafka(cluster) => cluster.settings.max_request_bytes,
+        }
+    }
+
+    /// Completes the pending appends to this process's own journal, and rejects all later ones.
+    pub async fn close(&self) {
+        if let Some(own) = self.local_lanes().own() {
+            own.close().await;
+        }
+    }
+
+    fn spool(&self) -> Option<&bucket::Spool> {
+        match self {
+            Self::Bucket(cluster) => cluster.parts.spool.as_ref(),
+            Self::Local(_) | Self::Kafka(_) => None,
+        }
+    }
+}
+
+#[async_trait]
+impl ReadPlacement for Placement {
+    fn lanes(&self) -> Vec<LaneReader> {
+        self.local_lanes().lanes()
+    }
+
+    fn meter(&self) -> Option<Meter> {
+        match self {
+            Self::Local(_) | Self::Bucket(_) => self.local_lanes().meter(),
+            Self::Kafka(cluster) => Some(cluster.parts.meter.clone()),
+        }
+    }
+
+    fn peers(&self) -> Option<&Peers> {
+        match self {
+            Self::Local(_) => None,
+            Self::Bucket(cluster) => Some(cluster.peers()),
+            Self::Kafka(cluster) => Some(&cluster.parts.peers),
+        }
+    }
+
+    fn unread_journals(&self) -> Vec<Name> {
+        match self {
+            Self::Kafka(cluster) => cluster.unread_journals(),
+            Self::Local(_) | Self::Bucket(_) => Vec::new(),
+        }
+    }
+
+    async fn catch_up(&self, timeout: Duration) -> bool {
+        match self.spool() {
+            Some(spool) => spool.catch_up(timeout).await,
+            None => true,
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The life cycle of a lane whose journal another process can take over.
+//!
+//! ```text
+//! fence the previous owner ─► start the lane ─► serve ─► drain: stop sampling, write blocks, report usage
+//!                                                 │         │
+//!                                                 └────┬────┘
+//!                                      fenced by the next owner, or a task fails
+//! ```
+//!
+//! A lane that is interrupted loses nothing: the next owner replays the journal from its last checkpoint.
+
+use std::time::Duration;
+
+use futures::future::select_all;
+use takt_journal::bucket::{Held, Missed};
+use takt_journal::{AppendError, OpenError};
+use takt_kit::Tasks;
+use takt_lane::{Context, Stages};
+use takt_meter::Meter;
+use takt_peers::Tenure;
+use tokio::time::timeout;
+
+use crate::Control;
+
+/// The delay before a failed call to the bucket, Kafka or the control plane is repeated.
+pub(crate) const RETRY: Duration = Duration::from_secs(1);
+
+/// Why a lane did not start, or ended early.
+#[derive(Debug, thiserror::Error)]
+pub enum LaneError {
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    #[error(transparent)]
+    Kafka(#[from] takt_kafka::Error),
+    #[error(transparent)]
+    Missed(#[from] Missed),
+    #[error("another process has taken over the journal")]
+    Fenced,
+    #[error("ingestion from the journal failed")]
+    Failed,
+    #[error("Kafka has lost records of the partition")]
+    RecordsLost,
+    #[error("the control plane has not accepted the journal's usage report")]
+    Unbilled,
+}
+
+/// The tasks of one lane and its journal. They stop when this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct LaneTasks {
+    pub(crate) stages: Stages,
+    pub(crate) journal: Tasks,
+}
+
+impl LaneTasks {
+    /// Completes when a task group stops. Until the lane drains, that means that a task has failed.
+    pub(crate) async fn failed(&self) {
+        select_all(self.groups().map(|group| Box::pin(group.stopped()))).await;
+    }
+
+    pub(crate) fn context<'a>(
+        &'a self,
+        parts: &'a takt_lane::Parts,
+        tenure: Tenure,
+    ) -> Context<'a> {
+        Context {
+            parts,
+            stages: &self.stages,
+            tenure: Some(tenure),
+        }
+    }
+
+    fn groups(&self) -> [&Tasks; 4] {
+        let stages = &self.stages;
+        [&stages.sample, &stages.build, &stages.live, &self.journal]
+    }
+}
+
+impl Drop for LaneTasks {
+    fn drop(&mut self) {
+        self.groups().into_iter().for_each(Tasks::stop);
+    }
+}
+
+/// A journal that this process may write to, and the tasks that work on it.
+#[derive(Debug)]
+pub(crate) struct Lifecycle {
+    pub(crate) held: Held,
+    pub(crate) tasks: LaneTasks,
+}
+
+impl Lifecycle {
+    /// Runs `work`, unless another process fences the journal or a task fails first.
+    pub(crate) async fn serve<T>(&self, work: impl Future<Output = T>) -> Result<T, LaneError> {
+        tokio::select! {
+            biased;
+            () = self.held.lost() => Err(LaneError::Fenced),
+            () = self.tasks.failed() => Err(LaneError::Failed),
+            done = work => Ok(done),
+        }
+    }
+
+    /// Stops the tasks that write, gives each stage `stage_timeout` to finish, and reports the remaining usage.
+    /// A failed report is repeated until `stop` has stopped. The live store keeps serving queries.
+    pub(crate) async fn drain(
+        &self,
+        control: &dyn Control,
+        meter: Option<&Meter>,
+        stage_timeout: Duration,
+        stop: &Tasks,
+    ) -> Result<(), LaneError> {
+        let drain = async {
+            for stage in [&self.tasks.stages.sample, &self.tasks.stages.build] {
+                stage.stop();
+                stage.drain(stage_timeout).await;
+            }
+            while let Some(meter) = meter
+                && !control.report_remaining_usage(meter).await
+            {
+                if timeout(RETRY, stop.stopped()).await.is_ok() {
+                    return Err(LaneError::Unbilled);
+                }
+            }
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            () = self.held.lost() => Err(LaneError::Fenced),
+            drained = drain => drained,
+        }
+    }
+}

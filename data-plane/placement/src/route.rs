@@ -1,0 +1,231 @@
+//! Sends each span to the journal that owns its trace, so that a query finds the whole trace in one place (ADR 56).
+//!
+//! Stored spans do not move when processes join or leave. New spans go to the new owner, and queries combine the parts.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join_all};
+use prometheus_client::metrics::counter::Counter;
+use takt_follower::{Role, View};
+use takt_journal::{Append, AppendError, Topic};
+use takt_kit::Clock;
+use takt_model::{TenantId, TraceId, UnixNano};
+use takt_peers::{Peer, Peers, Seat};
+use takt_policy::shards::{partition_of, shard_of_trace};
+use takt_wire::takt::ingest::v1::AppendRequest;
+use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
+use tonic::Code;
+use tonic::codec::CompressionEncoding;
+
+use crate::Placement;
+use crate::bucket::Spool;
+use crate::kafka::Broker;
+
+/// Scanning a larger request takes milliseconds, so it must not run on a thread that serves connections.
+pub const LONG_REQUEST_BYTES: usize = 1 << 20;
+/// How many owners to try for a trace before this process keeps its spans itself.
+const MAX_OWNERS_TRIED: usize = 2;
+
+/// The spans of an accepted request that their owner rejected permanently.
+#[derive(Debug, Clone, Default)]
+pub struct PartialSuccess {
+    pub rejected_spans: u64,
+    pub reason: Option<String>,
+}
+
+/// Why spans were not accepted.
+#[derive(Debug)]
+pub enum RouteError {
+    TooManyTraces,
+    /// The spans may still be stored, so they must not be sent to another process.
+    OutcomeUnknown,
+    /// The spans are not stored, and another process may accept them.
+    Journal(AppendError),
+}
+
+impl From<AppendError> for RouteError {
+    fn from(error: AppendError) -> Self {
+        Self::Journal(error)
+    }
+}
+
+/// Accepts the spans of traces that this process owns in a cluster.
+#[async_trait]
+pub trait Owner: std::fmt::Debug + Sync {
+    /// Applies the limits of each trace, and calls [`Placement::append_here`].
+    async fn accept(&self, tenant: &TenantId, spans: Bytes) -> Result<PartialSuccess, RouteError>;
+}
+
+#[derive(Debug, Default)]
+pub struct RouteMetrics {
+    pub forwarded_bytes: Counter,
+    /// Batches sent to another process because their owner did not accept them.
+    pub diverted: Counter,
+}
+
+/// The context in which one request is routed.
+#[derive(Debug)]
+pub struct Route<'a> {
+    pub tenant: &'a TenantId,
+    pub view: &'a View,
+    pub clock: &'a dyn Clock,
+    pub owner: &'a dyn Owner,
+    pub metrics: &'a RouteMetrics,
+}
+
+impl Placement {
+    /// Writes an encoded request to the journals that own its traces. The spans are durable when this returns `Ok`.
+    ///
+    /// # Errors
+    /// When a journal has not accepted its part. Other parts may be stored.
+    pub async fn route(
+        &self,
+        route: &Route<'_>,
+        spans: Bytes,
+    ) -> Result<PartialSuccess, RouteError> {
+        match self {
+            Self::Local(lanes) => {
+                let now = route.clock.now();
+                lanes.append(route.tenant, route.view, now, spans).await?;
+            }
+            Self::Bucket(cluster) => {
+                return route.to_owners(cluster.peers(), spans, Vec::new()).await;
+            }
+            Self::Kafka(cluster) => route.to_partitions(cluster.broker(), spans).await?,
+        }
+        Ok(PartialSuccess::default())
+    }
+
+    /// Appends spans to this process's own journal.
+    ///
+    /// # Errors
+    /// When the journal rejects them. With Kafka, a process has no journal of its own.
+    pub async fn append_here(
+        &self,
+        tenant: &TenantId,
+        view: &View,
+        now: UnixNano,
+        spans: Bytes,
+    ) -> Result<(), AppendError> {
+        match (self, self.spool().and_then(Spool::intake)) {
+            (Self::Kafka(_), _) => Err(AppendError::Closed),
+            (_, Some(spool)) => spool.append(tenant, now, spans).await,
+            (_, None) => self.local_lanes().append(tenant, view, now, spans).await,
+        }
+    }
+}
+
+impl Route<'_> {
+    /// Sends each trace to the process that owns it. The processes in `tried` have already failed to accept these spans.
+    fn to_owners<'a>(
+        &'a self,
+        peers: &'a Peers,
+        spans: Bytes,
+        tried: Vec<u32>,
+    ) -> BoxFuture<'a, Result<PartialSuccess, RouteError>> {
+        let tenant = self.tenant;
+        let sent = async move {
+            let processes = peers.seats(self.view, Role::LiveStore);
+            let owners = self.view.homes(tenant, |it| {
+                processes.contains_key(&it.number) && !tried.contains(&it.number)
+            });
+            if owners.is_empty() || tried.len() >= MAX_OWNERS_TRIED {
+                return self.owner.accept(tenant, spans).await;
+            }
+            let sent = split(spans, &owners).await.map(|(owner, piece)| {
+                let (process, tried) = (&processes[&owner], &tried);
+                async move {
+                    let sent = match process {
+                        Seat::Here => self.owner.accept(tenant, piece.clone()).await,
+                        Seat::At(peer, is_far) => self.forward(peer, *is_far, piece.clone()).await,
+                    };
+                    let Err(RouteError::Journal(error)) = sent else {
+                        return sent;
+                    };
+                    tracing::debug!(%tenant, %error, "the process that owns these traces did not accept the spans; trying the next process");
+                    self.metrics.diverted.inc();
+                    let tried = [tried, &[owner][..]].concat();
+                    self.to_owners(peers, piece, tried).await
+                }
+            });
+            let mut all = PartialSuccess::default();
+            for partial in join_all(sent).await {
+                let partial = partial?;
+                all.rejected_spans += partial.rejected_spans;
+                all.reason = all.reason.or(partial.reason);
+            }
+            Ok(all)
+        };
+        sent.boxed()
+    }
+
+    /// Sends spans to another process. Clouds charge for traffic between zones, so that traffic is compressed.
+    async fn forward(
+        &self,
+        peer: &Peer,
+        is_in_other_zone: bool,
+        spans: Bytes,
+    ) -> Result<PartialSuccess, RouteError> {
+        self.metrics.forwarded_bytes.inc_by(spans.len() as u64);
+        let mut client = IngestServiceClient::new(peer.channel.clone());
+        if is_in_other_zone {
+            client = client.send_compressed(CompressionEncoding::Zstd);
+        }
+        let tenant = self.tenant.to_string();
+        let call = client.append(AppendRequest { tenant, spans });
+        match peer.call(call).await.map(tonic::Response::into_inner) {
+            Ok(response) if response.too_many_traces => Err(RouteError::TooManyTraces),
+            Ok(response) => Ok(PartialSuccess {
+                rejected_spans: response.rejected_spans,
+                reason: Some(response.reason).filter(|reason| !reason.is_empty()),
+            }),
+            Err(status) if status.code() == Code::DeadlineExceeded => {
+                Err(RouteError::OutcomeUnknown)
+            }
+            Err(status) => Err(AppendError::Failed(status.message().to_owned()).into()),
+        }
+    }
+
+    /// Writes each trace to the Kafka partition that owns it.
+    async fn to_partitions(&self, broker: &dyn Broker, spans: Bytes) -> Result<(), AppendError> {
+        let (tenant, view) = (self.tenant, self.view);
+        let topic = match view.sampling.of(tenant) {
+            Some(_) => Topic::ARRIVALS,
+            None => Topic::SPANS,
+        };
+        let partitions = view.partitions_of(tenant, broker.partitions(topic));
+        if partitions.is_empty() {
+            let message = "no Kafka partition accepts spans yet";
+            return Err(AppendError::Failed(message.to_owned()));
+        }
+        let (now, pieces) = (self.clock.now(), split(spans, &partitions).await);
+        let pieces = pieces.map(|(partition, piece)| (partition, Append::of(tenant, now, piece)));
+        broker.append(topic, pieces.collect()).await
+    }
+}
+
+/// Splits a request by trace ID, and returns each owner that has spans with its piece.
+async fn split(spans: Bytes, owners: &[u32]) -> impl Iterator<Item = (u32, Bytes)> {
+    let (all, is_long) = (owners.to_vec(), spans.len() > LONG_REQUEST_BYTES);
+    let split = move || {
+        if all.len() == 1 {
+            return vec![spans];
+        }
+        let index = |trace: TraceId| {
+            let owner = partition_of(shard_of_trace(&trace), &all);
+            all.iter().position(|it| Some(*it) == owner).unwrap_or(0)
+        };
+        match takt_trace::split::split(&spans, all.len(), index) {
+            Ok(Some(pieces)) => pieces.into_iter().map(Bytes::from).collect(),
+            // The first owner gets the whole request. Queries also find spans outside their owner.
+            Ok(None) | Err(_) => vec![spans],
+        }
+    };
+    let pieces = match is_long && owners.len() > 1 {
+        true => takt_kit::blocking(split).await,
+        false => split(),
+    };
+    let pieces = owners.iter().copied().zip(pieces);
+    pieces.filter(|(_, piece)| !piece.is_empty())
+}

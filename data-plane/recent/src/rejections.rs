@@ -1,0 +1,308 @@
+//! What this process has refused lately, for those who miss something. The traces are saved in a file; the ledger has the sums for good.
+
+use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use takt_follower::ViewHandle;
+use takt_kit::{Clock, Tasks};
+use takt_model::{TenantId, TraceId, UnixNano};
+
+const HOUR_MINUTES: u64 = 60;
+/// Beyond so many tenants, the sums of the one are forgotten who was refused longest ago.
+const MOST_TENANTS: usize = 256;
+/// Of one request, so many traces are noted.
+pub const MAX_TRACES_PER_REQUEST: usize = 2048;
+/// Traces of all tenants, each of whom counts as some more; beyond it those who have most forget their older half.
+const MOST_REMEMBERED: usize = 200_000;
+const A_TENANT: usize = 8;
+const REMEMBERED: Duration = Duration::from_hours(24);
+const SAVE_EVERY: Duration = Duration::from_secs(30);
+
+/// Clones are the same.
+#[derive(Debug, Clone, Default)]
+pub struct Rejections(Arc<Mutex<All>>);
+
+/// Spans and bytes, by minute and reason.
+type Sums = BTreeMap<(u64, String), (u64, u64)>;
+
+#[derive(Debug, Default)]
+struct All {
+    sums: BTreeMap<TenantId, Sums>,
+    traces: BTreeMap<TenantId, HashMap<TraceId, Rejection>>,
+    count: usize,
+    /// There are few, and traces name them by their places.
+    reasons: Vec<String>,
+    is_unsaved: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Rejection {
+    /// Seconds since the Unix epoch.
+    at: u32,
+    reason: u16,
+}
+
+impl Rejection {
+    fn at(self) -> UnixNano {
+        UnixNano::from_secs(self.at.into())
+    }
+}
+
+impl All {
+    fn note(&mut self, tenant: &TenantId, at: UnixNano, trace: TraceId, reason: &str) {
+        let known = self
+            .reasons
+            .iter()
+            .position(|it| it.eq_ignore_ascii_case(reason));
+        let reason = known.unwrap_or_else(|| {
+            self.reasons.push(reason.to_ascii_lowercase());
+            self.reasons.len() - 1
+        });
+        let rejection = Rejection {
+            at: at.as_secs().try_into().unwrap_or(u32::MAX),
+            reason: reason.try_into().unwrap_or_default(),
+        };
+        let traces = self.traces.entry(tenant.clone()).or_default();
+        self.count += usize::from(traces.insert(trace, rejection).is_none());
+        self.is_unsaved = true;
+        if self.count + A_TENANT * self.traces.len() > MOST_REMEMBERED {
+            self.make_room();
+        }
+    }
+
+    /// For many traces at once, as it takes a look at all tenants.
+    fn make_room(&mut self) {
+        let (mut tenants, mut freed) = (Vec::from_iter(self.traces.values_mut()), 0);
+        tenants.sort_by_key(|traces| traces.len());
+        while freed < MOST_REMEMBERED / 64
+            && let Some(traces) = tenants.pop()
+        {
+            let mut all = Vec::from_iter(std::mem::take(traces));
+            all.sort_unstable_by_key(|(_, rejection)| rejection.at);
+            let older = all.len().div_ceil(2);
+            traces.extend(all.drain(older..));
+            freed += older;
+        }
+        self.retain(|_| true);
+    }
+
+    /// Forgets the other traces.
+    fn retain(&mut self, stays: impl Fn(Rejection) -> bool) {
+        let before = std::mem::take(&mut self.count);
+        self.traces.retain(|_, traces| {
+            traces.retain(|_, rejection| stays(*rejection));
+            traces.shrink_to_fit();
+            self.count += traces.len();
+            !traces.is_empty()
+        });
+        self.is_unsaved |= self.count < before;
+    }
+}
+
+impl Rejections {
+    pub fn count(
+        &self,
+        tenant: &TenantId,
+        now: UnixNano,
+        reason: &str,
+        (spans, bytes): (u64, u64),
+    ) {
+        let sums = &mut self.0.lock().sums;
+        if sums.len() >= MOST_TENANTS && !sums.contains_key(tenant) {
+            let oldest = sums.iter().min_by_key(|(_, it)| it.keys().next_back());
+            let oldest = oldest.map(|(tenant, _)| tenant.clone());
+            sums.retain(|tenant, _| Some(tenant) != oldest.as_ref());
+        }
+        let minutes = sums.entry(tenant.clone()).or_default();
+        minutes.retain(|(at, _), _| at.abs_diff(minute(now)) < HOUR_MINUTES);
+        let sum = minutes.entry((minute(now), reason.to_owned())).or_default();
+        *sum = (sum.0 + spans, sum.1.saturating_add(bytes));
+    }
+
+    pub fn note(
+        &self,
+        tenant: &TenantId,
+        now: UnixNano,
+        traces: impl IntoIterator<Item = (TraceId, &'static str)>,
+    ) {
+        let mut all = self.0.lock();
+        for (trace, reason) in traces {
+            all.note(tenant, now, trace, reason);
+        }
+    }
+
+    /// Spans and bytes by reason. A request that was refused unread counts as one span.
+    #[must_use]
+    pub fn last_hour(&self, tenant: &TenantId, now: UnixNano) -> BTreeMap<String, (u64, u64)> {
+        let (all, mut sums) = (self.0.lock(), BTreeMap::<String, (u64, u64)>::new());
+        let minutes = all.sums.get(tenant).into_iter().flatten();
+        for ((_, reason), (spans, bytes)) in
+            minutes.filter(|((at, _), _)| at.abs_diff(minute(now)) < HOUR_MINUTES)
+        {
+            let sum = sums.entry(reason.clone()).or_default();
+            *sum = (sum.0 + spans, sum.1.saturating_add(*bytes));
+        }
+        sums
+    }
+
+    /// When and why spans of a trace were refused last. Of requests that were refused unread nobody knows the traces.
+    #[must_use]
+    pub fn of(&self, tenant: &TenantId, trace: TraceId) -> Option<(UnixNano, String)> {
+        let all = self.0.lock();
+        let rejection = all.traces.get(tenant)?.get(&trace)?;
+        Some((
+            rejection.at(),
+            all.reasons[usize::from(rejection.reason)].clone(),
+        ))
+    }
+
+    /// Takes in the traces that an earlier run has saved. Without them, those are unknown instead of refused.
+    pub fn load(&self, path: &Path) {
+        let read = || -> io::Result<()> {
+            let (mut all, mut ended) = (self.0.lock(), Ok(()));
+            for line in BufReader::new(std::fs::File::open(path)?).split(b'\n') {
+                match parse(&String::from_utf8_lossy(&line?)) {
+                    Some((tenant, at, trace, reason)) => all.note(&tenant, at, trace, reason),
+                    None => ended = Err(io::ErrorKind::InvalidData.into()),
+                }
+            }
+            ended
+        };
+        if let Err(error) = read()
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, path = %path.display(), "cannot read the saved list of rejected traces; trace lookups will not show that these traces were rejected");
+        }
+    }
+
+    /// Until stopped, and then once more, forgets what is old or of deleted tenants, and saves the rest.
+    ///
+    /// # Errors
+    /// Never: it is tried again.
+    pub async fn keep(
+        self,
+        path: PathBuf,
+        (view, clock): (ViewHandle, Arc<dyn Clock>),
+        tasks: Tasks,
+    ) -> Result<(), Infallible> {
+        loop {
+            let is_last = tokio::time::timeout(SAVE_EVERY, tasks.stopped())
+                .await
+                .is_ok();
+            let (this, path, view) = (self.clone(), path.clone(), view.load());
+            let since = clock.now().minus(REMEMBERED);
+            let save = move || this.save(&path, since, |tenant| view.admit(tenant).is_err());
+            if let Err(error) = takt_kit::blocking(save).await {
+                self.0.lock().is_unsaved = true;
+                tracing::warn!(%error, "cannot save the list of rejected traces; a restart would lose it");
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// A line for each trace: seconds, id, reason and tenant.
+    fn save(
+        &self,
+        path: &Path,
+        since: UnixNano,
+        is_gone: impl Fn(&TenantId) -> bool,
+    ) -> io::Result<()> {
+        let (tenants, reasons) = {
+            let mut all = self.0.lock();
+            all.traces.retain(|tenant, _| !is_gone(tenant));
+            all.retain(|rejection| rejection.at() >= since);
+            if !std::mem::take(&mut all.is_unsaved) {
+                return Ok(());
+            }
+            (all.traces.clone(), all.reasons.clone())
+        };
+        takt_kit::file::replace(path, |file| {
+            let mut file = BufWriter::new(file);
+            for (tenant, traces) in &tenants {
+                for (trace, Rejection { at, reason }) in traces {
+                    writeln!(
+                        file,
+                        "{at} {trace} {} {tenant}",
+                        reasons[usize::from(*reason)]
+                    )?;
+                }
+            }
+            file.flush()
+        })
+    }
+}
+
+fn parse(line: &str) -> Option<(TenantId, UnixNano, TraceId, &str)> {
+    let [at, trace, reason, tenant] = Vec::from_iter(line.splitn(4, ' '))[..] else {
+        return None;
+    };
+    let at = UnixNano::from_secs(at.parse::<u32>().ok()?.into());
+    Some((
+        TenantId::new(tenant).ok()?,
+        at,
+        TraceId::parse(trace).ok()?,
+        reason,
+    ))
+}
+
+fn minute(at: UnixNano) -> u64 {
+    at.as_secs() / 60
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_hour_is_summed_and_a_flood_makes_only_its_own_tenant_forget() {
+        let (refusals, at) = (Rejections::default(), UnixNano::from_secs);
+        let [quiet, loud] = ["quiet", "loud"].map(|name| TenantId::new(name).unwrap());
+        for second in [0, 60, 61, 3000] {
+            refusals.count(&quiet, at(second), "why", (1, 10));
+        }
+        assert_eq!(refusals.last_hour(&quiet, at(3600))["why"], (3, 30));
+        let id = |number: usize| TraceId((number as u128 + 1).to_be_bytes());
+        refusals.note(&quiet, at(1), [(id(0), "WHY")]);
+        for number in 0..2 * MOST_REMEMBERED {
+            refusals.note(&loud, at(number as u64), [(id(number), "OTHER")]);
+        }
+        for stranger in (0..2 * MOST_TENANTS).map(|it| TenantId::new(&it.to_string()).unwrap()) {
+            refusals.count(&stranger, at(4000), "why", (1, 10));
+            refusals.note(&stranger, at(4000), [(id(0), "WHY")]);
+        }
+        assert_eq!(refusals.of(&quiet, id(0)), Some((at(1), "why".into())));
+        assert_eq!(refusals.of(&loud, id(0)), None);
+        let last = 2 * MOST_REMEMBERED - MOST_REMEMBERED / 3..2 * MOST_REMEMBERED;
+        assert!(last.map(id).all(|id| refusals.of(&loud, id).is_some()));
+    }
+
+    #[test]
+    fn the_next_run_knows_all_but_what_is_old_or_of_a_deleted_tenant() {
+        let (dir, at) = (tempfile::tempdir().unwrap(), UnixNano::from_secs);
+        let (before, after, path) = (
+            Rejections::default(),
+            Rejections::default(),
+            dir.path().join("f"),
+        );
+        let [stays, goes] = ["stays", "goes"].map(|name| TenantId::new(name).unwrap());
+        let all = [(&stays, 9, 1), (&stays, 10, 2), (&goes, 10, 3)];
+        for (tenant, second, id) in all {
+            before.note(tenant, at(second), [(TraceId([id; 16]), "WHY")]);
+        }
+        before
+            .save(&path, at(10), |tenant| *tenant == goes)
+            .unwrap();
+        let damaged = [b"\xff\n".to_vec(), std::fs::read(&path).unwrap()];
+        std::fs::write(&path, damaged.concat()).unwrap();
+        after.load(&path);
+        let known = all.map(|(tenant, _, id)| after.of(tenant, TraceId([id; 16])));
+        assert_eq!(known, [None, Some((at(10), "why".into())), None]);
+    }
+}

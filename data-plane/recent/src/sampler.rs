@@ -1,0 +1,102 @@
+//! The state of a running sampler, for queries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use takt_journal::{Log, Offset};
+use takt_model::{TenantId, TraceId};
+use takt_sampling::{Copied, Decision, Timing, Traffic, Window};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+/// The positions that a sampler publishes.
+#[derive(Debug, Clone)]
+pub struct SamplerProgress {
+    /// The offset after the last record that the sampler has read.
+    pub read: watch::Receiver<Offset>,
+    /// How far the sampler has copied the kept spans.
+    pub copied: watch::Receiver<Copied>,
+    /// When the sampler last had no work left.
+    pub idle_at: watch::Receiver<Instant>,
+}
+
+/// Reads the progress and the decisions of a sampler. Clones refer to the same sampler.
+#[derive(Debug, Clone)]
+pub struct SamplerReader {
+    log: Arc<dyn Log>,
+    window: Arc<Mutex<Window>>,
+    progress: SamplerProgress,
+}
+
+impl SamplerReader {
+    /// `log` is the journal in which spans wait for the sampler.
+    #[must_use]
+    pub fn new(log: Arc<dyn Log>, window: Arc<Mutex<Window>>, progress: SamplerProgress) -> Self {
+        Self {
+            log,
+            window,
+            progress,
+        }
+    }
+
+    #[must_use]
+    pub fn progress(&self) -> &SamplerProgress {
+        &self.progress
+    }
+
+    /// Returns the age of the last record read, or for how long the sampler has been unable to write, whichever is longer.
+    #[must_use]
+    pub fn lag(&self) -> Duration {
+        self.log.lag().max(self.progress.idle_at.borrow().elapsed())
+    }
+
+    /// Waits until the sampler has read everything that was acknowledged before this call. Returns false after `max_wait`.
+    pub async fn catch_up(&self, max_wait: Duration) -> bool {
+        let at_end = async {
+            let end = self.log.end().await;
+            let mut read = self.progress.read.clone();
+            let _or_stopped = read.wait_for(|read| *read >= end).await.is_ok();
+        };
+        timeout(max_wait, at_end).await.is_ok()
+    }
+
+    /// Returns whether a trace still waits for its decision, and its last decision while the sampler remembers it.
+    #[must_use]
+    pub fn status(&self, tenant: &TenantId, trace: TraceId) -> (bool, Option<Decision>) {
+        let window = self.window.lock();
+        (
+            window.is_waiting(tenant, trace),
+            window.decided(tenant).of(trace),
+        )
+    }
+
+    /// Returns whether a trace is past the decision wait and still waits for its root span.
+    #[must_use]
+    pub fn waits_for_root(&self, tenant: &TenantId, trace: TraceId) -> bool {
+        self.window.lock().is_held(tenant, trace)
+    }
+
+    /// Returns whether the sampler has copied all records on which a decision was based.
+    #[must_use]
+    pub fn has_copied(&self, decision: &Decision) -> bool {
+        decision.is_copied(*self.progress.copied.borrow())
+    }
+
+    /// Returns whether a trace is decided and some of its earlier spans are not copied yet.
+    #[must_use]
+    pub fn holds_back(&self, tenant: &TenantId, trace: TraceId) -> bool {
+        let (_, decision) = self.status(tenant, trace);
+        decision.is_some_and(|decision| match decision.timing {
+            Timing::Due => decision.held_until > self.progress.copied.borrow().held,
+            Timing::Revived => false,
+            Timing::Early => !self.has_copied(&decision),
+            Timing::Reviving => !decision.is_asked_for,
+        })
+    }
+
+    /// Calls `read` with the statistics of a tenant's traffic, if the sampler has any.
+    pub fn traffic<T>(&self, tenant: &TenantId, read: impl FnOnce(&Traffic) -> T) -> Option<T> {
+        self.window.lock().learned().get(tenant).map(read)
+    }
+}
