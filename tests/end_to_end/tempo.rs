@@ -107,10 +107,11 @@ async fn each_reads_the_records_of_the_others_distributor() -> anyhow::Result<()
         .iter()
         .zip(gossip)
     {
+        // Without `advertise_port`, Tempo advertises port 7946 whatever `bind_port` is, and no gossip arrives.
         let more = format!(
             "target: {target}
 ingest: {{ kafka: {{ address: '{}', topic: tempo, auto_create_topic_enabled: false }} }}
-memberlist: {{ node_name: {target}, bind_addr: [127.0.0.1], bind_port: {port}, advertise_addr: 127.0.0.1, join_members: ['127.0.0.1:{}'] }}
+memberlist: {{ node_name: {target}, bind_addr: [127.0.0.1], bind_port: {port}, advertise_addr: 127.0.0.1, advertise_port: {port}, join_members: ['127.0.0.1:{}'] }}
 block_builder: {{ instance_id: block-builder-0, partitions_per_instance: 1, consume_cycle_duration: 5s, wal: {{ path: scratch }} }}\n",
             broker.address(),
             gossip[0],

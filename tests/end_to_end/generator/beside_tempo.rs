@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use prost::Message as _;
 use takt_testkit::{Prometheus, eventually};
 
 use super::{SOON, Traffic, config, prometheus};
@@ -42,6 +45,34 @@ async fn series(prometheus: &Prometheus, side: &str) -> anyhow::Result<BTreeMap<
     Ok(all)
 }
 
+/// Returns the bytes that only Tempo counts in each series of `traces_spanmetrics_size_total`.
+///
+/// Tempo encodes each span again before it measures the span. That adds an empty status of two bytes to a span that has none.
+fn bytes_added_by_tempo(traffic: &Traffic) -> anyhow::Result<BTreeMap<String, f64>> {
+    let mut added = BTreeMap::new();
+    for index in 0..traffic.corpus.len() {
+        for batch in ExportTraceServiceRequest::decode(traffic.request(index))?.resource_spans {
+            let mut resource = batch.resource.unwrap_or_default().attributes.into_iter();
+            let service = resource.find(|it| it.key == "service.name");
+            let Some(Value::StringValue(service)) = service.and_then(|it| it.value?.value) else {
+                bail!("request {index} has a resource without a service name");
+            };
+            let spans = batch.scope_spans.iter().flat_map(|it| &it.spans);
+            for span in spans.filter(|span| span.status.is_none()) {
+                let labels = BTreeMap::from([
+                    ("__name__", "traces_spanmetrics_size_total"),
+                    ("service", service.as_str()),
+                    ("span_kind", span.kind().as_str_name()),
+                    ("span_name", span.name.as_str()),
+                    ("status_code", "STATUS_CODE_UNSET"),
+                ]);
+                *added.entry(format!("{labels:?}")).or_default() += 2.0;
+            }
+        }
+    }
+    Ok(added)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make tempo-test"]
 async fn both_make_the_same_series() -> anyhow::Result<()> {
@@ -58,13 +89,17 @@ async fn both_make_the_same_series() -> anyhow::Result<()> {
         tempo.send(traffic.request(index)).await?;
         spans += traffic.send(&takt, [index]).await;
     }
+    let added = bytes_added_by_tempo(&traffic)?;
     // Calls without their other half count only after the wait.
     tokio::time::sleep(Duration::from_secs(15)).await;
     let agreed = eventually(2 * SOON, || async {
-        let (theirs, ours) = (
+        let (mut theirs, ours) = (
             series(&prometheus, "tempo").await?,
             series(&prometheus, "test").await?,
         );
+        for (labels, bytes) in &added {
+            *theirs.entry(labels.clone()).or_default() -= bytes;
+        }
         let calls = ours
             .iter()
             .filter(|(labels, _)| labels.contains("calls_total"));
