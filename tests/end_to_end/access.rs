@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use serde_json::json;
 use takt_kit::{Clock as _, SystemClock};
-use takt_testkit::{Control, Replay, Server, eventually};
+use takt_testkit::{Control, Replay, Server, eventually, prerequisite};
 use takt_wire::methods::DataMethod;
 use takt_wire::tempopb::SearchRequest;
 use takt_wire::tempopb::streaming_querier_client::StreamingQuerierClient;
@@ -65,17 +65,12 @@ async fn signed(issuer: &str) -> String {
     token.expect("a token").to_owned()
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the address of a test server comes by the environment"
-)]
 #[tokio::test]
 async fn tokens_of_a_real_issuer_are_taken_also_after_its_keys_changed() {
-    let variable = |name| std::env::var(name).ok();
-    let Some((issuer, process)) =
-        variable("TAKT_TEST_ISSUER").zip(variable("TAKT_TEST_ISSUER_PID"))
-    else {
-        eprintln!("NOT RUN: TAKT_TEST_ISSUER is not set; `make test` starts one and sets it");
+    let Some(issuer) = prerequisite("TAKT_TEST_ISSUER") else {
+        return;
+    };
+    let Some(process) = prerequisite("TAKT_TEST_ISSUER_PID") else {
         return;
     };
     let dir = directory();

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::ensure;
 use expect_test::expect;
 use serde_json::{Map, Value, json};
 use takt_testkit::{
-    Broker, Client, Replay, Sender, Server, eventually, free_ports, program, spans_by_trace,
+    Broker, Client, Replay, Sender, Server, eventually, free_ports, prerequisite, spans_by_trace,
 };
 use tokio::process::{Child, Command};
 
@@ -41,7 +41,7 @@ pub(super) type Facts = BTreeMap<String, BTreeMap<String, Value>>;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_exporter_of_the_collector_brings_the_same_traces() {
-    let Some(program) = program("TAKT_TEST_COLLECTOR") else {
+    let Some(program) = prerequisite("TAKT_TEST_COLLECTOR").map(PathBuf::from) else {
         return;
     };
     let (dir, [own, zipkin]) = (directory(), free_ports().expect("ports are free"));

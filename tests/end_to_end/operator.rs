@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use takt_testkit::free_ports;
+use takt_testkit::{free_ports, prerequisite};
 
 use super::{directory, send, shop, start};
 
@@ -85,12 +85,10 @@ control: {{ auth: {{ admin_token_file: {junk} }} }}",
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "`make test` says where the store is"
-)]
 fn the_doctor_tries_the_rights_to_a_bucket() {
-    let store = std::env::var("TAKT_TEST_VERSITYGW_ENDPOINT").expect("`make test` sets it");
+    let Some(store) = prerequisite("TAKT_TEST_VERSITYGW_ENDPOINT") else {
+ return;
+};
     let store = store.trim_start_matches("http://");
     let dir = directory();
     let with = |secret| {

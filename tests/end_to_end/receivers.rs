@@ -14,7 +14,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use reqwest::header::CONTENT_TYPE;
-use takt_testkit::{Broker, Client, Replay, Server, eventually, free_ports, program};
+use takt_testkit::{Broker, Client, Replay, Server, eventually, free_ports, prerequisite};
 use tempfile::TempDir;
 use tokio::net::UdpSocket;
 
@@ -71,7 +71,7 @@ async fn with_all_ports(dir: &TempDir) -> (Server, String, [u16; 5]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_clients_of_jaeger_and_zipkin_are_understood() {
-    let Some(modules) = program("TAKT_TEST_NODE_MODULES") else {
+    let Some(modules) = prerequisite("TAKT_TEST_NODE_MODULES") else {
         return;
     };
     let dir = directory();

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use takt_testkit::{Client, eventually};
+use takt_testkit::{Client, eventually, prerequisite};
 
 use super::access::{CLOSED, token};
 use super::{AT_ONCE, directory, start};
@@ -93,18 +93,8 @@ fn export(python: &str, protocol: &str, endpoint: &str, headers: &str) -> Value 
 }
 
 /// A Python with the SDK and the rules of FOCUS in it, which `make test` provides.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "how `make test` tells where it is"
-)]
 pub(super) fn python() -> Option<String> {
-    let python = std::env::var("TAKT_TEST_PYTHON").ok();
-    if python.is_none() {
-        // Not printed: of a test that passes, nobody would see that.
-        let told = b"NOT RUN: there is no TAKT_TEST_PYTHON; `make test` sets it\n";
-        std::io::stderr().write_all(told).expect("it can be told");
-    }
-    python
+    prerequisite("TAKT_TEST_PYTHON")
 }
 
 #[expect(

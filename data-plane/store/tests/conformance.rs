@@ -1,11 +1,6 @@
 //! Every backend behaves alike: the same suite over memory, a directory, and the real servers whose
 //! endpoints are in the environment (`make test` starts them).
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail loudly")]
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the endpoints of test servers come by the environment"
-)]
-#![expect(clippy::print_stderr, reason = "a test that has no server says so")]
 
 mod fixture;
 
@@ -24,7 +19,7 @@ use takt_store::catalogue::{self, CommitError};
 use takt_store::{
     Azure, Backend, Blocks, Catalogue, Disposal, Error, Gcs, Indexing, Metrics, S3, Settings, Store,
 };
-use takt_testkit::{Bucket, Shim, eventually};
+use takt_testkit::{Bucket, Shim, eventually, prerequisite};
 use takt_trace::{Column, Projection};
 
 use fixture::{block, block_of, spans};
@@ -273,15 +268,6 @@ fn settings(backend: Backend) -> Settings {
     }
 }
 
-/// The endpoint of a test server, or a line in the output that says what was not tested.
-fn endpoint(variable: &str) -> Option<String> {
-    let found = std::env::var(variable).ok();
-    if found.is_none() {
-        eprintln!("NOT RUN: {variable} is not set; `make test` starts the server and sets it");
-    }
-    found
-}
-
 #[tokio::test]
 async fn memory() {
     let (objects, prefix) = (Arc::new(InMemory::new()), Path::from("some/prefix"));
@@ -397,14 +383,14 @@ async fn journal(backend: Backend) {
 
 #[tokio::test]
 async fn s3() {
-    if let Some(endpoint) = endpoint("TAKT_TEST_S3_ENDPOINT") {
+    if let Some(endpoint) = prerequisite("TAKT_TEST_S3_ENDPOINT") {
         with_and_without_faults(&endpoint, s3_at).await;
     }
 }
 
 #[tokio::test]
 async fn merged_blocks_have_a_storage_class_of_their_own() {
-    let Some(endpoint) = endpoint("TAKT_TEST_S3_ENDPOINT") else {
+    let Some(endpoint) = prerequisite("TAKT_TEST_S3_ENDPOINT") else {
         return;
     };
     let client = reqwest::Client::new();
@@ -434,7 +420,7 @@ async fn merged_blocks_have_a_storage_class_of_their_own() {
 /// Another server, which is exact about conditions.
 #[tokio::test]
 async fn s3_over_a_directory() {
-    if let Some(endpoint) = endpoint("TAKT_TEST_VERSITYGW_ENDPOINT") {
+    if let Some(endpoint) = prerequisite("TAKT_TEST_VERSITYGW_ENDPOINT") {
         with_and_without_faults(&endpoint, s3_at).await;
         journal(s3_at(&endpoint, "takt-conformance")).await;
     }
@@ -506,7 +492,7 @@ async fn a_poll_does_not_list_the_change_records_that_the_index_includes() {
 
 #[tokio::test]
 async fn a_bucket_that_does_not_exist_is_an_error_and_not_an_empty_list() {
-    let Some(endpoint) = endpoint("TAKT_TEST_S3_ENDPOINT") else {
+    let Some(endpoint) = prerequisite("TAKT_TEST_S3_ENDPOINT") else {
         return;
     };
     let absent = settings(s3_at(&endpoint, "takt-absent"));
@@ -516,7 +502,7 @@ async fn a_bucket_that_does_not_exist_is_an_error_and_not_an_empty_list() {
 
 #[tokio::test]
 async fn azure() {
-    let Some(endpoint) = endpoint("TAKT_TEST_AZURITE_ENDPOINT") else {
+    let Some(endpoint) = prerequisite("TAKT_TEST_AZURITE_ENDPOINT") else {
         return;
     };
     // The account every Azurite has, with its published key.

@@ -1,13 +1,13 @@
 //! A real Redis or memcached on loopback. `make test` says in the environment where the programs are.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
 use crate::server::free_ports;
-use crate::{Signal, eventually};
+use crate::{Signal, eventually, prerequisite};
 
 /// Killed when dropped.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl CacheServer {
     /// # Errors
     /// When it does not start.
     pub async fn redis(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
-        let (Some(program), [port, spare]) = (program("TAKT_TEST_REDIS"), free_ports()?) else {
+        let (Some(program), [port, spare]) = (prerequisite("TAKT_TEST_REDIS"), free_ports()?) else {
             return Ok(None);
         };
         let dir = dir.join(port.to_string());
@@ -48,7 +48,7 @@ impl CacheServer {
     /// # Errors
     /// When it does not start.
     pub async fn memcached() -> anyhow::Result<Option<Self>> {
-        let (Some(program), [port]) = (program("TAKT_TEST_MEMCACHED"), free_ports()?) else {
+        let (Some(program), [port]) = (prerequisite("TAKT_TEST_MEMCACHED"), free_ports()?) else {
             return Ok(None);
         };
         let mut command = Command::new(program);
@@ -109,15 +109,4 @@ impl Drop for CacheServer {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-/// Where `make test` has installed something, by the variable that it sets.
-#[expect(clippy::print_stderr, reason = "a test that has no server says so")]
-#[must_use]
-pub fn program(variable: &str) -> Option<PathBuf> {
-    let found = std::env::var_os(variable);
-    if found.is_none() {
-        eprintln!("NOT RUN: {variable} is not set; `make test` installs the server and sets it");
-    }
-    found.map(PathBuf::from)
 }

@@ -86,8 +86,8 @@ impl Broker {
     /// # Errors
     /// When it does not start.
     pub async fn for_test(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
-        match crate::cache::program("TAKT_TEST_KAFKA") {
-            Some(jars) => Ok(Self::start(&jars, dir, 1, more).await?.pop()),
+        match crate::prerequisite("TAKT_TEST_KAFKA") {
+            Some(jars) => Ok(Self::start(Path::new(&jars), dir, 1, more).await?.pop()),
             None => Ok(None),
         }
     }

@@ -9,9 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::cache::program;
 use crate::server::free_ports;
-use crate::{Client, eventually};
+use crate::{Client, eventually, prerequisite};
 
 /// Killed when it is dropped.
 #[derive(Debug)]
@@ -29,7 +28,7 @@ impl Prometheus {
     /// When there is no port.
     pub fn prepare(dir: &Path) -> anyhow::Result<Option<Self>> {
         let ([port], dir) = (free_ports()?, dir.join("prometheus"));
-        let program = program("TAKT_TEST_PROMETHEUS");
+        let program = prerequisite("TAKT_TEST_PROMETHEUS").map(PathBuf::from);
         Ok(program.map(|program| Self {
             program,
             dir,
