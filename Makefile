@@ -15,6 +15,7 @@ BUF := $(TOOLS)/node_modules/@bufbuild/buf-linux-$(shell uname -m | sed s/x86_64
 # The console is part of the binary. Without npm it is left out, and `/console/` says so.
 MODULES := web-admin/node_modules/.package-lock.json
 CONSOLE := $(if $(shell command -v npm),web-admin/dist/console/index.html.gz)
+SDK_MESSAGES := $(wildcard $(addprefix sdk-clients/typescript/src/gen/takt/,*/v1/*.ts */*/v1/*.ts))
 CHROMIUM ?= /usr/bin/chromium
 HAPROXY ?= /usr/sbin/haproxy
 SHELLCHECK ?= /usr/bin/shellcheck
@@ -87,7 +88,6 @@ verify: $(PYTHON) $(BENCH_PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all c
 	cargo test --workspace --locked --bin takt config::tests::every_field_has_a_reason_and_the_reference_page_is_current
 	cd api/proto && $(BUF) lint
 	$(MAKE) verify-contract
-	cd web-admin && $(BUF) generate --output node_modules/.gen && diff -r src/api/gen node_modules/.gen/src/api/gen
 	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py
 	$(call in_sdks,$(filter-out rust,$(SDKS)),verify)
@@ -115,7 +115,7 @@ fix: $(PYTHON) $(NODE) $(MODULES) ## formats the code and regenerates the files 
 	cargo build --quiet --locked --workspace --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen
 	$(call in_sdks,go python typescript,generate)
-	cd web-admin && $(BUF) generate && npx biome check --write
+	cd web-admin && npx biome check --write
 	UPDATE_EXPECT=1 cargo test --workspace --locked --bin takt config::tests
 	cargo fmt --all
 	$(TOOLS)/python/bin/typos --write-changes
@@ -278,7 +278,7 @@ $(MODULES): web-admin/package.json web-admin/package-lock.json
 	npm ci --prefix web-admin --no-audit --no-fund --loglevel=error
 	touch $@
 
-web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-admin/index.html $(shell find web-admin/src -type f)
+web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-admin/index.html $(shell find web-admin/src -type f) $(SDK_MESSAGES)
 	cd web-admin && npm run --silent build -- --logLevel warn
 
 $(CHROMIUM) $(HAPROXY) $(SHELLCHECK):

@@ -11,8 +11,10 @@ use std::process::{Command, ExitCode};
 use std::{env, fs, io};
 
 /// The inputs of the console's build, relative to the root of the checkout.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 10] = [
+    "sdk-clients/typescript/package.json",
     "sdk-clients/typescript/src/gen",
+    "sdk-clients/typescript/tsconfig.json",
     "web-admin/.npmrc",
     "web-admin/index.html",
     "web-admin/package-lock.json",

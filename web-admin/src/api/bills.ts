@@ -1,6 +1,6 @@
 import { useMemo } from "react";
-import { BillingService } from "./gen/takt/admin/v1/ledger_pb";
-import { InvoiceStanding } from "./gen/takt/control/log/v1/ledger_pb";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { useWhole } from "./useWhole";
 
 // What was taken back was no bill.

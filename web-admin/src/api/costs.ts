@@ -1,5 +1,5 @@
 import { useMemo } from "react";
-import { CostService } from "./gen/takt/admin/v1/costs_pb";
+import { CostService } from "takt-admin/gen/takt/admin/v1/costs_pb";
 import { useWhole } from "./useWhole";
 
 /** What a month comes to, tenant by tenant, as far as it is there; without a `period`, the one that is now. */

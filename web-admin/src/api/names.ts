@@ -1,5 +1,5 @@
 import { useMemo } from "react";
-import { TenantService } from "./gen/takt/admin/v1/tenants_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { useWhole } from "./useWhole";
 
 /** What people call the tenants, by id; those without a name are not in it. */

@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { SignInSchema } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { afterEach, expect, test, vi } from "vitest";
-import { SignInSchema } from "./gen/takt/admin/v1/session_pb";
 import { leaveFor } from "./oidc";
 
 afterEach(() => vi.unstubAllGlobals());

@@ -1,4 +1,4 @@
-import type { SignIn } from "./gen/takt/admin/v1/session_pb";
+import type { SignIn } from "takt-admin/gen/takt/admin/v1/session_pb";
 
 const KEY = "takt.signing-in";
 

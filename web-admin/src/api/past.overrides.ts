@@ -1,11 +1,11 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import type { Thing } from "./gen/takt/admin/v1/log_pb";
+import type { Thing } from "takt-admin/gen/takt/admin/v1/log_pb";
 import {
   type GetOverridesRequest,
   type GetOverridesResponseSchema,
   type OverrideField,
   OverrideSource,
-} from "./gen/takt/admin/v1/overrides_pb";
+} from "takt-admin/gen/takt/admin/v1/overrides_pb";
 
 /** One layer of the overrides as it stood, and what held in the end: the uppermost layer that says something. */
 export function overridesOf(

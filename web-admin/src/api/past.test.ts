@@ -1,12 +1,12 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, createClient, createRouterTransport } from "@connectrpc/connect";
+import { ClusterService } from "takt-admin/gen/takt/admin/v1/cluster_pb";
+import { LogService, ThingSchema } from "takt-admin/gen/takt/admin/v1/log_pb";
+import { OverrideSource, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
+import { TenantService, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { expect, test } from "vitest";
-import { ClusterService } from "./gen/takt/admin/v1/cluster_pb";
-import { LogService, ThingSchema } from "./gen/takt/admin/v1/log_pb";
-import { OverrideSource, OverridesService } from "./gen/takt/admin/v1/overrides_pb";
-import { PolicyService } from "./gen/takt/admin/v1/policies_pb";
-import { Resource } from "./gen/takt/admin/v1/subjects_pb";
-import { TenantService, TenantState } from "./gen/takt/admin/v1/tenants_pb";
 import { past } from "./past";
 
 const tenant = (tenant: string, state: TenantState, labels: Record<string, string>) =>

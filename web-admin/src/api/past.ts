@@ -7,11 +7,11 @@ import {
   type MessageInitShape,
 } from "@bufbuild/protobuf";
 import { Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
-import { LogService, type Thing } from "./gen/takt/admin/v1/log_pb";
-import { OverridesService } from "./gen/takt/admin/v1/overrides_pb";
-import { PolicyService } from "./gen/takt/admin/v1/policies_pb";
-import { ResourceService, RowSchema } from "./gen/takt/admin/v1/resources_pb";
-import { Resource } from "./gen/takt/admin/v1/subjects_pb";
+import { LogService, type Thing } from "takt-admin/gen/takt/admin/v1/log_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { ResourceService, RowSchema } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { fits, type Row, strictly } from "./past.fits";
 import { overridesOf } from "./past.overrides";
 

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { lastMonths } from "../format/period";
-import { BillingService } from "./gen/takt/admin/v1/ledger_pb";
 
 /** A tenant's bill for this month, if `usage` were all of it; without any, as it stands. */
 export function usePriced(tenant: string, usage: Record<string, bigint>, enabled = true) {

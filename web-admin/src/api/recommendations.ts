@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { useQuery, useQueryClient } from "@tanstack/react-query";
-import { PolicyService, type PolicySet } from "./gen/takt/admin/v1/policies_pb";
+import { PolicyService, type PolicySet } from "takt-admin/gen/takt/admin/v1/policies_pb";
 
 const MINUTE = 60_000;
 

@@ -2,8 +2,8 @@ import type { DescService } from "@bufbuild/protobuf";
 import { createClient, type Transport } from "@connectrpc/connect";
 import { createConnectQueryKey, useTransport } from "@connectrpc/connect-query";
 import { useQuery } from "@tanstack/react-query";
-import { type ResourceChange, ResourceService } from "./gen/takt/admin/v1/resources_pb";
-import type { Resource } from "./gen/takt/admin/v1/subjects_pb";
+import { type ResourceChange, ResourceService } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import type { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 
 /** All things of a kind that no call lists: who begins to watch hears first what there is. */
 async function read(transport: Transport, resource: Resource, signal: AbortSignal): Promise<ResourceChange[]> {

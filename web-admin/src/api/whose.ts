@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useParams, useSearch } from "@tanstack/react-router";
-import { SessionService, type WhoAmIResponse } from "./gen/takt/admin/v1/session_pb";
+import { SessionService, type WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 
 /** Whose traces are shown where `tenant` is what the address says; empty as long as nobody knows. */
 export function useWhose(tenant: string | undefined): string {

@@ -2,7 +2,7 @@ import { ConnectError, createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { useQuery, useQueryClient } from "@tanstack/react-query";
 import { useRouter } from "@tanstack/react-router";
-import { SessionService } from "../api/gen/takt/admin/v1/session_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { redirectUri, returned } from "../api/oidc";
 import { session } from "../api/session";
 import { SignIn } from "./SignIn";

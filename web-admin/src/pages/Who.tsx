@@ -1,5 +1,5 @@
 import { useQueryClient } from "@tanstack/react-query";
-import type { WhoAmIResponse } from "../api/gen/takt/admin/v1/session_pb";
+import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { session } from "../api/session";
 import css from "./Shell.module.css";
 

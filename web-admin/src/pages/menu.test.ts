@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { LeaseSchema, NodeSchema, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import { expect, test } from "vitest";
-import { LeaseSchema, NodeSchema, NodeState } from "../api/gen/takt/admin/v1/nodes_pb";
 import { type Deployment, menu } from "./menu";
 
 const operator = { may: ["ring:read", "node:read", "job:read"], tenants: [] };

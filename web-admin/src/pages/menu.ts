@@ -1,5 +1,5 @@
-import type { Lease, Node } from "../api/gen/takt/admin/v1/nodes_pb";
-import type { WhoAmIResponse } from "../api/gen/takt/admin/v1/session_pb";
+import type { Lease, Node } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { isOverKafka, lanes } from "./cluster/journals";
 import { places } from "./places";
 import { offered } from "./rights";

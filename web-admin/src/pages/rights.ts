@@ -1,4 +1,4 @@
-import type { WhoAmIResponse } from "../api/gen/takt/admin/v1/session_pb";
+import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 
 /** What a page asks the control plane for, as it names rights. Those that show a tenant's part to who may see only that are `each`. */
 const needs: Record<string, { right: string; each?: true }> = {

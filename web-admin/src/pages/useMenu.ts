@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { NodeService } from "../api/gen/takt/admin/v1/nodes_pb";
-import { RingService } from "../api/gen/takt/admin/v1/ring_pb";
-import type { WhoAmIResponse } from "../api/gen/takt/admin/v1/session_pb";
+import { NodeService } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
+import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { useWhole } from "../api/useWhole";
 import { type Menu, menu } from "./menu";
 

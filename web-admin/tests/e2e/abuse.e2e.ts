@@ -1,8 +1,8 @@
 import { createClient } from "@connectrpc/connect";
 import type { Page } from "@playwright/test";
-import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
-import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
+import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { harmless } from "../../src/format/text";
 import { adminOf } from "./admin";
 import { faults } from "./faults";

@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
-import { BillingService } from "../../src/api/gen/takt/admin/v1/ledger_pb";
-import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
-import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
 import { lastMonths } from "../../src/format/period";
 import { adminOf } from "./admin";
 import { faults } from "./faults";

@@ -1,8 +1,8 @@
 import { createClient } from "@connectrpc/connect";
 import type { CDPSession, Page } from "@playwright/test";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
 import { each } from "../../src/api/each";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
-import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
 import { adminOf } from "./admin";
 import { expect, test } from "./server";
 import { sendImport, sendTrace } from "./spans";

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { createClient } from "@connectrpc/connect";
 import type { Locator, Page } from "@playwright/test";
-import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { seed } from "./seed";

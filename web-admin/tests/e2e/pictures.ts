@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { createClient } from "@connectrpc/connect";
 import type { Page, Request } from "@playwright/test";
-import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
+import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";

@@ -1,11 +1,11 @@
 import { fromJson, type JsonObject } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import type { Locator } from "@playwright/test";
-import { BillingService } from "../../src/api/gen/takt/admin/v1/ledger_pb";
-import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
-import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
-import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { lastMonths } from "../../src/format/period";
 import { adminOf } from "./admin";
 import { faults } from "./faults";

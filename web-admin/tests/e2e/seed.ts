@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { type Client, createClient } from "@connectrpc/connect";
+import { BillingService, type Invoice, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { LedgerAccount, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
+import { UsageService } from "takt-admin/gen/takt/control/v1/usage_pb";
 import { each } from "../../src/api/each";
-import { BillingService, type Invoice, LedgerService } from "../../src/api/gen/takt/admin/v1/ledger_pb";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
-import { LedgerAccount, PriceScheme } from "../../src/api/gen/takt/control/log/v1/ledger_pb";
-import { UsageService } from "../../src/api/gen/takt/control/v1/usage_pb";
 import { adminOf } from "./admin";
 import { type Company, companies } from "./companies";
 

@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { homedir } from "node:os";
 import { createClient } from "@connectrpc/connect";
-import { AccessPolicyService, OidcIssuerService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService, OidcIssuerService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { expect, freePort, type Takt, test } from "./server";

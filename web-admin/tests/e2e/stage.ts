@@ -1,11 +1,11 @@
 import { fromJson, type JsonObject } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
-import { AccessPolicyService, TokenService } from "../../src/api/gen/takt/admin/v1/access_pb";
-import { JobService } from "../../src/api/gen/takt/admin/v1/jobs_pb";
-import { OverridesService } from "../../src/api/gen/takt/admin/v1/overrides_pb";
-import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
-import { RingPurpose, RingService } from "../../src/api/gen/takt/admin/v1/ring_pb";
-import { PolicySpecSchema } from "../../src/api/gen/takt/control/log/v1/policies_pb";
+import { AccessPolicyService, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { JobService } from "takt-admin/gen/takt/admin/v1/jobs_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { RingPurpose, RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
+import { PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { adminOf } from "./admin";
 import type { Takt } from "./server";
 

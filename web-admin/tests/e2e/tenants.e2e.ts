@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { each } from "../../src/api/each";
-import { PolicyService } from "../../src/api/gen/takt/admin/v1/policies_pb";
-import { TenantService } from "../../src/api/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { faults } from "./faults";
 import { expect, test } from "./server";

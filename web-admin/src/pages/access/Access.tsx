@@ -1,6 +1,6 @@
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
-import type { CreateTokenResponse } from "../../api/gen/takt/admin/v1/access_pb";
+import type { CreateTokenResponse } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { type AccessTab, access as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import { Choice } from "../../ui/controls";

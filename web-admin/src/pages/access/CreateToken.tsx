@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { AccessPolicyService, type CreateTokenResponse, TokenService } from "../../api/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService, type CreateTokenResponse, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useWhole } from "../../api/useWhole";
 import { momentRead } from "../../format/input";
 import { Change } from "../../ui/Change";

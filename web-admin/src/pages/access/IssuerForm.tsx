@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type OidcIssuer, OidcIssuerService } from "../../api/gen/takt/admin/v1/access_pb";
+import { type OidcIssuer, OidcIssuerService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { Change } from "../../ui/Change";
 import { Bare, Button } from "../../ui/controls";
 import { TextField } from "../../ui/Dialog";

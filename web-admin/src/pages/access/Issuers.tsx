@@ -1,4 +1,4 @@
-import { type ClaimMapping, type OidcIssuer, OidcIssuerService } from "../../api/gen/takt/admin/v1/access_pb";
+import { type ClaimMapping, type OidcIssuer, OidcIssuerService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useWhole } from "../../api/useWhole";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";

@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type AccessPolicy, AccessPolicyService } from "../../api/gen/takt/admin/v1/access_pb";
+import { type AccessPolicy, AccessPolicyService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useWhole } from "../../api/useWhole";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";

@@ -5,7 +5,7 @@ import {
   AccessPolicyService,
   RedactionMode,
   StampAction,
-} from "../../api/gen/takt/admin/v1/access_pb";
+} from "takt-admin/gen/takt/admin/v1/access_pb";
 import { Change } from "../../ui/Change";
 import { Bare, Button } from "../../ui/controls";
 import { Field, TextField } from "../../ui/Dialog";

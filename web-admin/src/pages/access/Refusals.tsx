@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { AuditService, type Refusal as Refused } from "../../api/gen/takt/admin/v1/audit_pb";
+import { AuditService, type Refusal as Refused } from "takt-admin/gen/takt/admin/v1/audit_pb";
 import { Then } from "../../api/then";
 import { asMoment } from "../../format/time";
 import page from "../../ui/Page.module.css";

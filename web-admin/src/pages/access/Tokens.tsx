@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type Token, TokenService } from "../../api/gen/takt/admin/v1/access_pb";
+import { type Token, TokenService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useWhole } from "../../api/useWhole";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";

@@ -1,9 +1,9 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { type FormEvent, useState } from "react";
+import { AccessPolicyService, type CreateTokenResponse } from "takt-admin/gen/takt/admin/v1/access_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { commandId } from "../../api/command";
-import { AccessPolicyService, type CreateTokenResponse } from "../../api/gen/takt/admin/v1/access_pb";
-import { SessionService } from "../../api/gen/takt/admin/v1/session_pb";
 import { session } from "../../api/session";
 import { readsTraces } from "../../api/tempo";
 import { useWhole } from "../../api/useWhole";

@@ -1,12 +1,12 @@
 import { create } from "@bufbuild/protobuf";
-import { expect, test } from "vitest";
 import {
   type AccessPolicySpec,
   AccessPolicySpecSchema,
   OidcIssuerSpecSchema,
   RedactionMode,
   StampAction,
-} from "../../api/gen/takt/admin/v1/access_pb";
+} from "takt-admin/gen/takt/admin/v1/access_pb";
+import { expect, test } from "vitest";
 import * as issuer from "./issuer";
 import * as policy from "./policy";
 import { sentences } from "./sentences";

@@ -1,4 +1,4 @@
-import type { OidcIssuerSpec } from "../../api/gen/takt/admin/v1/access_pb";
+import type { OidcIssuerSpec } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { readLabels, writeLabels } from "../tenants/labels";
 import { words } from "./policy";
 

@@ -1,4 +1,4 @@
-import { type AccessPolicySpec, RedactionMode, StampAction } from "../../api/gen/takt/admin/v1/access_pb";
+import { type AccessPolicySpec, RedactionMode, StampAction } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { momentRead, momentWritten } from "../../format/input";
 import { readLabels, writeLabels } from "../tenants/labels";
 

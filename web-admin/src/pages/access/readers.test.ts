@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { AccessPolicySchema } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { expect, test } from "vitest";
-import { AccessPolicySchema } from "../../api/gen/takt/admin/v1/access_pb";
 import { READERS, readersPolicy } from "./readers";
 
 const policy = (changes = {}) =>

@@ -1,4 +1,4 @@
-import type { AccessPolicy } from "../../api/gen/takt/admin/v1/access_pb";
+import type { AccessPolicy } from "takt-admin/gen/takt/admin/v1/access_pb";
 
 /** The access policy that the console proposes for reading traces. */
 export const READERS = { displayName: "Trace readers", scopes: ["traces:read"], realms: [{ tenant: "*" }] };

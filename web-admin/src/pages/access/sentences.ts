@@ -4,7 +4,7 @@ import {
   type Realm,
   RedactionMode,
   StampAction,
-} from "../../api/gen/takt/admin/v1/access_pb";
+} from "takt-admin/gen/takt/admin/v1/access_pb";
 import { asMoment } from "../../format/time";
 
 const and = new Intl.ListFormat("en-GB");

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { TenantService } from "../../api/gen/takt/admin/v1/tenants_pb";
-import { LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { account as route } from "../../routes";
 import { Crumb } from "../../ui/Crumb";

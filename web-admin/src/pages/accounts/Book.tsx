@@ -1,6 +1,6 @@
 import { useState } from "react";
-import { type Account, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
-import type { LedgerAccount, Posting } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Account, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import type { LedgerAccount, Posting } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { NO_NUMBER } from "../../format/money";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
-import { type Account, BillingService, type Commitment } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Account, BillingService, type Commitment } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { micro, money, month, NO_NUMBER } from "../../format/money";
 import { lastMonths, shifted } from "../../format/period";
 import { Act } from "../../ui/Act";

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
-import { type Account, BillingService, type Credit } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { CreditStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Account, BillingService, type Credit } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { CreditStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { micro, money, NO_NUMBER } from "../../format/money";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { BillingService, type Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { BillingService, type Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { Plain } from "../../ui/Plain";
 import { Section } from "../../ui/Section";

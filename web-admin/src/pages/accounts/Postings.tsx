@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { type Account, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { EntryCause, type Posting } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Account, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { EntryCause, type Posting } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { Then } from "../../api/then";
 import { money } from "../../format/money";
 import { asDay } from "../../format/time";

@@ -1,7 +1,7 @@
 import { equals } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
-import { type Account, AccountSchema, BillingService, type DatedTerms } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Account, AccountSchema, BillingService, type DatedTerms } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { micro, money, month, NO_NUMBER, plain, rate, scaled } from "../../format/money";
 import { around, holding, lastMonths } from "../../format/period";
 import { Act } from "../../ui/Act";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { LedgerService, type Usage } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { LedgerService, type Usage } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { Then } from "../../api/then";
 import { month } from "../../format/money";
 import { dimension, dimensions, measure } from "../../format/quantity";

@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type Account, BillingService } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Account, BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 
 /** What the tenant pays in: that of its rate card, or else of what stands on its account. */
 export function useCurrency({ terms, balances }: Account): string {

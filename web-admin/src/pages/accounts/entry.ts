@@ -1,4 +1,4 @@
-import { LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { micro } from "../../format/money";
 
 /** What is moved from one account to another, while it is written. */

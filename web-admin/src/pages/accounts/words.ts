@@ -1,4 +1,4 @@
-import { CreditStanding, EntryCause, LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { CreditStanding, EntryCause, LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 
 /** The accounts of the books, as a book-keeper calls them. */
 export const accounts: Record<LedgerAccount, string> = {

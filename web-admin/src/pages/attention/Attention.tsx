@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link, useNavigate } from "@tanstack/react-router";
-import { AttentionService, type Need } from "../../api/gen/takt/admin/v1/attention_pb";
+import { AttentionService, type Need } from "takt-admin/gen/takt/admin/v1/attention_pb";
 import { useLacksTraces } from "../../api/session";
 import { capital } from "../../format/text";
 import { asMoment } from "../../format/time";

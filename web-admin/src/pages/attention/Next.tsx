@@ -1,6 +1,6 @@
 import { Link, type LinkProps } from "@tanstack/react-router";
-import type { Need } from "../../api/gen/takt/admin/v1/attention_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import type { Need } from "takt-admin/gen/takt/admin/v1/attention_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { Act } from "../../ui/Act";
 import { Retry } from "../cluster/Jobs";
 import { isPurpose } from "../cluster/purposes";

@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { useContext, useState } from "react";
-import { LogService } from "../../api/gen/takt/admin/v1/log_pb";
+import { LogService } from "takt-admin/gen/takt/admin/v1/log_pb";
 import { count } from "../../format/quantity";
 import { asDay } from "../../format/time";
 import { Closed } from "../../ui/Act";

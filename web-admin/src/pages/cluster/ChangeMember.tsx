@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type ClusterMember, ClusterRole, ClusterService } from "../../api/gen/takt/admin/v1/cluster_pb";
+import { type ClusterMember, ClusterRole, ClusterService } from "takt-admin/gen/takt/admin/v1/cluster_pb";
 import { Act } from "../../ui/Act";
 import { TextField } from "../../ui/Dialog";
 import page from "../../ui/Page.module.css";

@@ -1,6 +1,6 @@
 import { useState } from "react";
-import type { Node } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { type Partition, RingService } from "../../api/gen/takt/admin/v1/ring_pb";
+import type { Node } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { type Partition, RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
 import { isGone } from "./partitions";

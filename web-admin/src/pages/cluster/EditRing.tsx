@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type Ring, RingService } from "../../api/gen/takt/admin/v1/ring_pb";
+import { type Ring, RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { asSpan, readSpan } from "../../format/span";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";

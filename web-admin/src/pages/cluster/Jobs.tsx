@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { useMemo } from "react";
-import { type Job, JobService, JobState } from "../../api/gen/takt/admin/v1/jobs_pb";
+import { type Job, JobService, JobState } from "takt-admin/gen/takt/admin/v1/jobs_pb";
 import { useWhole } from "../../api/useWhole";
 import { count, several } from "../../format/quantity";
 import { capital } from "../../format/text";

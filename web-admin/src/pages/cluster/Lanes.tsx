@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { NodeService } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { ResourceService } from "../../api/gen/takt/admin/v1/resources_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import { NodeService } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { ResourceService } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { useWhole } from "../../api/useWhole";
 import { asMoment, duration } from "../../format/time";
 import { State } from "../../ui/controls";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { type Cluster, type ClusterMember, ClusterRole, ClusterService } from "../../api/gen/takt/admin/v1/cluster_pb";
+import { type Cluster, type ClusterMember, ClusterRole, ClusterService } from "takt-admin/gen/takt/admin/v1/cluster_pb";
 import { Then } from "../../api/then";
 import { count, several } from "../../format/quantity";
 import { Act } from "../../ui/Act";

@@ -1,5 +1,5 @@
 import { useNavigate } from "@tanstack/react-router";
-import { NodeService, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
+import { NodeService, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";
 

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type Lease, NodeService } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { RingService } from "../../api/gen/takt/admin/v1/ring_pb";
+import { type Lease, NodeService } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { asMoment } from "../../format/time";
 import { node as route } from "../../routes";
 import { Crumb } from "../../ui/Crumb";

@@ -1,5 +1,5 @@
 import { useMemo, useRef } from "react";
-import { type Node, NodeService, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
+import { type Node, NodeService, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import { useWhole } from "../../api/useWhole";
 import { several } from "../../format/quantity";
 import { asDay } from "../../format/time";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { type Partition, RingService } from "../../api/gen/takt/admin/v1/ring_pb";
+import { type Partition, RingService } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { count } from "../../format/quantity";
 import { Plain } from "../../ui/Plain";
 import { Section } from "../../ui/Section";

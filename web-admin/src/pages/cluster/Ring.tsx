@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useMemo } from "react";
-import { type Node, NodeService } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { type PlannedStep, RingService, type Ring as RingStatus } from "../../api/gen/takt/admin/v1/ring_pb";
+import { type Node, NodeService } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { type PlannedStep, RingService, type Ring as RingStatus } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { useWhole } from "../../api/useWhole";
 import { count } from "../../format/quantity";
 import { asSpan } from "../../format/span";

@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { type Lease, LeaseSchema, NodeSchema, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import { expect, test } from "vitest";
-import { type Lease, LeaseSchema, NodeSchema, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
 import { isOverKafka, lanes, type Takeover, takeovers } from "./journals";
 
 const LEASE = "journal/c.example.1700000000000.0";

@@ -1,5 +1,5 @@
-import { type Lease, type Node, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
-import type { AuditEntry } from "../../api/gen/takt/admin/v1/resources_pb";
+import { type Lease, type Node, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
 
 /** Who wrote the journal that a lease is for, `journal/NODE.MILLISECONDS.SLOT`; nothing for other leases. */
 const writerOf = (lease: string) => /^journal\/(.+)\.\d+\.\d+$/.exec(lease)?.[1];

@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
-import { type Node, NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { type Partition, type PartitionHolder, PartitionState } from "../../api/gen/takt/admin/v1/ring_pb";
+import { type Node, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { type Partition, type PartitionHolder, PartitionState } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { asMoment } from "../../format/time";
 import { Act } from "../../ui/Act";
 import { State } from "../../ui/controls";

@@ -1,6 +1,6 @@
-import { JobState } from "../../api/gen/takt/admin/v1/jobs_pb";
-import { NodeState } from "../../api/gen/takt/admin/v1/nodes_pb";
-import { PartitionState, RingPurpose } from "../../api/gen/takt/admin/v1/ring_pb";
+import { JobState } from "takt-admin/gen/takt/admin/v1/jobs_pb";
+import { NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
+import { PartitionState, RingPurpose } from "takt-admin/gen/takt/admin/v1/ring_pb";
 import { State } from "../../ui/controls";
 import type { Purpose } from "./purposes";
 

@@ -1,4 +1,4 @@
-import type { JobPayload } from "../../api/gen/takt/control/log/v1/jobs_pb";
+import type { JobPayload } from "takt-admin/gen/takt/control/log/v1/jobs_pb";
 import { bytes, several } from "../../format/quantity";
 
 /** What a job is to do, in a sentence. */

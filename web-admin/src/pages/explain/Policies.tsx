@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import type { Says } from "../../api/sampling";
 import { useWhose } from "../../api/whose";
 import { Plain } from "../../ui/Plain";

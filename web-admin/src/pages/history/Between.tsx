@@ -1,9 +1,9 @@
 import { createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { type DiffResponse, LogService } from "../../api/gen/takt/admin/v1/log_pb";
-import { type Row, RowSchema } from "../../api/gen/takt/admin/v1/resources_pb";
-import type { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import { type DiffResponse, LogService } from "takt-admin/gen/takt/admin/v1/log_pb";
+import { type Row, RowSchema } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import type { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { count } from "../../format/quantity";
 import page from "../../ui/Page.module.css";
 import { Plain } from "../../ui/Plain";

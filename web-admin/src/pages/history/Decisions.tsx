@@ -7,7 +7,7 @@ import {
   type AuditEntry,
   type ListHistoryRequestSchema,
   ResourceService,
-} from "../../api/gen/takt/admin/v1/resources_pb";
+} from "takt-admin/gen/takt/admin/v1/resources_pb";
 import { count } from "../../format/quantity";
 import { asDay, asTime } from "../../format/time";
 import { Button } from "../../ui/controls";

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import type { AuditEntry } from "../../api/gen/takt/admin/v1/resources_pb";
+import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import { type RecordSearch, history as route } from "../../routes";
 import { Button, Choice, Search } from "../../ui/controls";
 import page from "../../ui/Page.module.css";

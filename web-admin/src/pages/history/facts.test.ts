@@ -1,8 +1,8 @@
 import { create } from "@bufbuild/protobuf";
+import { AccountSchema, CreditSchema } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { TenantSchema, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
+import { CreditStanding, LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { expect, test } from "vitest";
-import { AccountSchema, CreditSchema } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { TenantSchema, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
-import { CreditStanding, LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
 import { differences } from "./facts";
 
 test("what is different between two states of a tenant", () => {

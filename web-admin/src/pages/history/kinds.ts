@@ -1,4 +1,4 @@
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import type { About } from "./abouts";
 
 /** What a thing of the control plane is called. */

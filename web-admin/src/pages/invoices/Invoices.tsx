@@ -1,7 +1,7 @@
 import { Link, useNavigate } from "@tanstack/react-router";
 import { type KeyboardEvent, useMemo, useRef } from "react";
+import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { useBills } from "../../api/bills";
-import { BillingService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
 import { useWhole } from "../../api/useWhole";
 import { month as named, totals } from "../../format/money";

@@ -1,5 +1,5 @@
-import { type Invoice, type InvoiceLine, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Invoice, type InvoiceLine, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { money, month, price, rate, sum } from "../../format/money";
 import { billed, dimension } from "../../format/quantity";
 import { asDay } from "../../format/time";

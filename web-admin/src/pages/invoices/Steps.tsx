@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
-import { BillingService, type Invoice, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { BillingService, type Invoice, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { Act } from "../../ui/Act";
 import { Change } from "../../ui/Change";

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { month, sum } from "../../format/money";
 import { several } from "../../format/quantity";
 import { Button } from "../../ui/controls";

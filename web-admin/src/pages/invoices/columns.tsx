@@ -1,4 +1,4 @@
-import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { money, month } from "../../format/money";
 import { asDay } from "../../format/time";
 import { State } from "../../ui/controls";

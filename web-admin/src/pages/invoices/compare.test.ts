@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
+import { InvoiceLineKind, InvoiceSchema } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { expect, test } from "vitest";
-import { InvoiceLineKind, InvoiceSchema } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
 import { differences, percent } from "./compare";
 import { csv } from "./csv";
 

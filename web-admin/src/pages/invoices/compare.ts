@@ -1,4 +1,4 @@
-import { type Invoice, type InvoiceLine, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Invoice, type InvoiceLine, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { namesOf } from "../money/labels";
 
 /** What of a bill is of one kind: all tiers of a SKU, or all credits. */

@@ -1,5 +1,5 @@
 import { useSyncExternalStore } from "react";
-import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
+import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 
 // Drafts that are left out when many are made final. Who holds one back opens it and corrects it, so the tab remembers them, and by
 // tenant and month: a draft that is made anew has another id.

@@ -1,4 +1,9 @@
-import { type Commitment, type Credit, type InvoiceLine, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
+import {
+  type Commitment,
+  type Credit,
+  type InvoiceLine,
+  InvoiceLineKind,
+} from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { capital } from "../../format/text";
 
 const said: Record<InvoiceLineKind, string> = {

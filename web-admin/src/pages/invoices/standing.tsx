@@ -1,5 +1,5 @@
-import type { Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { InvoiceStanding } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { State } from "../../ui/controls";
 import type { Tab } from "./tabs";
 

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type Licence, LicenceService } from "../../api/gen/takt/admin/v1/licences_pb";
+import { type Licence, LicenceService } from "takt-admin/gen/takt/admin/v1/licences_pb";
 import { Change } from "../../ui/Change";
 import { Field, TextField } from "../../ui/Dialog";
 

@@ -1,13 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { AttentionService } from "../../api/gen/takt/admin/v1/attention_pb";
+import { AttentionService } from "takt-admin/gen/takt/admin/v1/attention_pb";
 import {
   type GetLicenceStatusResponse,
   type Licence,
   LicenceService,
   LicenceState,
-} from "../../api/gen/takt/admin/v1/licences_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+} from "takt-admin/gen/takt/admin/v1/licences_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { Then } from "../../api/then";
 import { count } from "../../format/quantity";
 import { capital } from "../../format/text";

@@ -1,5 +1,5 @@
-import { LicenceState } from "../../api/gen/takt/admin/v1/licences_pb";
-import { LicenceStanding } from "../../api/gen/takt/control/log/v1/licences_pb";
+import { LicenceState } from "takt-admin/gen/takt/admin/v1/licences_pb";
+import { LicenceStanding } from "takt-admin/gen/takt/control/log/v1/licences_pb";
 
 /** What all licences together come to. */
 export const states: Record<LicenceState, string> = {

@@ -1,4 +1,4 @@
-import { PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { NO_NUMBER } from "../../format/money";
 import { billed, dimension } from "../../format/quantity";
 import { Bare, Button } from "../../ui/controls";

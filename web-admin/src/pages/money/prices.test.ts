@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { PriceListSchema, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { expect, test } from "vitest";
-import { PriceListSchema, PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
 import { fresh, isMistyped, read, written } from "./prices";
 
 test("prices that are written down and read again are the same", () => {

@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import { type Price, type PriceList, PriceListSchema, PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Price, type PriceList, PriceListSchema, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { micro, plain, scaled } from "../../format/money";
 
 /** A price while it is written. Quantities are in `step(unit)`, amounts in the unit of the currency. */

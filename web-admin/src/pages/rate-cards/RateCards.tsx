@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { useMemo } from "react";
-import { BillingService, type DatedPrices, LedgerService, type RateCard } from "../../api/gen/takt/admin/v1/ledger_pb";
-import type { Price } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { BillingService, type DatedPrices, LedgerService, type RateCard } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import type { Price } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { useShownDate } from "../../api/then";
 import { useWhole } from "../../api/useWhole";
 import { money, month } from "../../format/money";

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { BillingService, type RateCard } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { BillingService, type RateCard } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { micro, month, NO_NUMBER, plain } from "../../format/money";
 import { around, holding, lastMonths } from "../../format/period";
 import { Change } from "../../ui/Change";

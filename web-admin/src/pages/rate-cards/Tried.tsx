@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext, useMemo, useRef } from "react";
+import { BillingService, type Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { useBills } from "../../api/bills";
-import { BillingService, type Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
 import { Then, useShownDate } from "../../api/then";
 import { money, month } from "../../format/money";

@@ -1,8 +1,8 @@
 import { ConnectError, createClient } from "@connectrpc/connect";
 import { useTransport } from "@connectrpc/connect-query";
 import { useEffect, useState } from "react";
+import { BillingService, type Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { each } from "../../api/each";
-import { BillingService, type Invoice } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { charges } from "./bills";
 
 /** What a bill would be by the card, or why there is none. */

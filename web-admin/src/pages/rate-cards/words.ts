@@ -1,4 +1,4 @@
-import { type Price, PriceScheme } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import { type Price, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { price as written } from "../../format/money";
 import { billed } from "../../format/quantity";
 

@@ -1,8 +1,8 @@
 import { fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
-import { type Policy, type PolicyFinding, PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
-import { PolicyRuleSchema, type PolicySpec, PolicySpecSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
+import { type Policy, type PolicyFinding, PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { PolicyRuleSchema, type PolicySpec, PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
 import { useFirst } from "../../ui/useFirst";

@@ -1,6 +1,6 @@
 import { ConnectError } from "@connectrpc/connect";
 import { useState } from "react";
-import type { PolicySet, Recommendation } from "../../api/gen/takt/admin/v1/policies_pb";
+import type { PolicySet, Recommendation } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { useRecommendations } from "../../api/recommendations";
 import { several } from "../../format/quantity";
 import { capital } from "../../format/text";

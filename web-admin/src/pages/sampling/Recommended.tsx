@@ -1,4 +1,4 @@
-import { PolicyService, type PolicySet, type Recommendation } from "../../api/gen/takt/admin/v1/policies_pb";
+import { PolicyService, type PolicySet, type Recommendation } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { Change } from "../../ui/Change";
 import page from "../../ui/Page.module.css";
 import { Findings } from "./EditPolicy";

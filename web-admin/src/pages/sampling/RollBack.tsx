@@ -1,7 +1,7 @@
 import { createClient } from "@connectrpc/connect";
 import { useQuery as useAnswer, useTransport } from "@connectrpc/connect-query";
 import { useQuery } from "@tanstack/react-query";
-import { PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { past } from "../../api/past";
 import { count } from "../../format/quantity";
 import { Change } from "../../ui/Change";

@@ -1,7 +1,7 @@
 import type { DescField, DescMessage, DescOneof, JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { createContext, useContext } from "react";
-import type { PolicyTypeField } from "../../api/gen/takt/admin/v1/policies_pb";
-import { PolicyRuleSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
+import type { PolicyTypeField } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { PolicyRuleSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { Button } from "../../ui/controls";
 import { Field } from "../../ui/Dialog";
 import { Prose } from "../../ui/Prose";

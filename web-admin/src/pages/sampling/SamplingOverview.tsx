@@ -1,13 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext, useRef } from "react";
-import { AttentionService } from "../../api/gen/takt/admin/v1/attention_pb";
+import { AttentionService } from "takt-admin/gen/takt/admin/v1/attention_pb";
 import {
   type PolicyFinding,
   PolicyOddity,
   PolicyService,
   type PolicySet,
-} from "../../api/gen/takt/admin/v1/policies_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+} from "takt-admin/gen/takt/admin/v1/policies_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { useNames } from "../../api/names";
 import { useDays } from "../../api/sampling";
 import { Then } from "../../api/then";

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import type { Policy } from "../../api/gen/takt/admin/v1/policies_pb";
+import type { Policy } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { count } from "../../format/quantity";
 import { Plain } from "../../ui/Plain";
 import { inEffect } from "./others";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type Policy, PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
-import type { PolicySpec } from "../../api/gen/takt/control/log/v1/policies_pb";
+import { type Policy, PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
+import type { PolicySpec } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 
 /** What a policy would say if it were not only counted. */
 export const inEffect = ({ spec }: Pick<Policy, "spec">): PolicySpec[] => (spec ? [{ ...spec, shadow: false }] : []);

@@ -1,4 +1,4 @@
-import { type Policy, type PolicyFinding, PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
+import { type Policy, type PolicyFinding, PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { capital } from "../../format/text";
 import { asDay } from "../../format/time";
 import { Act } from "../../ui/Act";

@@ -1,6 +1,6 @@
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
+import { PolicyRuleSchema, PolicySpecSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { expect, test } from "vitest";
-import { PolicyRuleSchema, PolicySpecSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { notes, sentence } from "./sentence";
 
 const said = (rule: JsonValue) => sentence(fromJson(PolicyRuleSchema, rule));

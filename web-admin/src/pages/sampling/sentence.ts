@@ -4,7 +4,7 @@ import {
   type PolicySpec,
   SpanStatus,
   type WeekWindow,
-} from "../../api/gen/takt/control/log/v1/policies_pb";
+} from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { price } from "../../format/money";
 import { bytes, count, several } from "../../format/quantity";
 import { asSpan } from "../../format/span";

@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
+import { InvoiceLineKind, InvoiceSchema } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { expect, test } from "vitest";
-import { InvoiceLineKind, InvoiceSchema } from "../../api/gen/takt/admin/v1/ledger_pb";
 import type { Simulated } from "../../api/sampling";
 import { compared, cost, costRemark, failing, patternsKept, remarks, used, vanishing } from "./trial";
 

@@ -1,5 +1,5 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
-import { type Invoice, InvoiceLineKind } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Invoice, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import type { Simulated } from "../../api/sampling";
 import { money } from "../../format/money";
 import { bytes, count, part, several } from "../../format/quantity";

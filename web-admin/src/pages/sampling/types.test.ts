@@ -1,6 +1,6 @@
 import { fromJson } from "@bufbuild/protobuf";
+import { PolicyRuleSchema } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 import { expect, test } from "vitest";
-import { PolicyRuleSchema } from "../../api/gen/takt/control/log/v1/policies_pb";
 import { sentence } from "./sentence";
 import { options } from "./types";
 

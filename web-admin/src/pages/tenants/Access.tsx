@@ -1,4 +1,4 @@
-import { AccessPolicyService } from "../../api/gen/takt/admin/v1/access_pb";
+import { AccessPolicyService } from "takt-admin/gen/takt/admin/v1/access_pb";
 import { useWhole } from "../../api/useWhole";
 import { tenantAccess as route } from "../../routes";
 import { Section, Sections } from "../../ui/Section";

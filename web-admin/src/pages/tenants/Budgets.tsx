@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type Budget, LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
+import { type Budget, LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { money } from "../../format/money";
 import { measure } from "../../format/quantity";
 import { State } from "../../ui/controls";

@@ -1,6 +1,6 @@
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
-import { BlockFormat, TenantService } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { BlockFormat, TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Change } from "../../ui/Change";
 import { TextField } from "../../ui/Dialog";
 import { readLabels } from "./labels";

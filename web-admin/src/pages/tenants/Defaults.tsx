@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { defaults as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import page from "../../ui/Page.module.css";

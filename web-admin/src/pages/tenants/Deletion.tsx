@@ -1,4 +1,4 @@
-import { type Tenant, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { type Tenant, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { bytes, several } from "../../format/quantity";
 import { asMoment } from "../../format/time";
 import { Act } from "../../ui/Act";

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type Tenant, TenantService } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { type Tenant, TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Change } from "../../ui/Change";
 import { useFirst } from "../../ui/useFirst";
 import { readLabels, writeLabels } from "./labels";

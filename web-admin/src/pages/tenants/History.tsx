@@ -1,5 +1,5 @@
-import type { AuditEntry } from "../../api/gen/takt/admin/v1/resources_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
+import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { type HistorySearch, tenantHistory as route } from "../../routes";
 import { Act } from "../../ui/Act";
 import { Choice } from "../../ui/controls";

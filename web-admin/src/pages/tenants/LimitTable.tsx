@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import type { ReactNode } from "react";
-import { type GetOverridesResponse, OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
+import { type GetOverridesResponse, OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { limit } from "../../format/quantity";
 import type { LimitsSearch } from "../../routes";
 import { Act } from "../../ui/Act";

@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { useContext } from "react";
-import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
-import { type Tenant, TenantService, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { type Tenant, TenantService, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Then } from "../../api/then";
 import { useHasTraces } from "../../api/whose";
 import { limit } from "../../format/quantity";

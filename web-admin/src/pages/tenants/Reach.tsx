@@ -1,6 +1,6 @@
-import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
-import { Resource } from "../../api/gen/takt/admin/v1/subjects_pb";
-import { TenantService, TenantState } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
+import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
+import { TenantService, TenantState } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { useThings } from "../../api/things";
 import { useWhole } from "../../api/useWhole";
 import { count, several } from "../../format/quantity";

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
 import { useState } from "react";
-import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { count } from "../../format/quantity";
 import { Change } from "../../ui/Change";
 import { Field } from "../../ui/Dialog";

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useContext } from "react";
-import { PolicyService } from "../../api/gen/takt/admin/v1/policies_pb";
+import { PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import { usePriced } from "../../api/priced";
 import { useDays } from "../../api/sampling";
 import { Then } from "../../api/then";

@@ -2,7 +2,7 @@ import { useQuery as useAnswer } from "@connectrpc/connect-query";
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useContext, useMemo } from "react";
-import { SessionService } from "../../api/gen/takt/admin/v1/session_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { useDays } from "../../api/sampling";
 import { ask, type Series } from "../../api/tempo";
 import { Then } from "../../api/then";

@@ -1,4 +1,4 @@
-import { BlockFormat } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { BlockFormat } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Field, TextField } from "../../ui/Dialog";
 
 /** What people say of a tenant, as they type it. */

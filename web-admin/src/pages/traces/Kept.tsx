@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "@tanstack/react-router";
-import { OverridesService } from "../../api/gen/takt/admin/v1/overrides_pb";
+import { OverridesService } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 import { useWhose } from "../../api/whose";
 import { keptFor } from "../../format/span";
 

@@ -1,8 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { type FormEvent, useState } from "react";
-import { SessionService } from "../../api/gen/takt/admin/v1/session_pb";
-import { TenantService } from "../../api/gen/takt/admin/v1/tenants_pb";
+import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
+import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Button } from "../../ui/controls";
 import { TextField } from "../../ui/Dialog";
 import css from "./First.module.css";

@@ -1,7 +1,7 @@
 import { Link, useNavigate } from "@tanstack/react-router";
 import { useCallback, useContext, useMemo, useRef } from "react";
+import { LedgerService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { useCosts } from "../../api/costs";
-import { LedgerService } from "../../api/gen/takt/admin/v1/ledger_pb";
 import { useNames } from "../../api/names";
 import { Then } from "../../api/then";
 import { useWhole } from "../../api/useWhole";

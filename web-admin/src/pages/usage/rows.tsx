@@ -1,5 +1,5 @@
-import type { Account } from "../../api/gen/takt/admin/v1/ledger_pb";
-import { LedgerAccount } from "../../api/gen/takt/control/log/v1/ledger_pb";
+import type { Account } from "takt-admin/gen/takt/admin/v1/ledger_pb";
+import { LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { money, month, totals } from "../../format/money";
 import { measure } from "../../format/quantity";
 import { capital } from "../../format/text";

@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
+import { CostSchema } from "takt-admin/gen/takt/admin/v1/costs_pb";
 import { expect, test } from "vitest";
-import { CostSchema } from "../../api/gen/takt/admin/v1/costs_pb";
 import { NOBODY } from "../money/labels";
 import { labelsOf, shares } from "./shares";
 

@@ -1,4 +1,4 @@
-import type { Cost } from "../../api/gen/takt/admin/v1/costs_pb";
+import type { Cost } from "takt-admin/gen/takt/admin/v1/costs_pb";
 import { NOBODY } from "../money/labels";
 
 /** What some usage comes to: its bytes, and what they cost by currency. Only whole tenants have a forecast. */
