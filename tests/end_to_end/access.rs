@@ -249,6 +249,7 @@ async fn a_token_that_is_revoked_while_spans_arrive_brings_none() {
             "POST /v1/traces HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {token}\r\ncontent-type: application/json\r\ncontent-length: 2\r\nconnection: close\r\n\r\n{{"
         );
         slow.write_all(head.as_bytes()).await.expect("it reads");
+        // The receiver checks a token again only if the request has taken more than a second.
         sleep(Duration::from_millis(1500)).await;
         if revokes {
             ctl(&server, &["token", "revoke", name, "--reason", "it leaked"]);

@@ -37,6 +37,17 @@ pub(super) fn used(server: &Server) -> BTreeMap<String, u64> {
     all
 }
 
+/// Waits for three more usage reports, so that usage that the meter has counted twice would be in the ledger.
+pub(super) async fn wait_for_more_reports(server: &Server) {
+    let reports = || server.metric("takt_meter_reports_total");
+    let before = reports().await.expect("metrics are served");
+    let reported = eventually(SOON, || async {
+        ensure!(reports().await? >= before + 3);
+        Ok(())
+    });
+    reported.await.expect("the meter keeps reporting");
+}
+
 #[tokio::test]
 async fn what_was_acknowledged_is_metered_once_however_often_the_process_dies() {
     let dir = directory();
@@ -78,14 +89,14 @@ async fn what_was_acknowledged_is_metered_once_however_often_the_process_dies() 
     let metered = eventually(SOON, || async {
         let used = used(&server);
         ensure!(used.get("received_spans") >= Some(&spans), "{used:?}");
+        ensure!(used.get("stored_byte_hours") > Some(&0), "{used:?}");
         Ok(())
     });
     metered.await.expect("all is reported");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_more_reports(&server).await;
     let used = used(&server);
     assert_eq!(used["received_spans"], spans);
     assert_eq!(used["received_bytes"], bytes);
-    assert!(used["stored_byte_hours"] > 0);
 }
 
 /// Whoever sends: what went out, and what was said to it.

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::billing::used;
 use super::golden::{agree, recorded};
-use super::{UNBOUNDED, ctl, directory, shop};
+use super::{UNBOUNDED, ctl, directory, shop, wait_for_admin_changes};
 
 const SOON: Duration = Duration::from_secs(60);
 const QUICK: &str = ", interval: 20ms";
@@ -223,7 +223,7 @@ async fn sampling_shards_and_redaction_reach_all_processes() {
             half,
         ],
     );
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_admin_changes(&[&a, &b]).await;
     let (_, spans) = world.send(&[&a, &b], 0..4).await;
     let requests = (0..4)
         .flat_map(|it| spans_by_trace(&world.corpus.request(it, Replay::default())).expect("OTLP"));
@@ -253,7 +253,7 @@ async fn sampling_shards_and_redaction_reach_all_processes() {
             "ingestion.tenant_shard_size=1",
         ],
     );
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_admin_changes(&[&a, &b]).await;
     let received =
         async || join_all([&a, &b].map(|it| metric(it, "takt_sampler_spans_received_total"))).await;
     let before = received().await;

@@ -406,12 +406,9 @@ async fn waits_without_a_policy(door: &Server, sampler: &mut Server) {
     sampler.kill().expect("it runs");
     send(door, &shop(), [4]).await;
     ctl(door, &["policy", "delete", "single-tenant", "half"]);
-    // For longer than the deletion takes to reach the frontend.
-    for _ in 0..5 {
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        let (_, why) = count(door, "").await.expect("an answer");
-        assert!(why.is_some_and(|it| it.contains("the sampler of partition")));
-    }
+    crate::wait_for_admin_changes(&[door]).await;
+    let (_, why) = count(door, "").await.expect("an answer");
+    assert!(why.is_some_and(|it| it.contains("the sampler of partition")));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,21 @@ ingest: { max_block_age: 100ms, trace_idle: 0s }
 compaction: { cycle: 1s, compacted_block_retention: 0s }
 ";
 
+/// Sends the first requests of the corpus, each after the previous one is in a block.
+async fn send_as_separate_blocks(server: &Server, corpus: &Corpus, requests: usize) {
+    let mut sent = 0;
+    for request in 0..requests {
+        send(server, corpus, [request]).await;
+        sent += corpus.spans_of(request) as u64;
+        let flushed = eventually(WAIT, || async {
+            let stored = server.metric("takt_ingest_spans_stored_total").await?;
+            ensure!(stored >= sent, "{stored} of {sent} spans are in blocks");
+            Ok(())
+        });
+        flushed.await.expect("the request is stored");
+    }
+}
+
 /// Files below a directory that have a text in them, compressed or not.
 pub(super) fn files_with(dir: &Path, text: &[u8]) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -102,12 +117,11 @@ async fn small_blocks_become_one_and_every_answer_stays() {
     let dir = directory();
     let corpus = shop();
     let server = start(&dir, BUSY).await;
+    send_as_separate_blocks(&server, &corpus, 60).await;
     let mut expected = Vec::new();
     for request in 0..60 {
-        send(&server, &corpus, [request]).await;
         let traces = spans_by_trace(&corpus.request(request, Replay::default()));
         expected.extend(traces.expect("the corpus is OTLP"));
-        tokio::time::sleep(Duration::from_millis(150)).await;
     }
     let spans = expected.iter().map(|(_, spans)| spans).sum::<usize>();
     let merged = eventually(WAIT, || async {
@@ -151,10 +165,7 @@ async fn traces_that_were_taken_out_are_nowhere() {
         "ingest: { max_block_age: 100ms, trace_idle: 0s }\ncompaction: { cycle: 1s }\n",
     )
     .await;
-    for request in 0..50 {
-        send(&server, &corpus, [request]).await;
-        tokio::time::sleep(Duration::from_millis(150)).await;
-    }
+    send_as_separate_blocks(&server, &corpus, 50).await;
     let merged = eventually(WAIT, || async {
         let jobs = ctl(
             &server,
@@ -231,10 +242,7 @@ async fn traces_in_several_blocks_are_taken_out_by_what_they_are_as_a_whole() {
     let dir = directory();
     let corpus = shop();
     let server = start(&dir, BUSY).await;
-    for request in 0..20 {
-        send(&server, &corpus, [request]).await;
-        tokio::time::sleep(Duration::from_millis(150)).await;
-    }
+    send_as_separate_blocks(&server, &corpus, 20).await;
     let spans: usize = (0..20).map(|request| corpus.spans_of(request)).sum();
     server.stored(spans, WAIT).await.expect("all is stored");
     // Services send their own spans, so the two are in different blocks.

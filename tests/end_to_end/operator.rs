@@ -87,8 +87,8 @@ control: {{ auth: {{ admin_token_file: {junk} }} }}",
 #[test]
 fn the_doctor_tries_the_rights_to_a_bucket() {
     let Some(store) = prerequisite("TAKT_TEST_VERSITYGW_ENDPOINT") else {
- return;
-};
+        return;
+    };
     let store = store.trim_start_matches("http://");
     let dir = directory();
     let with = |secret| {

@@ -19,8 +19,8 @@ use takt_testkit::{Corpus, Replay, Server, Signal, eventually};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 
-use super::billing::used;
-use super::{ctl, directory, shop, start};
+use super::billing::{used, wait_for_more_reports};
+use super::{ctl, directory, shop, start, wait_for_admin_changes};
 
 /// Traces are decided, and in blocks, within seconds; those are left as they are, so that their spans can be counted.
 const QUICK: &str = "ingest: { decision_wait: 2s, max_block_age: 500ms, trace_idle: 100ms }\nmetering: { report_every: 300ms }\ncompaction: { enabled: false }\n";
@@ -86,8 +86,7 @@ async fn sample_by(server: &Server, policies: &[(&str, &str)]) {
         let create = ["policy", "create", "single-tenant", "--name", name];
         ctl(server, &[&create[..], &["--rule", rule]].concat());
     }
-    // The data plane hears of it within milliseconds.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_admin_changes(&[server]).await;
 }
 
 async fn get(server: &Server, path: &str) -> Value {
@@ -140,6 +139,7 @@ async fn what_is_kept_is_the_same_however_often_the_process_dies() {
         // At different moments between an arrival and its block.
         tokio::time::sleep(Duration::from_millis(7 * (kill % 10).pow(2))).await;
         if kill == KILLS / 2 {
+            // The pause is the fault. It lasts longer than `decision_wait`.
             server.signal(Signal::Stop).expect("the server runs");
             tokio::time::sleep(Duration::from_secs(4)).await;
             server.signal(Signal::Continue).expect("the server runs");
@@ -182,7 +182,7 @@ async fn what_is_kept_is_the_same_however_often_the_process_dies() {
         Ok(())
     });
     metered.await.expect("all is reported");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_more_reports(&server).await;
     assert_eq!(used(&server)["received_spans"], all as u64);
     let billed = used(&server)["kept_bytes"] as f64 / used(&server)["received_bytes"] as f64;
     assert!(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use takt_block::Spec;
-use takt_kit::SystemClock;
+use takt_kit::{Clock as _, ManualClock, SystemClock};
 use takt_store::Blocks;
 use takt_testkit::{Bucket, Server, eventually};
 use takt_trace::SpanColumns;
@@ -143,16 +143,17 @@ impl Upgrade {
         let largest = blocks.metas.iter().max_by_key(|meta| meta.takt.spans);
         let largest = largest.expect("the tenant has blocks");
         let spans = Box::pin(self.stored.store.spans(largest)).await;
+        // The planner indexes a block that is younger than one cycle, and merges it only later. It reads the age from the
+        // block's id, and rounds that time up to a second.
+        let earlier = ManualClock::at(SystemClock.now().minus(Duration::from_secs(2)));
         let spec = Spec {
             arrived: largest.takt.arrived,
-            ..Spec::new(takt_kit::ids::block(&SystemClock), largest.tenant.clone())
+            ..Spec::new(takt_kit::ids::block(&earlier), largest.tenant.clone())
         };
         let copy = takt_block::write(&spans.expect("the block is readable"), &spec);
         let copy = copy.expect("the spans are encoded");
         let stored = Box::pin(self.stored.store.put_block(&copy)).await;
         stored.expect("the block is stored");
-        // The planner indexes a block that is younger than one cycle, and merges it only later. Block times round up to a second.
-        tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 

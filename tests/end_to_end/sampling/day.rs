@@ -1,7 +1,5 @@
 //! What is asked about a whole day: other policies, and traces that were refused.
 
-use std::time::Duration;
-
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
@@ -9,7 +7,7 @@ use prost::Message as _;
 use takt_testkit::Server;
 
 use super::{QUICK, SOON, ctl_sampling, get, sample_by};
-use crate::{ctl, directory, start};
+use crate::{ctl, directory, start, wait_for_admin_changes};
 
 /// Midnight, in seconds since the Unix epoch.
 const DAY: u64 = 19_700 * 86_400;
@@ -106,6 +104,7 @@ async fn no_policies_are_tried_on_a_time_whose_dropped_traces_are_gone() {
         ..span(0)
     };
     send(&server, (1..=100).map(span).chain([long_ago]).collect()).await;
+    server.stored(101, SOON).await.expect("all is stored");
     sample_by(&server, &[("all", "{always_sample: {}}")]).await;
     let url = format!("{}/api/sampling/simulate", server.client().base());
     let ask = async |until: u64| {
@@ -121,7 +120,7 @@ async fn no_policies_are_tried_on_a_time_whose_dropped_traces_are_gone() {
         &server,
         &["overrides", "change", "--defaults", "--set", longer],
     );
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_admin_changes(&[&server]).await;
     assert!(ask(100).await.contains(r#""seen":{"traces":2,"#));
 }
 

@@ -1,10 +1,12 @@
 //! Traces that are decided before they are due, and after.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use prost::Message as _;
-use takt_journal::{Append, Local, Logs as _, Topic};
+use takt_journal::{Append, Local, Logs as _, Offset, Taken, Topic};
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::{TenantId, UnixNano};
 
@@ -56,8 +58,12 @@ pub(crate) async fn send_spans(server: &Server, tenant: &str, spans: Vec<Span>) 
 }
 
 async fn becomes(server: &Server, outcome: &str, spans: u32) -> Value {
+    trace_becomes(server, TRACE, outcome, spans).await
+}
+
+async fn trace_becomes(server: &Server, trace: &str, outcome: &str, spans: u32) -> Value {
     let told = eventually(SOON, || async {
-        let told = get(server, &format!("/api/sampling/explain/{TRACE}")).await;
+        let told = get(server, &format!("/api/sampling/explain/{trace}")).await;
         ensure!(
             told["outcome"] == outcome && told["trace"]["spanCount"] == spans,
             "{told}"
@@ -65,6 +71,53 @@ async fn becomes(server: &Server, outcome: &str, spans: u32) -> Value {
         Ok(told)
     });
     told.await.expect("it comes to that")
+}
+
+/// Moves a span to the trace whose id consists of this byte.
+fn in_trace(trace: u8, span: Span) -> Span {
+    let trace_id = vec![trace; 16];
+    Span { trace_id, ..span }
+}
+
+async fn open_arrivals(journal_dir: &Path) -> anyhow::Result<Taken> {
+    let settings = takt_journal::Settings::in_dir(journal_dir);
+    let journal = Local::new(settings, takt_journal::Metrics::default());
+    Ok(journal.take(Topic::ARRIVALS).await?)
+}
+
+/// Appends one request for each of the past seconds to the sampler's journal of a stopped server. Returns the journal's end.
+async fn write_past_arrivals(server: &Server, seconds: Vec<Vec<Span>>) -> Offset {
+    let began = SystemClock.now().as_secs() - seconds.len() as u64;
+    let records = (began..).zip(seconds).map(|(second, spans)| Append {
+        tenant: TenantId::single(),
+        received: UnixNano::from_secs(second),
+        origin: None,
+        body: request(spans),
+    });
+    let arrivals = open_arrivals(&server.data("journal")).await;
+    let arrivals = arrivals.expect("the server is stopped");
+    let appended = arrivals.intake.append_all(records.collect()).await;
+    appended.expect("there is room");
+    let end = arrivals.log.end().await;
+    arrivals.log.close().await;
+    end
+}
+
+/// Waits until a restarted sampler would not read the records before `offset` again.
+async fn wait_for_checkpoint(server: &Server, offset: Offset) {
+    let written = eventually(SOON, || async {
+        // The running server has locked its journal, so this opens a copy.
+        let copy = directory();
+        let mut cp = Command::new("cp");
+        cp.arg("-R").arg(server.data("journal/arrivals"));
+        ensure!(cp.arg(copy.path()).status()?.success());
+        let arrivals = open_arrivals(copy.path()).await?;
+        arrivals.log.close().await;
+        let checkpoint = arrivals.cuts.mark();
+        ensure!(checkpoint >= offset, "{checkpoint:?} is before {offset:?}");
+        Ok(())
+    });
+    written.await.expect("the sampler writes a checkpoint");
 }
 
 #[tokio::test]
@@ -265,17 +318,19 @@ async fn once_a_root_has_come_late_the_next_is_waited_for_also_through_a_crash()
     let whole = "{and: {policies: [{span_count: {min_spans: 2}}, {rate_limiting: {spans_per_second: 1000}}]}}";
     sample_by(&server, &[("whole", whole)]).await;
     let send = async |server: &Server, trace: u8, numbers: &[u8]| {
-        let spans = numbers.iter().map(|number| Span {
-            trace_id: vec![trace; 16],
-            ..span(*number, false)
-        });
+        let spans = numbers.iter().map(|it| in_trace(trace, span(*it, false)));
         send_spans(server, "single-tenant", spans.collect()).await;
     };
-    send(&server, 9, &[2]).await;
-    tokio::time::sleep(Duration::from_secs(20)).await;
-    send(&server, 9, &[1]).await;
-    // Until the journal has forgotten that record.
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    // The root of trace 9 arrived 20 seconds after its child. Other traces arrived in between, because the sampler does not
+    // count a long gap in its journal as time that has passed.
+    let mut seconds = vec![vec![in_trace(9, span(2, false))]];
+    seconds.extend((100..119).map(|trace| vec![in_trace(trace, span(1, false))]));
+    seconds.push(vec![in_trace(9, span(1, false))]);
+    server.stop().await.expect("the server stops");
+    let end = write_past_arrivals(&server, seconds).await;
+    server.run().await.expect("the server starts again");
+    // After the crash, the sampler must know the delay without reading these records again.
+    wait_for_checkpoint(&server, end).await;
     server.kill().expect("the server runs");
     server.run().await.expect("the server starts again");
 
@@ -313,16 +368,8 @@ async fn says(server: &Server, trace: &str, what: &str) -> Vec<bool> {
 async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vetoed() {
     let dir = directory();
     let server = start(&dir, &format!("{QUICK}storage: {{ blocklist_poll: 1s }}\n")).await;
-    let of_vetoed = |span| Span {
-        trace_id: vec![2; 16],
-        ..span
-    };
-    send_spans(
-        &server,
-        "single-tenant",
-        vec![span(1, false), of_vetoed(span(1, false))],
-    )
-    .await;
+    let first_parts = [1, 2, 3].map(|trace| in_trace(trace, span(1, false)));
+    send_spans(&server, "single-tenant", first_parts.into()).await;
     let policies = [
         ("half", "{probabilistic: {share: 50%}}"),
         (
@@ -344,16 +391,15 @@ async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vet
     send_spans(
         &server,
         "single-tenant",
-        vec![second, of_vetoed(span(2, true))],
+        vec![second, in_trace(2, span(2, true))],
     )
     .await;
     becomes(&server, "kept", 2).await;
-    // Two more looks.
-    tokio::time::sleep(Duration::from_millis(2500)).await;
-    assert_eq!(
-        server.stored(3, SOON).await.expect("three are kept").spans,
-        3
-    );
+    // Only a later scan can restore trace 3. That scan must restore nothing else.
+    send_spans(&server, "single-tenant", vec![in_trace(3, span(2, false))]).await;
+    trace_becomes(&server, &"03".repeat(16), "kept", 2).await;
+    let stored = server.stored(5, SOON).await.expect("five spans are kept");
+    assert_eq!(stored.spans, 5);
     assert_eq!(says(&server, TRACE, "two parts").await, [false; 3]);
     let vetoed = "02".repeat(16);
     assert_eq!(says(&server, &vetoed, "two parts").await, [true; 3]);
@@ -364,7 +410,7 @@ async fn a_trace_that_is_kept_in_part_is_made_whole_unless_the_other_part_is_vet
     .await;
     assert_eq!(
         count["series"][0]["value"].as_f64(),
-        Some(2.0),
+        Some(3.0),
         "others stand for what had a chance: {count}"
     );
 
@@ -418,23 +464,7 @@ async fn ten_minutes_behind_a_sampler_keeps_what_it_would_have_kept_in_time() {
         }
         expected.extend(is_in_time.then(|| (format!("{id:032x}"), 3)));
     }
-    let began = SystemClock.now().as_secs() - seconds.len() as u64;
-    let records = (began..).zip(seconds).map(|(second, spans)| Append {
-        tenant: TenantId::single(),
-        received: UnixNano::from_secs(second),
-        origin: None,
-        body: request(spans),
-    });
-    let settings = takt_journal::Settings::in_dir(&server.data("journal"));
-    let journal = Local::new(settings, takt_journal::Metrics::default());
-    let arrivals = journal.take(Topic::ARRIVALS).await.expect("nobody has it");
-    arrivals
-        .intake
-        .append_all(records.collect())
-        .await
-        .expect("there is room");
-    arrivals.log.close().await;
-    drop((arrivals, journal));
+    write_past_arrivals(&server, seconds).await;
 
     server.run().await.expect("the server starts again");
     let decided = eventually(SOON, || async {

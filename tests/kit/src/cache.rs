@@ -24,7 +24,8 @@ impl CacheServer {
     /// # Errors
     /// When it does not start.
     pub async fn redis(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
-        let (Some(program), [port, spare]) = (prerequisite("TAKT_TEST_REDIS"), free_ports()?) else {
+        let (Some(program), [port, spare]) = (prerequisite("TAKT_TEST_REDIS"), free_ports()?)
+        else {
             return Ok(None);
         };
         let dir = dir.join(port.to_string());
