@@ -37,12 +37,27 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
 
-.PHONY: run console test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run console check lint test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
 
 run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
 console: web-admin/dist/console/index.html.gz ## builds only the console, for a binary that you build with cargo
+
+# Cargo cannot exclude a test target, so `check` names all the others. It leaves out those that need servers or are slow.
+TEST_DIRS := tests tests/reference/tests sdk-clients/rust/tests $(wildcard api/*/tests *-plane/*/tests)
+TEST_TARGETS := $(sort $(notdir $(basename $(wildcard $(TEST_DIRS:=/*.rs))) $(patsubst %/main.rs,%,$(wildcard $(TEST_DIRS:=/*/main.rs)))))
+NOT_IN_CHECK := api conformance differential end_to_end shared
+
+check: lint ## checks formatting and lints, and runs the quick tests that need no servers
+	cargo test --workspace --locked --no-fail-fast --lib --bin takt $(addprefix --test ,$(filter-out $(NOT_IN_CHECK),$(TEST_TARGETS)))
+	cd web-admin && npx vitest run
+
+lint: $(PYTHON) $(CONSOLE) ## checks the formatting and lints of the Rust code and the console, and the spelling
+	cargo fmt --all --check
+	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cd web-admin && npx tsc --noEmit && npx biome check
+	$(TOOLS)/python/bin/typos
 
 test: tools $(CONSOLE) ## runs every test, with S3 and Azure emulators, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and Collector, and a browser
 	tests/services/run $(TOOLS) cargo test --workspace --locked --tests --no-fail-fast
@@ -78,9 +93,7 @@ budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's 
 	cargo build --locked --release --workspace --bin takt
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
-verify: $(PYTHON) $(BENCH_PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
-	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+verify: lint $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
 	cargo build --quiet --locked --workspace --bin codegen $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/codegen --check
@@ -88,7 +101,6 @@ verify: $(PYTHON) $(BENCH_PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all c
 	cargo test --workspace --locked --bin takt config::tests::every_field_has_a_reason_and_the_reference_page_is_current
 	cd api/proto && $(BUF) lint
 	$(MAKE) verify-contract
-	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py
 	$(call in_sdks,$(filter-out rust,$(SDKS)),verify)
 	cd tests/compat && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache . ../chaos/guards
@@ -100,7 +112,6 @@ verify: $(PYTHON) $(BENCH_PYTHON) $(NODE) $(CONSOLE) $(SHELLCHECK) ## runs all c
 	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
 	cargo fetch --quiet --locked
 	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
-	$(TOOLS)/python/bin/typos
 
 # RELEASE.conflicts lists the breaking changes that a later release has already shipped. Nothing may be added to it.
 verify-contract: $(NODE) ## checks api/proto for breaking changes against every release
@@ -288,7 +299,7 @@ $(CHROMIUM) $(HAPROXY) $(SHELLCHECK):
 native:
 	{ command -v cmake && pkg-config --exists openssl; } >/dev/null || { $(INSTALL) cmake g++ pkg-config libssl-dev; }
 
-run docs verify test scale roles: native
+run docs lint test scale roles: native
 
 $(KAFKA):
 	command -v mvn >/dev/null || { $(INSTALL) maven default-jre-headless; }
