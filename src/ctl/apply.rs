@@ -6,6 +6,7 @@
 mod documents;
 mod prune;
 
+use std::collections::HashMap;
 use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, Result, bail};
@@ -24,6 +25,8 @@ struct Step<'a> {
     verb: &'a Verb,
     /// What it is about, for people.
     title: String,
+    /// The document that the step comes from. A deletion has none.
+    place: Option<&'a str>,
     json: Value,
     events: Vec<String>,
 }
@@ -67,15 +70,7 @@ pub(super) async fn run(
         .get_one::<String>("file")
         .context("`--file` is required")?;
     let documents = documents::read(schema, file)?;
-    let mut steps = Vec::new();
-    for document in &documents {
-        let step = step(schema, client, document).await;
-        let (step, left_out) = step.with_context(|| document.place.clone())?;
-        for note in left_out {
-            tell(&format!("{note}\n"))?;
-        }
-        steps.push(step);
-    }
+    let mut steps = plan(schema, client, &documents, tell).await?;
     if matches.get_flag("prune") {
         steps.extend(prune::surplus(schema, client, &documents).await?);
     }
@@ -83,7 +78,7 @@ pub(super) async fn run(
     for step in &mut steps {
         step.events = match try_out(client, step).await {
             Ok(events) => events,
-            Err(error) => vec![waits_for(&made, &error).ok_or(error)?],
+            Err(error) => vec![waits_for(&made, &error).ok_or_else(|| step.locate(error))?],
         };
         made.extend((step.verb.name == "create").then(|| step.title.clone()));
     }
@@ -104,11 +99,61 @@ pub(super) async fn run(
         bail!("nothing was changed");
     }
     for step in steps {
-        let request = flags::message(step.verb.method.input(), step.json)?;
-        client.unary(step.verb, request).await?;
+        let request = flags::message(step.verb.method.input(), step.json.clone())?;
+        let response = client.unary(step.verb, request).await;
+        response.map_err(|error| step.locate(error))?;
         tell(&format!("{} done\n", step.title))?;
     }
     Ok(())
+}
+
+/// Returns one step for each document. Fails if two documents describe the same resource.
+async fn plan<'a>(
+    schema: &'a Schema,
+    client: &Client,
+    documents: &'a [Document],
+    tell: &mut dyn FnMut(&str) -> Result<()>,
+) -> Result<Vec<Step<'a>>> {
+    let (mut steps, mut first_lines) = (Vec::new(), HashMap::new());
+    for document in documents {
+        let in_document = |error| located(error, &document.place);
+        let noun = schema
+            .noun(&document.noun)
+            .context("the kind was checked")?;
+        let found = look_up(client, noun, &document.fields).await;
+        let Resource { key, current } = found.map_err(in_document)?;
+        let (step, left_out) = step(noun, document, current.as_ref()).map_err(in_document)?;
+        if let Some(line) = first_lines.insert((&noun.name, key), document.line) {
+            bail!(
+                "{}: the document at line {line} describes the same resource; merge the two documents",
+                document.place
+            );
+        }
+        for note in left_out {
+            tell(&format!("{note}\n"))?;
+        }
+        steps.push(step);
+    }
+    Ok(steps)
+}
+
+impl Step<'_> {
+    /// Adds the step's document to an error, or its title if it has no document.
+    fn locate(&self, error: anyhow::Error) -> anyhow::Error {
+        located(error, self.place.unwrap_or(&self.title))
+    }
+}
+
+/// Adds `place` to an error. A status gets it in its message, because `takt ctl` prints a status without any context.
+fn located(error: anyhow::Error, place: &str) -> anyhow::Error {
+    match error.downcast_ref::<tonic::Status>() {
+        Some(status) if status.code() != tonic::Code::Unavailable => {
+            let message = format!("{place}: {}", status.message());
+            let details = status.details().to_vec().into();
+            tonic::Status::with_details(status.code(), message, details).into()
+        }
+        _ => error.context(place.to_owned()),
+    }
 }
 
 fn agreed() -> Result<bool> {
@@ -126,30 +171,27 @@ fn writer(noun: &Noun, exists: bool) -> Option<&Verb> {
         .or_else(|| noun.verb(if exists { "update" } else { "create" }))
 }
 
-async fn step<'a>(
-    schema: &'a Schema,
-    client: &Client,
-    document: &Document,
+fn step<'a>(
+    noun: &'a Noun,
+    document: &'a Document,
+    current: Option<&Map<String, Value>>,
 ) -> Result<(Step<'a>, Vec<String>)> {
-    let noun = schema
-        .noun(&document.noun)
-        .context("the kind was checked")?;
-    let current = current(client, noun, &document.fields).await?;
     let Some(verb) = writer(noun, current.is_some()) else {
         bail!("a `{}` cannot be changed after it is created", noun.name);
     };
-    let mut json = request(verb, &document.fields, current.as_ref());
+    let mut json = request(verb, &document.fields, current);
     // What was never written has version 0, which answers leave out; it is not to be overwritten unseen either.
     if noun.name == "overrides" && current.is_some() && !json.contains_key("change") {
         json.insert("change".to_owned(), serde_json::json!({ "if_match": 0 }));
     }
     let title = title(noun, &document.fields);
-    let left_out = document.left_out(noun, verb, &json, current.as_ref());
+    let left_out = document.left_out(noun, verb, &json, current);
     let left_out = left_out.map(|field| format!("{title}: `{field}` differs from the server's value, but `apply` cannot set it; it stays unchanged"));
     let left_out = left_out.collect();
     let step = Step {
         verb,
         title,
+        place: Some(&document.place),
         json: Value::Object(json),
         events: Vec::new(),
     };
@@ -159,12 +201,15 @@ async fn step<'a>(
     Ok((step, left_out))
 }
 
-/// The thing as it stands; `None` when there is none.
-async fn current(
-    client: &Client,
-    noun: &Noun,
-    fields: &Map<String, Value>,
-) -> Result<Option<Map<String, Value>>> {
+/// The resource that a document describes.
+struct Resource {
+    /// Identifies the resource within its kind, however the document names it.
+    key: Value,
+    /// Its fields on the server, or `None` if it does not exist.
+    current: Option<Map<String, Value>>,
+}
+
+async fn look_up(client: &Client, noun: &Noun, fields: &Map<String, Value>) -> Result<Resource> {
     let Some(get) = noun.verb("get") else {
         bail!(
             "cannot read the current state of a `{}`: it has no `get` command",
@@ -173,17 +218,21 @@ async fn current(
     };
     let asked = request(get, fields, None);
     let message = flags::message(get.method.input(), Value::Object(asked))?;
-    let answer = match client.unary(get, message).await {
-        Ok(answer) => answer,
-        Err(error) => {
-            let status = error.downcast_ref::<tonic::Status>();
-            if status.is_some_and(|status| status.code() == tonic::Code::NotFound) {
-                return Ok(None);
-            }
-            return Err(error);
-        }
+    let mut key = show::json(&message)?;
+    let current = match client.unary(get, message).await {
+        Ok(answer) => first_thing(&answer),
+        Err(error) => match error.downcast_ref::<tonic::Status>() {
+            Some(status) if status.code() == tonic::Code::NotFound => None,
+            _ => return Err(error),
+        },
     };
-    Ok(first_thing(&answer))
+    // A policy can be named by its name or by its ID.
+    if let Some(id) = current.as_ref().and_then(|current| current.get("id"))
+        && let Some(name) = key.get_mut(&noun.name)
+    {
+        name.clone_from(id);
+    }
+    Ok(Resource { key, current })
 }
 
 /// The first message of an answer is the thing asked for.
@@ -286,7 +335,7 @@ async fn try_out(client: &Client, step: &Step<'_>) -> Result<Vec<String>> {
     let answer = match client.unary(step.verb, request).await {
         Ok(answer) => answer,
         Err(error) if step.verb.name == "delete" && already_gone(&error) => return Ok(Vec::new()),
-        Err(error) => return Err(error.context(step.title.clone())),
+        Err(error) => return Err(error),
     };
     changes(&answer)
 }

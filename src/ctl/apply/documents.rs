@@ -16,6 +16,7 @@ use crate::input::yaml::{self, Node, Pair};
 pub(super) struct Document {
     /// The file, number, kind and line of the document, for messages.
     pub(super) place: String,
+    pub(super) line: usize,
     pub(super) noun: String,
     pub(super) fields: Map<String, Value>,
 }
@@ -53,6 +54,7 @@ impl Document {
         }
         let mut document = Self {
             place: format!("{place} at line {line}"),
+            line,
             noun: noun.name.clone(),
             fields,
         };

@@ -47,6 +47,7 @@ pub(super) async fn surplus<'a>(
                 steps.push(Step {
                     verb: delete,
                     title: title(noun, &named),
+                    place: None,
                     json: Value::Object(request(delete, &named, Some(&thing))),
                     events: Vec::new(),
                 });
