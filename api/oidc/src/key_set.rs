@@ -8,14 +8,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, KeyAlgorithm, PublicKeyUse};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Keys by their ID. Several keys can share an ID, for example one key for each algorithm.
 pub(crate) type KeySet = BTreeMap<String, Arc<[PublicKey]>>;
 
 /// A key that verifies signatures.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct PublicKey {
+    /// The key's `kid`. A key without one is identified by its JSON text, so that Takt notices when the issuer replaces it.
+    pub(crate) id: String,
+    pub(crate) has_kid: bool,
     /// The only algorithm that the key is valid for, if the issuer names one.
     pub(crate) algorithm: Option<KeyAlgorithm>,
     pub(crate) decoding: DecodingKey,
@@ -29,17 +32,22 @@ struct Document {
 /// Returns the signing keys of a key set. Skips encryption keys and entries that it cannot read, as section 5 of the RFC
 /// recommends.
 pub(crate) fn parse(body: &[u8]) -> Result<KeySet, serde_json::Error> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let document: Document = serde_json::from_slice(body)?;
     let mut by_id: BTreeMap<String, Vec<PublicKey>> = BTreeMap::new();
-    for (id, key) in document.keys.into_iter().filter_map(signing_key) {
-        by_id.entry(id).or_default().push(key);
+    for key in document.keys.into_iter().filter_map(signing_key) {
+        by_id.entry(key.id.clone()).or_default().push(key);
     }
     let shared = by_id.into_iter().map(|(id, keys)| (id, Arc::from(keys)));
     Ok(shared.collect())
 }
 
-fn signing_key(entry: Value) -> Option<(String, PublicKey)> {
-    let jwk: Jwk = serde_json::from_value(entry).ok()?;
+fn signing_key(entry: Value) -> Option<PublicKey> {
+    let Value::Object(members) = entry else {
+        return None;
+    };
+    let entry = Value::Object(normalized(members));
+    let jwk = Jwk::deserialize(&entry).ok()?;
     if jwk.common.public_key_use == Some(PublicKeyUse::Encryption) {
         return None;
     }
@@ -49,15 +57,27 @@ fn signing_key(entry: Value) -> Option<(String, PublicKey)> {
         }
         _ => DecodingKey::from_jwk(&jwk).ok()?,
     };
-    let key = PublicKey {
+    Some(PublicKey {
+        has_kid: jwk.common.key_id.is_some(),
+        id: jwk.common.key_id.unwrap_or_else(|| entry.to_string()),
         algorithm: jwk.common.key_algorithm,
         decoding,
-    };
-    Some((jwk.common.key_id?, key))
+    })
 }
 
-/// Decodes a big-endian integer. Some issuers add Base64 padding or a leading zero byte, and the verifier rejects both.
+/// Removes empty members, and converts numbers from standard or padded Base64 to the URL-safe form that the RFC requires.
+fn normalized(mut members: Map<String, Value>) -> Map<String, Value> {
+    members.retain(|_, value| value.as_str() != Some(""));
+    for name in ["n", "e", "x", "y"] {
+        if let Some(Value::String(text)) = members.get_mut(name) {
+            *text = text.replace('+', "-").replace('/', "_").replace('=', "");
+        }
+    }
+    members
+}
+
+/// Decodes a big-endian integer. Some issuers add a leading zero byte, which the verifier rejects.
 fn integer(text: &str) -> Option<Vec<u8>> {
-    let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+    let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
     Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }

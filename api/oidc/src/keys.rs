@@ -229,6 +229,17 @@ impl Keys {
         kept.find(kid, now, published_by)
     }
 
+    /// Returns the cached keys that the issuer publishes without a `kid`. Any token may be signed with one of them.
+    pub(crate) fn without_kid(&self, url: &str) -> Vec<PublicKey> {
+        let Some(issuer) = self.issuers.lock().get(url).cloned() else {
+            return Vec::new();
+        };
+        let kept = issuer.kept.lock();
+        let sets = kept.usable(self.clock.now()).into_iter();
+        let keys = sets.flat_map(KeySet::values).flat_map(|keys| keys.iter());
+        keys.filter(|key| !key.has_kid).cloned().collect()
+    }
+
     /// Fetches the keys of these issuers that are not there, or old soon: nobody then waits for them.
     pub async fn prepare(&self, urls: &[String]) {
         let each = urls.iter().map(async |url| {
@@ -255,6 +266,12 @@ impl Keys {
         *asked = Some(self.clock.now());
         match fetched {
             Ok((keys, keep)) => {
+                if keys.is_empty() {
+                    tracing::warn!(
+                        url,
+                        "the key set of an OIDC issuer has no usable signing key"
+                    );
+                }
                 let keep = keep.unwrap_or(FRESH_MAX).clamp(FRESH_MIN, FRESH_MAX);
                 *issuer.kept.lock() = Kept {
                     keys: Some(keys),
@@ -279,6 +296,12 @@ impl Keys {
 }
 
 impl Kept {
+    /// Returns the keys, unless they are too old or there are none. An empty set is the issuer's fault, not the token's.
+    fn usable(&self, now: UnixNano) -> Option<&KeySet> {
+        let keys = self.keys.as_ref();
+        keys.filter(|keys| !keys.is_empty() && now.since(self.fetched) <= STALE_MAX)
+    }
+
     /// Looks up a key. A missing key is unknown only if the set was fetched after the issuer must have published that key.
     fn find(
         &self,
@@ -286,9 +309,7 @@ impl Kept {
         now: UnixNano,
         published_by: UnixNano,
     ) -> Result<Arc<[PublicKey]>, Refused> {
-        let keys = self.keys.as_ref();
-        let keys = keys.filter(|_| now.since(self.fetched) <= STALE_MAX);
-        let keys = keys.ok_or(Refused::KeysUnavailable)?;
+        let keys = self.usable(now).ok_or(Refused::KeysUnavailable)?;
         match keys.get(kid) {
             Some(key) => Ok(Arc::clone(key)),
             None if self.fetched < published_by => Err(Refused::KeysUnavailable),

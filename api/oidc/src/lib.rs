@@ -1,11 +1,13 @@
 //! Tokens that others signed: OpenID Connect. Both planes take them alike.
 //!
-//! Only algorithms with public keys, only those the issuer is entered with, only keys named by `kid`.
+//! Only algorithms with public keys, only those the issuer is entered with, only tokens with a `kid`.
 //! Times are held against our clock with a minute of leeway.
 
 mod key_set;
 mod keys;
 mod sign_in;
+
+use std::time::Duration;
 
 use jsonwebtoken::jwk::KeyAlgorithm;
 use jsonwebtoken::{Algorithm as Jose, Validation};
@@ -36,7 +38,7 @@ pub struct Vouched {
     pub subject: String,
     /// The names that follow from the claims, whether there are such policies or not.
     pub policies: Vec<String>,
-    /// The name of the key that signed.
+    /// The ID of the signing key, for [`Keys::has_key`].
     pub kid: String,
     /// When the token ends, whatever else is said.
     pub until: UnixNano,
@@ -111,10 +113,15 @@ pub async fn verify(
         .filter(|spec| spec.issuer == said && !spec.inactive);
     let spec = spec.ok_or(Refused::IssuerUnknown)?;
     let algorithm = allowed(&spec, header.alg)?;
-    let issued = claims.get("iat").and_then(Value::as_u64);
+    let issued = claims.get("iat").and_then(numeric_date);
     let issued = UnixNano::from_secs(issued.unwrap_or_default());
-    let candidates = keys.key(&spec.jwks_url, kid, issued).await?;
-    let claims = signed(token, &candidates, algorithm)?;
+    let (claims, kid) = match keys.key(&spec.jwks_url, kid, issued).await {
+        Ok(candidates) => signed(token, &candidates, algorithm)?,
+        Err(missing) => {
+            let candidates = keys.without_kid(&spec.jwks_url);
+            signed(token, &candidates, algorithm).map_err(|_| missing)?
+        }
+    };
     let until = check(&spec, &claims, keys.now())?;
     let subject = claims.get("sub").and_then(Value::as_str);
     Ok(Vouched {
@@ -122,7 +129,7 @@ pub async fn verify(
         version: issuer.version,
         subject: subject.ok_or(Refused::ClaimWrong)?.to_owned(),
         policies: policies(&spec, &claims),
-        kid: kid.to_owned(),
+        kid,
         until,
     })
 }
@@ -156,8 +163,8 @@ fn allowed(spec: &OidcIssuerSpec, algorithm: Jose) -> Result<Jose, Refused> {
     Err(Refused::AlgorithmWrong)
 }
 
-/// Returns the token's claims if one of `keys` has signed it.
-fn signed(token: &str, keys: &[PublicKey], algorithm: Jose) -> Result<Claims, Refused> {
+/// Returns the token's claims and the ID of the key, if one of `keys` has signed it.
+fn signed(token: &str, keys: &[PublicKey], algorithm: Jose) -> Result<(Claims, String), Refused> {
     let used = KeyAlgorithm::from(algorithm);
     let fits = |key: &PublicKey| key.algorithm.is_none_or(|only| only == used);
     if !keys.iter().any(fits) {
@@ -171,8 +178,14 @@ fn signed(token: &str, keys: &[PublicKey], algorithm: Jose) -> Result<Claims, Re
     let decode =
         |key: &PublicKey| jsonwebtoken::decode::<Claims>(token, &key.decoding, &validation);
     let mut fitting = keys.iter().filter(|key| fits(key));
-    let read = fitting.find_map(|key| decode(key).ok());
-    Ok(read.ok_or(Refused::SignatureWrong)?.claims)
+    let verified = fitting.find_map(|key| Some((decode(key).ok()?.claims, key.id.clone())));
+    verified.ok_or(Refused::SignatureWrong)
+}
+
+/// Reads a time claim in whole seconds. RFC 7519 allows a fraction.
+fn numeric_date(claim: &Value) -> Option<u64> {
+    let truncated = || Some(Duration::try_from_secs_f64(claim.as_f64()?).ok()?.as_secs());
+    claim.as_u64().or_else(truncated)
 }
 
 /// When the token ends.
@@ -181,7 +194,7 @@ fn check(spec: &OidcIssuerSpec, claims: &Claims, now: UnixNano) -> Result<UnixNa
     let seconds = |claim: &str| {
         claims
             .get(claim)
-            .map(|value| value.as_u64().ok_or(Refused::Malformed))
+            .map(|value| numeric_date(value).ok_or(Refused::Malformed))
             .transpose()
     };
     if issuer_url(claims) != Some(spec.issuer.as_str()) {
@@ -192,6 +205,7 @@ fn check(spec: &OidcIssuerSpec, claims: &Claims, now: UnixNano) -> Result<UnixNa
         return Err(Refused::Expired);
     }
     let begins = seconds("nbf")?.unwrap_or_default();
+    // RFC 7519 makes `iat` optional, but the age limit below cannot be enforced without it.
     let issued = seconds("iat")?.ok_or(Refused::Malformed)?;
     if begins.max(issued) > now.saturating_add(LEEWAY_SECONDS) {
         return Err(Refused::NotYet);

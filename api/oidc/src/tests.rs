@@ -89,6 +89,8 @@ async fn whatever_is_wrong_with_a_token_it_is_not_taken() {
         (with("aud", json!("others")), Refused::AudienceWrong),
         (without("aud"), Refused::AudienceWrong),
         (with("exp", json!(now - 60)), Refused::Expired),
+        (with("exp", json!(1_699_999_000.5)), Refused::Expired),
+        (with("exp", json!(-0.5)), Refused::Malformed),
         (without("exp"), Refused::Malformed),
         (with("exp", json!("soon")), Refused::Malformed),
         (with("nbf", json!(now + 61)), Refused::NotYet),
@@ -113,6 +115,16 @@ async fn whatever_is_wrong_with_a_token_it_is_not_taken() {
     several.insert("aud".into(), json!(["takt", "others"]));
     several.insert("azp".into(), json!("grafana"));
     assert!(corp.verify(&corp.token("one", several)).await.is_ok());
+}
+
+#[tokio::test]
+async fn times_may_have_a_fraction() {
+    let (corp, mut claims) = (Corp::new(), claims());
+    claims.insert("iat".into(), json!(1_699_999_999.25));
+    claims.insert("nbf".into(), json!(1_699_999_999.25));
+    claims.insert("exp".into(), json!(1_700_000_600.68));
+    let vouched = corp.verify(&corp.token("one", claims)).await.unwrap();
+    assert_eq!(vouched.until.as_secs(), 1_700_000_600 + LEEWAY_SECONDS);
 }
 
 #[tokio::test]

@@ -656,7 +656,7 @@ fn whom_an_issuer_vouches_for_may_do_what_the_policies_of_the_claims_say() {
     clock.advance(Duration::from_secs(3600));
     assert_eq!(
         ask(&gateway, &token, "", read),
-        Err("JWT_KEY_UNKNOWN"),
+        Err("JWT_KEYS_UNAVAILABLE"),
         "withdrawn"
     );
 

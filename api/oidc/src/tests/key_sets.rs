@@ -1,7 +1,7 @@
 //! Key sets in the forms that identity providers publish.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
 
 use super::*;
 
@@ -35,6 +35,8 @@ async fn rsa_keys_are_read_as_providers_publish_them() {
     let encrypting = key(json!({ "use": "enc", "alg": "RSA-OAEP" }));
     let longer_hash = key(json!({ "alg": "RS512" }));
     let padded = key(json!({ "n": URL_SAFE.encode(&modulus) }));
+    let standard = key(json!({ "n": STANDARD.encode(&modulus) }));
+    let empty_members = key(json!({ "alg": "", "use": "" }));
     let leading_zero = [vec![0], modulus].concat();
     let leading_zero = key(json!({ "n": URL_SAFE_NO_PAD.encode(leading_zero) }));
     let unreadable = json!({ "kty": "RSA", "kid": 7 });
@@ -51,6 +53,9 @@ async fn rsa_keys_are_read_as_providers_publish_them() {
             Ok(()),
         ),
         ("Base64 padding", vec![padded], Ok(())),
+        ("standard Base64", vec![standard], Ok(())),
+        ("empty members", vec![empty_members], Ok(())),
+        ("no keys", Vec::new(), Err(Refused::KeysUnavailable)),
         ("a leading zero byte", vec![leading_zero], Ok(())),
         ("an unreadable entry", vec![unreadable, signing], Ok(())),
         (
@@ -61,7 +66,7 @@ async fn rsa_keys_are_read_as_providers_publish_them() {
         (
             "an encryption key",
             vec![key(json!({ "use": "enc" }))],
-            Err(Refused::KeyUnknown),
+            Err(Refused::KeysUnavailable),
         ),
     ] {
         let mut corp = Corp::new();
@@ -83,4 +88,31 @@ async fn a_token_needs_the_signature_of_one_of_the_keys_with_its_id() {
         let verified = corp.verify(&signer.token("one", claims())).await;
         assert_eq!(verified.map(drop), expected);
     }
+}
+
+#[tokio::test]
+async fn a_key_without_an_id_is_used_until_the_issuer_replaces_it() {
+    let (corp, next) = (Corp::new(), Corp::new());
+    let without_id = |signer: &Corp| changed(&signer.public_key("one"), &json!({ "kid": null }));
+    let (old, new) = (corp.token("one", claims()), next.token("one", claims()));
+    corp.publish(&[without_id(&corp)]);
+    let vouched = corp.verify(&old).await.unwrap();
+    assert!(corp.keys.has_key(&corp.spec.jwks_url, &vouched.kid).await);
+    assert_eq!(corp.verify(&new).await, Err(Refused::KeyUnknown));
+
+    corp.publish(&[without_id(&next)]);
+    corp.clock.advance(keys::ASK_AGAIN);
+    corp.verify(&new).await.unwrap();
+    assert_eq!(corp.verify(&old).await, Err(Refused::KeyUnknown));
+    assert!(!corp.keys.has_key(&corp.spec.jwks_url, &vouched.kid).await);
+}
+
+#[tokio::test]
+async fn an_elliptic_curve_key_may_be_padded_and_follow_a_byte_order_mark() {
+    let corp = Corp::new();
+    let key = corp.public_key("one");
+    let padded = |name: &str| format!("{}=", key[name].as_str().unwrap());
+    let key = changed(&key, &json!({ "x": padded("x"), "y": padded("y") }));
+    *corp.issuer.body.lock() = format!("\u{feff}{}", json!({ "keys": [key] })).into_bytes();
+    corp.verify(&corp.token("one", claims())).await.unwrap();
 }
