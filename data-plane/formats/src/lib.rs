@@ -97,6 +97,10 @@ pub enum Error {
         "the span is for the other Zipkin API version: send spans with `binaryAnnotations` to `/api/v1/spans` and spans with `localEndpoint` to `/api/v2/spans`"
     )]
     OtherVersion,
+    #[error("a timestamp or duration is too large; Zipkin's times are in microseconds")]
+    TimeOutOfRange,
+    #[error("the request is in the OTLP format")]
+    Otlp,
     #[error("not enough memory is available to convert the request to OTLP")]
     NoRoom,
 }
@@ -113,6 +117,8 @@ pub fn translate(
 ) -> Result<Vec<u8>, Error> {
     let mut request = Request::new(room);
     match format {
+        Format::ZipkinJson if is_otlp_json(bytes) => Err(Error::Otlp),
+        Format::ZipkinProto if is_otlp_protobuf(bytes) => Err(Error::Otlp),
         Format::JaegerProto => jaeger::proto::post_spans(bytes, &mut request),
         Format::JaegerThrift => {
             jaeger::thrift::batch(&mut apache_thrift::binary(bytes), &mut request)
@@ -140,6 +146,36 @@ pub fn translate(
     }?;
     request.check_any_decoded()?;
     Ok(request.finish())
+}
+
+/// Recognizes OTLP/JSON by its only top-level field.
+fn is_otlp_json(bytes: &[u8]) -> bool {
+    let members = bytes.trim_ascii_start().strip_prefix(b"{");
+    members.map(<[u8]>::trim_ascii_start).is_some_and(|first| {
+        first.starts_with(b"\"resourceSpans\"") || first.starts_with(b"\"resource_spans\"")
+    })
+}
+
+/// Recognizes OTLP by the trace ID of its first span. A Zipkin request has an 8-byte parent ID in place of the scope.
+fn is_otlp_protobuf(bytes: &[u8]) -> bool {
+    fn first_field(message: &[u8], wanted: u32) -> Option<&[u8]> {
+        let mut fields = Fields::new(message);
+        loop {
+            match fields.next().ok()?? {
+                (number, Field::Bytes(bytes)) if number == wanted => return Some(bytes),
+                _ => {}
+            }
+        }
+    }
+    // The path is `resource_spans`, `scope_spans`, `spans`, `trace_id`.
+    let trace_id = [1, 2, 2, 1].into_iter().try_fold(bytes, first_field);
+    trace_id.is_some_and(|id| id.len() == 16)
+}
+
+/// Removes a UTF-8 byte order mark, which RFC 8259 allows a JSON parser to ignore.
+#[must_use]
+pub fn without_bom(json: &[u8]) -> &[u8] {
+    json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json)
 }
 
 /// Counts the parts of one span or process as they are read.

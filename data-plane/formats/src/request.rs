@@ -383,6 +383,7 @@ pub(crate) fn each_of_array<T: DeserializeOwned>(
         }
     }
 
+    let json = crate::without_bom(json);
     // Its error would quote a string whole.
     if !json.trim_ascii_start().starts_with(b"[") {
         return Err(Error::Json(de::Error::custom(

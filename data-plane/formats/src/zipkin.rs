@@ -52,6 +52,8 @@ const LINK: &str = "otlp.link.";
 const MAX_EMBEDDED_BYTES: usize = 64 << 10;
 /// The memory for one entry of [`Reader::earliest`], in a map whose nodes are half full.
 const TRACE_BYTES: usize = 48;
+/// The largest time that fits OTLP's nanoseconds.
+const MAX_MICROSECONDS: u64 = u64::MAX / 1000;
 
 /// Times are microseconds, since the Unix epoch; 0 is none.
 #[derive(Debug, Default, Deserialize)]
@@ -75,7 +77,7 @@ pub(crate) struct Span {
     shared: Option<bool>,
     debug: Option<bool>,
     /// Only v1 has this field. A v1 span that is read as v2 would lose its service and tags.
-    binary_annotations: Option<IgnoredAny>,
+    binary_annotations: Option<Vec<IgnoredAny>>,
     /// Whether the span was converted from v1. The Collector derives a status from HTTP tags for v1, but not for v2.
     #[serde(skip)]
     is_from_v1: bool,
@@ -120,6 +122,10 @@ pub(crate) struct Reader<'r, 'a> {
     earliest: BTreeMap<u128, u64>,
     /// What the present span has left of [`MAX_EMBEDDED_BYTES`].
     embeddable: usize,
+    /// Whether any span has a field that only the expected API version has.
+    has_expected_version: bool,
+    /// Whether any span was rejected because it is for the other API version.
+    has_other_version: bool,
 }
 
 /// Converts the spans that `read` decodes. A span without any time starts with the earliest span of its trace in the request.
@@ -133,19 +139,39 @@ pub(crate) fn convert(
         request,
         earliest: BTreeMap::new(),
         embeddable: 0,
+        has_expected_version: false,
+        has_other_version: false,
     };
     read(&mut reader)?;
+    if reader.has_other_version && !reader.has_expected_version {
+        return Err(Error::OtherVersion);
+    }
     let earliest = reader.earliest;
     request.set_missing_times(|trace| earliest.get(&trace).copied().unwrap_or(options.now.0));
     Ok(())
+}
+
+impl Span {
+    fn has_v2_field(&self) -> bool {
+        self.local_endpoint.is_some() || self.kind.is_some() || self.tags.is_some()
+    }
+
+    /// Whether this span is really a v1 span. An empty `binaryAnnotations` counts only if the span has no v2 field.
+    fn is_v1(&self) -> bool {
+        let v1_tags = self.binary_annotations.as_ref();
+        v1_tags.is_some_and(|tags| !tags.is_empty() || !self.has_v2_field())
+    }
 }
 
 impl Reader<'_, '_> {
     /// Adds a v2 span, or a placeholder if the span could not be decoded.
     pub(crate) fn add_v2(&mut self, span: Result<Span, Error>) -> Result<(), Error> {
         match span {
-            Ok(span) if span.binary_annotations.is_some() => Err(Error::OtherVersion),
-            Ok(span) => self.add(span),
+            Ok(span) if span.is_v1() => self.reject_other_version(),
+            Ok(span) => {
+                self.has_expected_version |= span.has_v2_field();
+                self.add(span)
+            }
             Err(error) => self.request.reject(error),
         }
     }
@@ -153,13 +179,24 @@ impl Reader<'_, '_> {
     /// Adds a v1 span, or a placeholder if the span could not be decoded.
     pub(crate) fn add_v1(&mut self, span: Result<v1::Span, Error>) -> Result<(), Error> {
         match span {
-            Ok(span) if span.local_endpoint.is_some() => Err(Error::OtherVersion),
-            Ok(span) => span.add_to(self),
+            Ok(span) if span.local_endpoint.is_some() => self.reject_other_version(),
+            Ok(span) => {
+                self.has_expected_version |= span.binary_annotations.is_some();
+                span.add_to(self)
+            }
             Err(error) => self.request.reject(error),
         }
     }
 
+    fn reject_other_version(&mut self) -> Result<(), Error> {
+        self.has_other_version = true;
+        self.request.reject(Error::OtherVersion)
+    }
+
     fn add(&mut self, mut zipkin: Span) -> Result<(), Error> {
+        if zipkin.timestamp.max(zipkin.duration) > Some(MAX_MICROSECONDS) {
+            return self.request.reject(Error::TimeOutOfRange);
+        }
         let mut scoped = Scoped::default();
         self.set_times(&zipkin, &mut scoped)?;
         self.embeddable = MAX_EMBEDDED_BYTES;

@@ -17,6 +17,7 @@ use takt_http::{Peer, discard};
 use takt_kit::Reject;
 
 use crate::encoding::{self, Encoding};
+use crate::misdirected::Mistake;
 use crate::receiver::{Arrived, Receiver, Sent};
 use crate::refusal::Refusal;
 use crate::serve::Answer;
@@ -37,11 +38,11 @@ pub(crate) async fn answer(
     let form = form(transport, request.uri().path(), request.headers());
     let version = request.version();
     let mut sent = Sent::in_body(request.body());
-    let (head, mut body) = request.into_parts();
+    let (mut head, mut body) = request.into_parts();
     match export(
         receiver,
         transport,
-        (head, &mut body),
+        (&mut head, &mut body),
         form,
         peer,
         &mut sent,
@@ -49,6 +50,13 @@ pub(crate) async fn answer(
     .await
     {
         Ok(accepted) => accepted_answer(accepted, form),
+        Err(Refusal::Otlp) => {
+            let (otlp, mistake) = (Transport::Http, Mistake::OtherReceiver);
+            let request = Request::from_parts(head, Full::<Bytes>::default());
+            let refusal = receiver.report_misdirected(otlp, mistake, &request, peer.address);
+            receiver.refused(otlp, &refusal, &Sent::default());
+            reject(otlp, refusal, request).await
+        }
         Err(refusal) => {
             receiver.refused(transport, &refusal, &sent);
             let answer = refused_answer(&refusal, form);
@@ -90,7 +98,7 @@ async fn skip_body(
 async fn export(
     receiver: &Receiver,
     transport: Transport,
-    (mut head, body): (Parts, &mut (impl Body<Data = Bytes> + Unpin)),
+    (head, body): (&mut Parts, &mut (impl Body<Data = Bytes> + Unpin)),
     form: Option<Form>,
     peer: &Peer,
     sent: &mut Sent,
@@ -104,7 +112,7 @@ async fn export(
         _ => "`application/x-protobuf` or `application/json`",
     };
     if head.method != Method::POST {
-        return Err(Refusal::Method(head.method));
+        return Err(Refusal::Method(head.method.clone()));
     }
     let form = form.ok_or_else(|| Refusal::ContentType {
         given: String::from_utf8_lossy(content_type(&head.headers)).into_owned(),

@@ -19,6 +19,7 @@ use takt_kit::{Clock, Code, Reject, Share, Shares};
 use takt_model::TenantId;
 use takt_policy::scope::Scope;
 use takt_policy::stamp::Stamp;
+use takt_trace::encode::{from_otlp_json, repair_json};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -45,6 +46,9 @@ const LONGEST_JSON: u64 = 16;
 const LONGEST_REASON: usize = 300;
 
 const TURNS: usize = 4;
+
+/// Maximum number of bytes that a repair adds to OTLP/JSON and to its protobuf together.
+const MAX_REPAIR_GROWTH: usize = 64 << 10;
 
 /// What all receivers share: bounds, counters and the distributor. Clones are the same receiver.
 #[derive(Debug, Clone)]
@@ -506,14 +510,29 @@ fn wanted(stamps: &[Stamp], refused: u64) -> String {
     format!("{refused} spans rejected: this token may only send spans with a resource whose {all}")
 }
 
+/// Converts OTLP/JSON to protobuf, within the memory budget.
+///
+/// The converter makes a repaired copy only if the text fails to parse, so memory for that copy is reserved while it runs.
 fn from_json(json: &[u8], held: &mut Share) -> Result<Bytes, Refusal> {
-    let json = takt_trace::encode::repair_json(json);
-    if let Cow::Owned(copy) = &json {
-        held.grow(copy.len()).map_err(Refusal::Busy)?;
-    }
+    let json = takt_formats::without_bom(json);
     // It is never longer as protobuf.
     held.grow(json.len()).map_err(Refusal::Busy)?;
-    takt_trace::encode::from_otlp_json(json.as_bytes())
+    let for_repair = json.len() + MAX_REPAIR_GROWTH;
+    let converted = if held.grow(for_repair).is_ok() {
+        let converted = from_otlp_json(json);
+        let length = converted.as_ref().map_or(0, Vec::len);
+        held.shrink(for_repair - length.saturating_sub(json.len()));
+        converted
+    } else {
+        // Memory is short. Scanning first avoids rejecting a request that needs no copy.
+        let repaired = repair_json(json);
+        if let Cow::Owned(copy) = &repaired {
+            let bytes = 2 * copy.len() - json.len();
+            held.grow(bytes).map_err(Refusal::Busy)?;
+        }
+        from_otlp_json(repaired.as_bytes())
+    };
+    converted
         .map(Bytes::from)
         .map_err(|error| Refusal::Json(error.to_string()))
 }
@@ -542,6 +561,7 @@ fn translate(
     match takt_formats::translate(format, plain, options, &mut room) {
         Ok(request) => Ok(request.into()),
         Err(takt_formats::Error::NoRoom) => Err(refusal),
+        Err(takt_formats::Error::Otlp) => Err(Refusal::Otlp),
         Err(error) => {
             let why = error.to_string().chars().take(LONGEST_REASON).collect();
             Err(Refusal::Untranslatable(format.name(), why))

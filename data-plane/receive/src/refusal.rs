@@ -26,6 +26,9 @@ pub(crate) enum Refusal {
         protocol: &'static str,
         advice: String,
     },
+    /// OTLP was sent to a receiver that expects Zipkin. Over HTTP, this becomes [`Self::Port`].
+    #[error("request is OTLP, but this receiver expects Zipkin spans")]
+    Otlp,
     #[error("unknown path `{0}`; this port accepts only spans, not metrics or logs")]
     NotSpans(String),
     #[error("method `{0}` is not supported, use `POST`")]
@@ -84,6 +87,7 @@ impl Refusal {
             | Self::Broken
             | Self::Corrupt { .. }
             | Self::Json(_)
+            | Self::Otlp
             | Self::Untranslatable(..)
             | Self::AllSpans(_)
             | Self::Malformed(_)
@@ -110,6 +114,7 @@ impl Refusal {
             | Self::Broken
             | Self::Corrupt { .. }
             | Self::Json(_)
+            | Self::Otlp
             | Self::Untranslatable(..)
             | Self::AllSpans(_)
             | Self::Malformed(_)
@@ -149,6 +154,7 @@ impl Refusal {
             Self::Broken => (Code::Unavailable, "CONNECTION_BROKEN"),
             Self::Corrupt { .. }
             | Self::Json(_)
+            | Self::Otlp
             | Self::Untranslatable(..)
             | Self::AllSpans(_)
             | Self::Malformed(_)

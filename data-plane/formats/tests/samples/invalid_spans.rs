@@ -95,6 +95,8 @@ fn an_invalid_json_span_is_rejected_alone() {
         (r#"{"duration":"long"}"#, Unconverted::Invalid),
         (r#"{"annotations":[{"timestamp":1}]}"#, Unconverted::Invalid),
         ("null", Unconverted::Invalid),
+        (r#"{"duration":1e30}"#, Unconverted::Invalid),
+        (r#"{"timestamp":1798558669000000000}"#, Unconverted::Invalid),
         (large.as_str(), Unconverted::TooLarge),
     ] {
         let json = format!("[{good},{bad},{good}]");
@@ -161,5 +163,16 @@ fn a_request_fails_if_all_or_too_many_of_its_spans_are_invalid() {
         let error = error.unwrap_err();
         assert!(matches!(error, Error::Json(_)), "{error}");
         assert!(error.to_string().contains("is not a number"), "{error}");
+    }
+}
+
+#[test]
+fn a_span_of_the_other_zipkin_version_is_rejected_alone() {
+    let v2 = r#"{"traceId":"1","id":"2","localEndpoint":{},"binaryAnnotations":[]}"#;
+    let v1 = r#"{"traceId":"1","id":"3","binaryAnnotations":[{"key":"k","value":"v"}]}"#;
+    let json = format!("[{v1},{v2}]");
+    for format in ZIPKIN_JSON {
+        let expected = (1, vec![Unconverted::Invalid]);
+        assert_eq!(outcome(format, json.as_bytes()), expected, "{format:?}");
     }
 }

@@ -178,3 +178,32 @@ async fn times_of_any_year_are_taken_in() {
     }
     assert_eq!(world.stored().len(), 3);
 }
+
+/// Returns an OTLP/JSON request with one span. `name` is not escaped.
+fn json_with_name(name: &str) -> String {
+    let (trace, span) = ("1".repeat(32), "1".repeat(16));
+    let span = format!(r#"{{"traceId":"{trace}","spanId":"{span}","name":"{name}"}}"#);
+    format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{span}]}}]}}]}}"#)
+}
+
+#[tokio::test]
+async fn json_may_start_with_a_byte_order_mark() {
+    let world = World::start().await;
+    let otlp = world.post_json(format!("\u{feff}{}", json_with_name(r"a\ud83d")));
+    assert_eq!(otlp.send().await.unwrap().status(), 200);
+    let zipkin = reqwest::Client::new().post(format!("http://{}/api/v2/spans", world.zipkin));
+    let zipkin = zipkin.body("\u{feff}[{\"traceId\":\"1\",\"id\":\"1\"}]");
+    assert_eq!(zipkin.send().await.unwrap().status(), 202);
+    assert_eq!(world.stored().len(), 2);
+}
+
+#[tokio::test]
+async fn only_json_that_needs_a_repair_needs_memory_for_a_copy() {
+    // The budget has room for two copies of the request, but not for three.
+    let world = World::with(|settings| settings.max_in_flight_bytes = 1_000).await;
+    for (end, status) in [(r"\u00e9", 200), (r"\ud83d", 429)] {
+        let json = json_with_name(&("x".repeat(230) + end));
+        let response = world.post_json(json).send().await.unwrap();
+        assert_eq!(response.status(), status, "{end}");
+    }
+}

@@ -201,3 +201,21 @@ async fn the_zipkin_port_accepts_the_paths_and_content_types_that_the_collector_
     let answer = from_page.header("content-type", form).body(v2).send().await;
     assert_eq!(answer.unwrap().status(), 415);
 }
+
+#[tokio::test]
+async fn otlp_at_the_zipkin_port_gets_the_right_url_even_without_a_path() {
+    let world = World::start().await;
+    for (content_type, body) in [
+        (PROTOBUF, encoded(vec![span(1)])),
+        (JSON, Bytes::from(r#"{ "resourceSpans": [] }"#)),
+    ] {
+        let (status, body) = post(world.zipkin, "/", content_type, body).await;
+        assert_eq!(status, 404, "{body}");
+        assert!(body.contains(&format!("`{}`", world.url())), "{body}");
+    }
+    assert_eq!(
+        mistakes(&world)[0]["sentTo"],
+        "the port of another receiver"
+    );
+    assert_eq!(world.stored(), []);
+}

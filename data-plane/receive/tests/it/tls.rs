@@ -1,11 +1,13 @@
 //! The same over TLS.
 
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use takt_http::{Clients, Tls};
+use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
-use crate::world::{World, encoded, span};
+use crate::world::{World, encoded, request, span};
 
-#[tokio::test]
-async fn https_needs_no_more_than_a_certificate_and_a_key() {
+/// Starts a receiver with TLS on its OTLP ports, and returns it with its certificate as PEM.
+async fn with_tls() -> (World, String) {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let certificate = made.cert.pem();
     let tls = Tls {
@@ -14,6 +16,31 @@ async fn https_needs_no_more_than_a_certificate_and_a_key() {
         clients: Clients::Unasked,
     };
     let world = World::with(|settings| settings.tls = Some(tls)).await;
+    (world, certificate)
+}
+
+#[tokio::test]
+async fn both_otlp_ports_accept_grpc_only_over_tls() {
+    let (world, certificate) = with_tls().await;
+    let tls = ClientTlsConfig::new()
+        .ca_certificate(Certificate::from_pem(certificate))
+        .domain_name("localhost");
+    let export = async |endpoint: Endpoint| {
+        let mut client = TraceServiceClient::new(endpoint.connect_lazy());
+        client.export(request(vec![span(1)])).await
+    };
+    for address in [world.http, world.grpc] {
+        let endpoint = |scheme| Endpoint::from_shared(format!("{scheme}://{address}")).unwrap();
+        let encrypted = endpoint("https").tls_config(tls.clone()).unwrap();
+        export(encrypted).await.unwrap();
+        export(endpoint("http")).await.unwrap_err();
+    }
+    assert_eq!(world.stored().len(), 2);
+}
+
+#[tokio::test]
+async fn https_needs_no_more_than_a_certificate_and_a_key() {
+    let (world, certificate) = with_tls().await;
     let root = reqwest::Certificate::from_pem(certificate.as_bytes()).unwrap();
     let client = reqwest::Client::builder()
         .tls_certs_only([root])
