@@ -27,16 +27,35 @@ const STREAM_WINDOW: u32 = 256 << 10;
 const HTTP1_BUFFER: usize = 128 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// The first byte of a TLS handshake. No HTTP request starts with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// A client and a port that disagree on whether to use TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum TlsMismatch {
+    #[error(
+        "the client uses TLS, but the port does not; give the client an `http://` URL, or configure TLS for the port"
+    )]
+    Unexpected,
+    #[error(
+        "the port requires TLS, but the client does not use it; give the client an `https://` URL"
+    )]
+    Missing,
+}
 
 /// Serves one connection until it ends, is silent for too long, or its last request is answered after `tasks` stop or
 /// its place turns out to be for others.
+///
+/// # Errors
+/// When only one side uses TLS. Other failures are routine, and are logged at the debug level.
 pub(crate) async fn serve<S, B>(
     stream: TcpStream,
     mut peer: Peer,
     settings: &Settings,
     answering: &impl Fn(Peer) -> S,
     tasks: Tasks,
-) where
+) -> Result<(), TlsMismatch>
+where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send,
@@ -55,11 +74,16 @@ pub(crate) async fn serve<S, B>(
         }
     };
     let Some(tls) = &settings.tls else {
-        return speak(stream, reader, settings, answering(peer), unwanted, tasks).await;
+        let service = answering(peer);
+        speak(stream, reader.clone(), settings, service, unwanted, tasks).await;
+        return match reader.first_byte() {
+            Some(TLS_HANDSHAKE) => Err(TlsMismatch::Unexpected),
+            _ => Ok(()),
+        };
     };
     let greeted = tokio::select! {
         biased;
-        () = tasks.stopped() => return,
+        () = tasks.stopped() => return Ok(()),
         greeted = tokio::time::timeout(settings.read_timeout, tls.0.accept(stream)) => greeted,
     };
     match greeted {
@@ -71,9 +95,17 @@ pub(crate) async fn serve<S, B>(
             let service = answering(peer);
             Box::pin(speak(stream, reader, settings, service, unwanted, tasks)).await;
         }
+        Ok(Err(_))
+            if reader
+                .first_byte()
+                .is_some_and(|byte| byte != TLS_HANDSHAKE) =>
+        {
+            return Err(TlsMismatch::Missing);
+        }
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
         Err(_) => tracing::debug!("TLS handshake timed out"),
     }
+    Ok(())
 }
 
 async fn speak<S, B>(

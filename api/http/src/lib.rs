@@ -24,6 +24,7 @@ use http_body::Body;
 use hyper::body::Incoming;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use takt_kit::rate::Throttle;
 use takt_kit::{Credential, Tasks};
 use tokio::net::{TcpListener, TcpStream};
 use tower::Service;
@@ -36,6 +37,7 @@ pub use tls::{Acceptor, Clients, Tls, TlsError};
 
 /// How long to wait when the machine has no more connections to give.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The bounds of one port, and what is counted there.
 #[derive(Debug, Clone)]
@@ -120,7 +122,7 @@ where
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
     let places = Places::new(&settings);
-    let port = Arc::new((settings, answering));
+    let port = Arc::new((settings, answering, Throttle::every(WARN_EVERY)));
     while let Some((stream, address)) = next(&listener, &tasks).await {
         let Some(place) = places.take(address) else {
             port.0.refused.inc();
@@ -138,9 +140,15 @@ where
             ..Peer::new(address, [])
         };
         group.spawn("connection", async move {
-            let (settings, answering) = &*port;
+            let (settings, answering, warnings) = &*port;
+            let (client, local_address) = (peer.address, stream.local_addr());
             tokio::select! {
-                () = connection::serve(stream, peer, settings, answering, own) => {}
+                served = connection::serve(stream, peer, settings, answering, own) => {
+                    if let Err(mismatch) = served && warnings.passes() {
+                        let port = local_address.ok().map(|address| address.port());
+                        tracing::warn!(%client, port, "rejected a connection: {mismatch}; this message is logged at most once a minute");
+                    }
+                }
                 () = stranger.evicted() => tracing::debug!("closed an unauthenticated connection to free a connection slot"),
             }
             Ok::<(), Infallible>(())

@@ -20,11 +20,23 @@ const MAX_LINGER_TIME: Duration = Duration::from_secs(5);
 
 /// The receiving side of a socket. `hyper` reads one clone and never returns it, so a second clone does the lingering.
 #[derive(Debug, Clone)]
-pub(crate) struct SharedReader(Arc<Mutex<OwnedReadHalf>>);
+pub(crate) struct SharedReader(Arc<Mutex<Reader>>);
+
+#[derive(Debug)]
+struct Reader {
+    socket: OwnedReadHalf,
+    first_byte: Option<u8>,
+}
 
 impl SharedReader {
-    pub(crate) fn new(reader: OwnedReadHalf) -> Self {
-        Self(Arc::new(Mutex::new(reader)))
+    pub(crate) fn new(socket: OwnedReadHalf) -> Self {
+        let first_byte = None;
+        Self(Arc::new(Mutex::new(Reader { socket, first_byte })))
+    }
+
+    /// Returns the first byte that any clone has read.
+    pub(crate) fn first_byte(&self) -> Option<u8> {
+        self.0.lock().first_byte
     }
 
     /// Discards input until the client closes the connection or a limit is reached.
@@ -42,6 +54,11 @@ impl AsyncRead for SharedReader {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let mut reader = self.0.lock();
-        Pin::new(&mut *reader).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        let polled = Pin::new(&mut reader.socket).poll_read(context, buffer);
+        if reader.first_byte.is_none() {
+            reader.first_byte = buffer.filled().get(before).copied();
+        }
+        polled
     }
 }

@@ -118,3 +118,39 @@ async fn the_server_discards_only_a_limited_part_of_an_unread_body() {
     let limit = linger::MAX_LINGER_BYTES >> 20;
     post_unread(4 * limit).await.unwrap_err();
 }
+
+#[tokio::test]
+async fn a_client_that_disagrees_with_the_port_about_tls_is_detected() {
+    use connection::TlsMismatch::{Missing, Unexpected};
+
+    let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
+    let tls = Tls {
+        certificates: made.cert.pem().into_bytes(),
+        private_key: made.signing_key.serialize_pem().into_bytes(),
+        clients: Clients::Unasked,
+    };
+    let tls = Some(Acceptor::new(&tls, &[]).unwrap());
+    let (hello, get) = ("\x16\x03\x01\0\x04\x01\0\0\0", "GET /204 HTTP/1.0\r\n\r\n");
+    for (tls, sent, expected) in [
+        (None, hello, Err(Unexpected)),
+        (None, get, Ok(())),
+        (tls.clone(), get, Err(Missing)),
+        (tls.clone(), hello, Ok(())),
+        // A TCP health check sends nothing.
+        (tls, "", Ok(())),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(sent.as_bytes()).await.unwrap();
+        client.shutdown().await.unwrap();
+        let (stream, _) = listener.accept().await.unwrap();
+        let settings = Settings {
+            tls,
+            ..Settings::default()
+        };
+        let (peer, answering) = (Peer::new(address.ip(), []), |_| service_fn(answer));
+        let served = connection::serve(stream, peer, &settings, &answering, Tasks::default());
+        assert_eq!(served.await, expected, "{sent:?}");
+    }
+}
