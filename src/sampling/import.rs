@@ -46,7 +46,10 @@ pub(super) fn policies(text: &str) -> Result<Translated<Vec<PolicySpec>>> {
             Some((line, variable)) => anyhow!(
                 "line {line}: the importer does not expand variables; replace `{variable}` with its value"
             ),
-            None => anyhow!(message),
+            None => match error.location().and_then(|(object, field)| line_of(object, field, &root)) {
+                Some(line) => anyhow!("line {line}: {message}"),
+                None => anyhow!(message),
+            },
         }
     })
 }
@@ -70,6 +73,20 @@ fn to_json(field: &str, node: &Node) -> Value {
             .iter()
             .map(|pair| (pair.key.clone(), to_json(&pair.key, &pair.value)))
             .collect(),
+    }
+}
+
+/// Finds the first mapping that equals `object`. Returns the line of its `field`, or else its own line.
+fn line_of(object: &Value, field: Option<&str>, node: &Node) -> Option<usize> {
+    let search = |inner: &Node| line_of(object, field, inner);
+    match &node.kind {
+        Kind::Map(pairs) if to_json("", node) == *object => {
+            let pair = pairs.iter().find(|pair| Some(pair.key.as_str()) == field);
+            Some(pair.map_or(node.place.line, |pair| pair.key_place.line))
+        }
+        Kind::Map(pairs) => pairs.iter().find_map(|pair| search(&pair.value)),
+        Kind::List(items) => items.iter().find_map(search),
+        Kind::Empty | Kind::Text(_) => None,
     }
 }
 
@@ -138,5 +155,43 @@ mod tests {
             policies(&file).unwrap_err().to_string(),
             "line 5: the importer does not expand variables; replace `${env:PCT}` with its value"
         );
+    }
+
+    #[test]
+    fn an_error_in_a_policy_names_its_line_and_cause() {
+        let refinery =
+            "Samplers:\n  prod:\n    DynamicSampler:\n      FieldList: [a]\n      SampleRate: -1";
+        for (file, expected) in [
+            (
+                collector(
+                    "probabilistic",
+                    "\n      hash_salt: a\n      sampling_percentage: lots",
+                ),
+                "line 6: `p`: `sampling_percentage`: expected a number, found \"lots\"",
+            ),
+            (
+                collector("latency", "\n      threshold_ms: 5\n      limit: 1"),
+                "line 6: `p`: unknown field `limit`",
+            ),
+            (collector("nope", ""), "line 3: `p`: unknown policy type"),
+            (
+                collector("trace_state", "{}"),
+                "line 2: `p`: required field `key`",
+            ),
+            (
+                refinery.to_owned(),
+                "line 5: `prod`: `DynamicSampler`: `SampleRate`: expected a whole number",
+            ),
+        ] {
+            let error = policies(&file).unwrap_err().to_string();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_escaped_dollar_sign_gets_a_note() {
+        let file = collector("string_attribute", "{ key: k, values: ['^a$$'] }");
+        let remarks = policies(&file).unwrap().remarks;
+        assert!(remarks[0].starts_with("`p`: `$$`"), "{remarks:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! Objects that are read field by field, so that none is overlooked, and numbers in the units of others.
 
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -12,6 +13,33 @@ pub(crate) const PERCENT: u32 = WHOLE / 100;
 pub(crate) const MILLISECOND: u32 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000_000_000;
 
+/// The type of a field's value.
+pub(crate) trait FieldType: DeserializeOwned {
+    /// Describes the valid values in error messages.
+    const EXPECTED: &str;
+}
+
+macro_rules! field_types {
+    ($($type:ty => $expected:literal,)*) => {
+        $(impl FieldType for $type {
+            const EXPECTED: &str = $expected;
+        })*
+    };
+}
+
+field_types! {
+    bool => "`true` or `false`",
+    f64 => "a number",
+    i64 => "a whole number",
+    u32 => "a whole number from 0 to 4294967295",
+    u64 => "a whole number that is not negative",
+    String => "a string",
+    Vec<String> => "a list of strings",
+    Vec<Value> => "a list",
+    Map<String, Value> => "an object",
+    Value => "a value",
+}
+
 /// Those that have not been read yet.
 pub(crate) struct Fields(Map<String, Value>);
 
@@ -23,11 +51,13 @@ impl Fields {
             Value::Object(fields) => Self(fields.clone()),
             other => return Err(Error::new(format!("expected an object, found {other}"))),
         };
-        let value = read(&mut fields)?;
+        let value = read(&mut fields).map_err(|error| error.in_object(object))?;
         match fields.0.keys().next() {
             Some(name) => Err(Error::new(format!(
                 "unknown field `{name}`: correct it or remove it"
-            ))),
+            ))
+            .in_field(name)
+            .in_object(object)),
             None => Ok(value),
         }
     }
@@ -36,16 +66,19 @@ impl Fields {
         self.0.remove(name).unwrap_or_default()
     }
 
-    pub(crate) fn optional<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>> {
-        serde_json::from_value(self.take(name))
-            .map_err(|why| Error::new(why.to_string()).within(name))
+    pub(crate) fn optional<T: FieldType>(&mut self, name: &str) -> Result<Option<T>> {
+        let value = self.take(name);
+        Option::deserialize(&value).map_err(|_| {
+            let error = Error::new(format!("expected {}, found {value}", T::EXPECTED));
+            error.within(name).in_field(name)
+        })
     }
 
-    pub(crate) fn or_default<T: DeserializeOwned + Default>(&mut self, name: &str) -> Result<T> {
+    pub(crate) fn or_default<T: FieldType + Default>(&mut self, name: &str) -> Result<T> {
         Ok(self.optional(name)?.unwrap_or_default())
     }
 
-    pub(crate) fn required<T: DeserializeOwned>(&mut self, name: &str) -> Result<T> {
+    pub(crate) fn required<T: FieldType>(&mut self, name: &str) -> Result<T> {
         self.optional(name)?
             .ok_or_else(|| Error::new(format!("required field `{name}` is missing")))
     }
@@ -55,10 +88,9 @@ impl Fields {
         name: &str,
         read: impl FnMut(&Value) -> Result<T>,
     ) -> Result<Vec<T>> {
-        self.or_default::<Vec<Value>>(name)?
-            .iter()
-            .map(read)
-            .collect()
+        let items: Vec<Value> = self.or_default(name)?;
+        let read: Result<Vec<T>> = items.iter().map(read).collect();
+        read.map_err(|error| error.in_field(name))
     }
 
     /// A number times `unit`. To programs in Go, 0 is the same as nothing.
@@ -66,9 +98,9 @@ impl Fields {
         let number: f64 = self.or_default(name)?;
         match rounded(number * f64::from(unit)).and_then(|whole| whole.try_into().ok()) {
             Some(whole) => Ok((number > 0.0).then_some(whole)),
-            None => Err(Error::new(format!(
-                "{number} is not a valid value for `{name}`"
-            ))),
+            None => Err(
+                Error::new(format!("{number} is not a valid value for `{name}`")).in_field(name),
+            ),
         }
     }
 

@@ -2,10 +2,18 @@
 
 use std::fmt::Display;
 
+use serde_json::Value;
+
 /// Why something cannot be translated: where it stands, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(String);
+#[error("{message}")]
+pub struct Error {
+    message: String,
+    /// The innermost object of the input that contains the fault.
+    object: Option<Value>,
+    /// The field of that object that contains the fault.
+    field: Option<String>,
+}
 
 /// Policies in other words.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,11 +34,38 @@ pub(crate) struct Remarks {
 
 impl Error {
     pub(crate) fn new(words: impl Into<String>) -> Self {
-        Self(words.into())
+        Self {
+            message: words.into(),
+            object: None,
+            field: None,
+        }
     }
 
     pub(crate) fn within(self, name: impl Display) -> Self {
-        Self(format!("`{name}`: {self}"))
+        let message = format!("`{name}`: {self}");
+        Self { message, ..self }
+    }
+
+    /// Records the field that contains the fault, unless a more exact location is known.
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
+        if self.object.is_none() && self.field.is_none() {
+            self.field = Some(name.to_owned());
+        }
+        self
+    }
+
+    /// Records the object that contains the fault, unless a more exact location is known. An empty object is not distinctive.
+    pub(crate) fn in_object(mut self, object: &Value) -> Self {
+        if self.object.is_none() && object.as_object().is_some_and(|fields| !fields.is_empty()) {
+            self.object = Some(object.clone());
+        }
+        self
+    }
+
+    /// Returns the object of the input that contains the fault, and the field if it is known.
+    #[must_use]
+    pub fn location(&self) -> Option<(&Value, Option<&str>)> {
+        Some((self.object.as_ref()?, self.field.as_deref()))
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         let name = names.give(&name);
         remarks.about(&name, |remarks| {
             remark_on_words(policy, remarks);
-            fit(&mut rule, remarks)
+            fit(&mut rule, remarks).map_err(|error| error.in_object(policy))
         })?;
         specs.push(spec(name, rule));
     }
@@ -56,7 +56,12 @@ fn remark_on_words(policy: &Value, remarks: &mut Remarks) {
     if body["policy_order"].is_array() {
         remarks.say("`policy_order` has no effect, as in the Collector: sub-policies are evaluated in the order they are written");
     }
-    if policy.to_string().contains("${") {
+    let text = policy.to_string();
+    if text.contains("$$") {
+        remarks
+            .say("`$$` is kept as written, but the Collector reads it as `$`: replace it with `$`");
+    }
+    if text.contains("${") {
         remarks.say("`${…}` variables are not expanded: replace them with their values");
     }
 }

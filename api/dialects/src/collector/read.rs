@@ -110,7 +110,7 @@ fn condition(kind: &str, of: &mut Fields) -> Result<Rule> {
         _ => {
             return Err(Error::new(format!(
                 "unknown policy type `{kind}`; create policies of Takt's own types with `takt ctl policy`"
-            )));
+            )).in_field("type"));
         }
     })
 }

@@ -28,7 +28,7 @@ pub(super) fn read(sampler: &Value, remarks: &mut Remarks) -> Result<AdaptiveRul
             use_trace_length: of.or_default("UseTraceLength")?,
         })
     });
-    let rule = rule.map_err(|error| error.within(kind))?;
+    let rule = rule.map_err(|error| error.within(kind).in_object(sampler))?;
     remark(&rule, remarks);
     Ok(rule)
 }
@@ -86,7 +86,9 @@ fn duration(of: &mut Fields, name: &str, usual: u64) -> Result<u64> {
     match nanos(&of.or_default::<String>(name)?) {
         Some(0) => Ok(usual),
         Some(nanos) => Ok(nanos),
-        None => Err(Error::new("expected a duration such as `1m30s`").within(name)),
+        None => Err(Error::new("expected a duration such as `1m30s`")
+            .within(name)
+            .in_field(name)),
     }
 }
 
