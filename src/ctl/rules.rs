@@ -14,7 +14,8 @@ use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 
 use super::call::Client;
-use crate::input::{encoding, yaml};
+use crate::input::encoding;
+use crate::input::yaml::{self, Kind, Node};
 
 /// The override that carries them.
 const FIELD: &str = "rules.groups";
@@ -125,8 +126,8 @@ fn read(file: &Path) -> Result<(RuleGroups, String)> {
 
 fn check(text: &str) -> Result<(RuleGroups, String)> {
     // Syntax errors get the same messages as in all other files.
-    yaml::parse(text)?;
-    let RuleFile { groups } = serde_saphyr::from_str(text)?;
+    let root = yaml::parse(text)?;
+    let RuleFile { groups } = serde_saphyr::from_str(&with_plain_limits(text, &root))?;
     // The limit on the whole text is one of the server's; say it before anything is sent.
     let groups: RuleGroups = groups.to_string().parse()?;
     let mut wrong = String::new();
@@ -155,6 +156,29 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
         groups.len()
     )?;
     Ok((groups, said))
+}
+
+/// Rewrites each group's `limit`, such as `1e+03`, in plain digits. It is the only number in a rule file.
+fn with_plain_limits(text: &str, root: &Node) -> String {
+    let Some(Kind::List(groups)) = root.get("groups").map(|groups| &groups.kind) else {
+        return text.to_owned();
+    };
+    // Groups that share a limit through an alias have it at the same place.
+    let limits = groups.iter().filter_map(|group| group.get("limit"));
+    let limits: BTreeMap<_, _> = limits.map(|limit| (limit.place, &limit.kind)).collect();
+    let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
+    // Going backwards keeps the columns of the remaining limits valid.
+    for (place, limit) in limits.into_iter().rev() {
+        if let Kind::Text(written) = limit
+            && let Some(number) = takt_model::parse_whole(written)
+            && let Some(line) = lines.get_mut(place.line - 1)
+            && let Some((start, _)) = line.char_indices().nth(place.column - 1)
+        {
+            let rest = line[start..].replacen(written, &number.to_string(), 1);
+            line.replace_range(start.., &rest);
+        }
+    }
+    lines.join("\n")
 }
 
 /// What is legal in a rule and may yet be meant otherwise; or why its query cannot be asked.
@@ -297,5 +321,15 @@ groups:
             "{text}"
         );
         assert_eq!(check(&text).unwrap().0, groups);
+    }
+
+    #[test]
+    fn a_limit_is_read_like_the_numbers_in_other_files() {
+        let file = "groups: [{name: 1e+03é, limit: &n 1e+03}, {name: b, limit: *n}, {name: c, limit: 2_000}]";
+        let (groups, _) = check(file).unwrap();
+        let limits: Vec<_> = groups.iter().map(|group| group.limit).collect();
+        assert_eq!(limits, [Some(1000), Some(1000), Some(2000)]);
+        assert_eq!(groups[0].name, "1e+03é");
+        check(&file.replace("2_000", "2.000")).unwrap_err();
     }
 }
