@@ -72,7 +72,7 @@ pub(crate) struct Args {
 /// Runs the command.
 ///
 /// # Errors
-/// When a file cannot be read, the endpoint makes no sense, or spans were refused for good.
+/// When a file cannot be read, the endpoint makes no sense, or any span was not delivered.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let (asked, bar) = (args.into_replay()?, progress());
     let summary = replay(asked, {
@@ -83,13 +83,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     bar.finish_and_clear();
     let summary = summary?;
     print!("{summary}");
-    anyhow::ensure!(
-        summary.refused == 0,
-        "{} of {} spans were rejected",
-        summary.refused,
-        summary.spans
-    );
-    Ok(())
+    summary.check()
 }
 
 impl Args {

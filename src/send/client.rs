@@ -13,6 +13,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
+use takt_kit::Backoff;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::client::Grpc;
@@ -21,8 +22,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic_types::StatusExt as _;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// How long one attempt may take.
 const PATIENCE: Duration = Duration::from_secs(30);
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -55,8 +55,10 @@ enum Way {
 /// What became of a request.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    /// Spans that were not taken in, and why.
+    /// Spans that the endpoint has rejected permanently.
     pub(super) refused: u64,
+    /// Spans whose request still had a temporary error when the retries ended.
+    pub(super) unsent: u64,
     pub(super) reason: Option<String>,
     /// How often it was sent again.
     pub(super) retries: u64,
@@ -113,7 +115,7 @@ impl Client {
         let deadline = Instant::now() + self.retry_for;
         let successes_before = self.successes.load(Ordering::Relaxed);
         let mut retries = 0;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         let failure = loop {
             let failure = match self.attempt(request.clone()).await {
                 Ok(answer) => {
@@ -125,8 +127,10 @@ impl Client {
             let Retry::After(hint) = failure.retry else {
                 break failure;
             };
-            let wait = hint.unwrap_or(pause);
-            if Instant::now() + wait > deadline {
+            let left = deadline.saturating_duration_since(Instant::now());
+            // The last attempt is at the deadline, unless the endpoint has asked for a longer wait.
+            let wait = hint.unwrap_or_else(|| backoff.delay().min(left));
+            if left.is_zero() || wait > left {
                 if self.successes.load(Ordering::Relaxed) == successes_before {
                     self.given_up.cancel();
                 }
@@ -141,11 +145,15 @@ impl Client {
                 () = self.given_up.cancelled() => break failure,
                 () = tokio::time::sleep(wait) => {}
             }
-            pause = (pause * 2).min(LONGEST_PAUSE);
             retries += 1;
         };
+        let (refused, unsent) = match failure.retry {
+            Retry::Never => (spans, 0),
+            Retry::After(_) => (0, spans),
+        };
         Outcome {
-            refused: spans,
+            refused,
+            unsent,
             reason: Some(failure.message),
             retries,
         }
@@ -165,6 +173,7 @@ fn accepted(answer: ExportTraceServiceResponse, retries: u64) -> Outcome {
     let partial = answer.partial_success.unwrap_or_default();
     Outcome {
         refused: u64::try_from(partial.rejected_spans).unwrap_or_default(),
+        unsent: 0,
         reason: (!partial.error_message.is_empty()).then_some(partial.error_message),
         retries,
     }

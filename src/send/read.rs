@@ -6,8 +6,10 @@ mod frames;
 mod ids;
 mod jaeger;
 mod json;
+mod llm;
 mod nezha;
 mod otlp_json;
+mod skipped;
 mod tracetest;
 mod zipkin;
 
@@ -15,10 +17,14 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Cursor, Read as _};
 use std::path::Path;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail, ensure};
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
+use takt_model::UnixNano;
+use takt_trace::encode::repair_json;
 
+use super::fresh::spans;
 use crate::input::encoding;
+pub(super) use skipped::Skipped;
 
 /// Number of bytes at the start of a file from which its format is detected.
 const START_BYTES: u64 = 64 << 10;
@@ -40,20 +46,41 @@ pub(crate) enum Format {
     FlatJson,
     /// Nezha's CSV.
     Nezha,
+    /// A trace that Takt or Tempo returned as `application/vnd.grafana.llm`.
+    Llm,
+}
+
+/// The spans in a part of a file.
+#[derive(Debug)]
+pub(super) struct Piece {
+    pub(super) resources: Vec<ResourceSpans>,
+    pub(super) skipped: Skipped,
+}
+
+impl From<Vec<ResourceSpans>> for Piece {
+    fn from(resources: Vec<ResourceSpans>) -> Self {
+        let skipped = Skipped::default();
+        Self { resources, skipped }
+    }
 }
 
 /// Pieces of a file, in its order.
-pub(super) type Pieces = Box<dyn Iterator<Item = anyhow::Result<Vec<ResourceSpans>>> + Send>;
+pub(super) type Pieces = Box<dyn Iterator<Item = anyhow::Result<Piece>> + Send>;
 
-/// Opens a file, unpacks it if it is compressed, and reads it as `format` or as what it looks like.
+/// Opens a file, unpacks it if it is compressed, and reads it as `format` or as what it looks like. A Zipkin trace without
+/// any timestamp starts at `now`.
 ///
 /// # Errors
 /// When it cannot be read or looks like nothing we know.
-pub(super) fn open(path: &Path, format: Option<Format>) -> anyhow::Result<Pieces> {
-    open_unnamed(path, format).with_context(|| format!("cannot read `{}`", path.display()))
+pub(super) fn open(path: &Path, format: Option<Format>, now: UnixNano) -> anyhow::Result<Pieces> {
+    open_unnamed(path, format, now).with_context(|| format!("cannot read `{}`", path.display()))
 }
 
-fn open_unnamed(path: &Path, format: Option<Format>) -> anyhow::Result<Pieces> {
+fn open_unnamed(path: &Path, format: Option<Format>, now: UnixNano) -> anyhow::Result<Pieces> {
+    ensure!(
+        path != Path::new("-") || path.exists(),
+        "reading from standard input is not supported; save the spans to a file"
+    );
     let mut file = unpacked(BufReader::new(File::open(path)?))?;
     let mut start = Vec::new();
     (&mut file).take(START_BYTES).read_to_end(&mut start)?;
@@ -63,21 +90,32 @@ fn open_unnamed(path: &Path, format: Option<Format>) -> anyhow::Result<Pieces> {
         None => detect(&start, &text)?,
     };
     let file: Source = Box::new(Cursor::new(start).chain(file));
+    let mut skipped = Skipped::default();
     let resources = match format {
         Format::OtlpProto => return frames::read(file),
         Format::Nezha if is_utf16 => return nezha::read(Cursor::new(decoded(file)?), &text),
         Format::Nezha => return nezha::read(file, &text),
-        Format::OtlpJson => otlp_json::read(&decoded(file)?)?,
-        Format::Jaeger => jaeger::read(&decoded(file)?)?,
-        Format::Zipkin => zipkin::read(&decoded(file)?)?,
-        Format::Tracetest => tracetest::read(&decoded(file)?)?,
-        Format::FlatJson => flat::read(&decoded(file)?)?,
+        Format::OtlpJson => otlp_json::read(&json_text(file)?, &mut skipped)?,
+        Format::Jaeger => jaeger::read(&json_text(file)?, &mut skipped)?,
+        Format::Zipkin => zipkin::read(&json_text(file)?, now, &mut skipped)?,
+        Format::Tracetest => tracetest::read(&json_text(file)?)?,
+        Format::FlatJson => flat::read(&json_text(file)?)?,
+        Format::Llm => llm::read(&json_text(file)?)?,
     };
-    Ok(one_piece(resources))
+    if let (None, Some(reason)) = (spans(&resources).next(), skipped.reasons.first()) {
+        bail!("the file has no valid span: {reason}");
+    }
+    Ok(one_piece(Piece { resources, skipped }))
 }
 
-fn one_piece(resources: Vec<ResourceSpans>) -> Pieces {
-    Box::new(std::iter::once(Ok(resources)))
+fn one_piece(piece: Piece) -> Pieces {
+    Box::new(std::iter::once(Ok(piece)))
+}
+
+/// Reads a whole JSON file. Repairs its strings as the receivers do, and removes the byte order marks of concatenated files.
+fn json_text(file: Source) -> std::io::Result<String> {
+    let text = decoded(file)?;
+    Ok(repair_json(text.as_bytes()).replace("\n\u{feff}", "\n"))
 }
 
 /// Reads a whole file as text.
@@ -109,7 +147,22 @@ fn detect(start: &[u8], text: &str) -> anyhow::Result<Format> {
     }
     let is_json = text.trim_start().starts_with(['{', '[']);
     if is_json && let Some(format) = detect_json(text) {
-        return Ok(format);
+        // Search results share their first key with Jaeger's format, and the format for language models with Zipkin's.
+        return match format {
+            Format::Jaeger
+                if has_member(text, "traces", '[') && !text.contains("\"operationName\"") =>
+            {
+                bail!(
+                    "the file is a search result, which has no complete spans; save a trace with `takt query trace ID -o json`"
+                )
+            }
+            Format::Zipkin
+                if has_member(text, "services", '[') && has_member(text, "scopes", '[') =>
+            {
+                Ok(Format::Llm)
+            }
+            _ => Ok(format),
+        };
     }
     if nezha::find_delimiter(text).is_some() {
         return Ok(Format::Nezha);
@@ -120,8 +173,22 @@ fn detect(start: &[u8], text: &str) -> anyhow::Result<Format> {
     if is_binary && matches!(start, [0x0a, ..] | [_, _, _, _, 0x0a, ..]) {
         return Ok(Format::OtlpProto);
     }
+    ensure!(!text.trim().is_empty(), "the file is empty");
+    ensure!(
+        !has_member(text, "trace", '{') && !has_member(text, "traces", '['),
+        "the file has no spans; it looks like the response to a query that found nothing"
+    );
     let kind = if is_json { "JSON trace" } else { "file" };
-    anyhow::bail!("unrecognized {kind} format; specify the format with `--format`")
+    bail!("unrecognized {kind} format; specify the format with `--format`")
+}
+
+/// Whether JSON text has `key` with a value that starts with `bracket`.
+fn has_member(json: &str, key: &str, bracket: char) -> bool {
+    let quoted = format!("\"{key}\"");
+    json.split(&quoted).skip(1).any(|rest| {
+        let value = rest.trim_start().strip_prefix(':');
+        value.is_some_and(|value| value.trim_start().starts_with(bracket))
+    })
 }
 
 /// The key that comes first and that only one format has.

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message as _;
+use takt_kit::{Clock as _, SystemClock};
+use takt_model::UnixNano;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -17,7 +19,7 @@ use tokio::time::Instant;
 use super::batch::Batcher;
 use super::client::{Client, Outcome};
 use super::fresh::{Change, salt, spans};
-use super::read::{self, Format};
+use super::read::{self, Format, Skipped};
 
 /// What to replay, where to, and how fast.
 #[derive(Debug, Clone)]
@@ -50,8 +52,12 @@ pub(crate) struct Summary {
     pub(crate) requests: u64,
     /// Requests that were sent again.
     pub(crate) retried: u64,
-    /// Spans that were not taken in.
+    /// Spans that the endpoint has rejected permanently.
     pub(crate) refused: u64,
+    /// Spans that could not be delivered within the retry time.
+    pub(crate) unsent: u64,
+    /// Invalid spans in the files. They are not counted in `spans`.
+    pub(crate) skipped: u64,
     /// Some of the reasons why.
     pub(crate) reasons: BTreeSet<String>,
     pub(crate) seconds: f64,
@@ -123,6 +129,8 @@ pub(crate) async fn replay(
     let read = reader.await.context("the file reader task failed")??;
     sum.is_stopped = client.has_given_up();
     sum.files = read.files;
+    sum.skipped = read.skipped.count;
+    sum.reasons.extend(read.skipped.reasons);
     sum.traces = read.traces.len() as u64;
     sum.seconds = started.elapsed().as_secs_f64();
     Ok(sum)
@@ -137,6 +145,7 @@ async fn next(requests: &Mutex<mpsc::Receiver<Ready>>) -> Option<Ready> {
 struct Seen {
     files: u64,
     traces: HashSet<Vec<u8>>,
+    skipped: Skipped,
 }
 
 fn read_all(replay: &Replay, ready: &mpsc::Sender<Ready>) -> anyhow::Result<Seen> {
@@ -173,8 +182,12 @@ fn read_file(
         };
         ready.blocking_send(request)
     };
-    for piece in read::open(file, replay.format)? {
-        let mut piece = piece.with_context(|| format!("cannot read `{}`", file.display()))?;
+    // The shift must move a span without a time to the present too.
+    let now = UnixNano(SystemClock.now().0.saturating_sub_signed(change.shift));
+    for piece in read::open(file, replay.format, now)? {
+        let piece = piece.with_context(|| format!("cannot read `{}`", file.display()))?;
+        seen.skipped.append(file, piece.skipped);
+        let mut piece = piece.resources;
         change.apply(&mut piece);
         for span in spans(&piece) {
             if !seen.traces.contains(&span.trace_id) {
@@ -197,9 +210,10 @@ fn read_file(
 fn last_end(replay: &Replay) -> anyhow::Result<u64> {
     let mut last = 0;
     for file in &replay.files {
-        for piece in read::open(file, replay.format)? {
+        // Spans without a time must not count as the latest ones.
+        for piece in read::open(file, replay.format, UnixNano::MIN)? {
             let piece = piece.with_context(|| format!("cannot read `{}`", file.display()))?;
-            let ends = spans(&piece).map(|span| span.end_time_unix_nano);
+            let ends = spans(&piece.resources).map(|span| span.end_time_unix_nano);
             last = last.max(ends.max().unwrap_or_default());
         }
     }
@@ -207,14 +221,7 @@ fn last_end(replay: &Replay) -> anyhow::Result<u64> {
 }
 
 fn shift_to_now(end: u64) -> i64 {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a command line program asks the machine's clock"
-    )]
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    let now = i128::try_from(since.as_nanos()).unwrap_or(i128::MAX);
+    let now = i128::from(SystemClock.now().0);
     i64::try_from(now - i128::from(end)).unwrap_or_default()
 }
 
@@ -255,6 +262,7 @@ impl Summary {
         self.requests += 1;
         self.retried += outcome.retries;
         self.refused += outcome.refused;
+        self.unsent += outcome.unsent;
         self.add_reasons(outcome.reason);
     }
 
@@ -263,6 +271,7 @@ impl Summary {
         self.requests += other.requests;
         self.retried += other.retried;
         self.refused += other.refused;
+        self.unsent += other.unsent;
         self.add_reasons(other.reasons);
     }
 
@@ -272,6 +281,26 @@ impl Summary {
                 self.reasons.insert(reason);
             }
         }
+    }
+
+    /// Checks that every span was delivered.
+    ///
+    /// # Errors
+    /// When spans were rejected, unsent or skipped. The error counts each kind.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        let total = self.spans + self.skipped;
+        let failures = [
+            (self.refused, "were rejected"),
+            (self.unsent, "could not be delivered"),
+            (self.skipped, "are invalid and were skipped"),
+        ];
+        let failures: Vec<String> = failures
+            .into_iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, outcome)| format!("{count} of {total} spans {outcome}"))
+            .collect();
+        anyhow::ensure!(failures.is_empty(), "{}", failures.join("; "));
+        Ok(())
     }
 
     #[expect(clippy::cast_precision_loss, reason = "spans are fewer than 2^53")]
@@ -291,6 +320,11 @@ impl fmt::Display for Summary {
             ("retried", self.retried),
         ] {
             writeln!(f, "{name:<9} {number}")?;
+        }
+        for (name, number) in [("unsent", self.unsent), ("skipped", self.skipped)] {
+            if number > 0 {
+                writeln!(f, "{name:<9} {number}")?;
+            }
         }
         writeln!(f, "seconds   {:.3}", self.seconds)?;
         writeln!(f, "spans/s   {:.0}", self.spans_per_second())?;

@@ -3,6 +3,7 @@
 mod endpoint;
 mod exports;
 mod formats;
+mod invalid_spans;
 mod refusals;
 mod shapes;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
+use takt_model::UnixNano;
 
 use super::fresh::spans;
 use super::{Replay, read};
@@ -31,8 +33,10 @@ fn read_as(
     format: Option<super::Format>,
 ) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut all = Vec::new();
-    for piece in read::open(path, format)? {
-        all.extend(piece?);
+    for piece in read::open(path, format, UnixNano::MIN)? {
+        let piece = piece?;
+        assert_eq!(piece.skipped.count, 0, "{:?}", piece.skipped);
+        all.extend(piece.resources);
     }
     Ok(all)
 }

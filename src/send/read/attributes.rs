@@ -5,7 +5,17 @@ use std::collections::BTreeMap;
 use opentelemetry_proto::tonic::common::v1::{InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-pub(super) use takt_formats::{attribute, from_json, text};
+use serde_json::{Map, Value};
+pub(super) use takt_formats::text;
+use takt_formats::{attribute, from_json};
+
+/// Converts the members of a JSON object to attributes. Leaves out nulls.
+pub(super) fn from_map(members: &Map<String, Value>) -> Vec<KeyValue> {
+    let members = members.iter();
+    members
+        .filter_map(|(key, value)| Some(attribute(key, from_json(value)?)))
+        .collect()
+}
 
 /// Puts spans that come one by one under their resources and scopes.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span, Status};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::attributes::{Grouped, attribute, from_json};
+use super::attributes::{Grouped, from_map};
 use super::ids::{span_id, trace_id};
 use super::json;
 
@@ -50,10 +50,7 @@ fn span(flat: Flat) -> Span {
         kind: flat.kind.unwrap_or_default(),
         start_time_unix_nano: flat.start_time_unix_nano,
         end_time_unix_nano: flat.end_time_unix_nano.unwrap_or(flat.start_time_unix_nano),
-        attributes: attributes
-            .iter()
-            .filter_map(|(key, value)| Some(attribute(key, from_json(value)?)))
-            .collect(),
+        attributes: from_map(&attributes),
         status: flat.status.map(|status| Status {
             code: status.code.unwrap_or_default(),
             message: status.message.unwrap_or_default(),

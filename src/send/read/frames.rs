@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
 use prost::Message as _;
 
-use super::{Pieces, Source, one_piece};
+use super::{Piece, Pieces, Source, one_piece};
 use crate::send::fresh::spans;
 
 /// No request is longer; a length beyond it means that the file holds something else.
@@ -30,7 +30,7 @@ pub(super) fn read(mut file: Source) -> anyhow::Result<Pieces> {
         if file.fill_buf()?.is_empty()
             && let Some(trace) = single_message(&start)
         {
-            return Ok(one_piece(trace.resource_spans));
+            return Ok(one_piece(trace.resource_spans.into()));
         }
     }
     Ok(Box::new(Frames::new(Cursor::new(start).chain(file))))
@@ -81,9 +81,9 @@ impl<R: BufRead> Frames<R> {
 }
 
 impl<R: BufRead> Iterator for Frames<R> {
-    type Item = anyhow::Result<Vec<ResourceSpans>>;
+    type Item = anyhow::Result<Piece>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.read().transpose()
+        Some(self.read().transpose()?.map(Piece::from))
     }
 }

@@ -1,5 +1,9 @@
 //! Ids from text.
 
+use std::hash::Hasher as _;
+
+use fnv::FnvHasher;
+
 /// An id of `N` bytes from hex of any length up to that; shorter ones are padded with zeros on the left.
 ///
 /// Hand-written test data names spans `A` or `G1`. What is not hex becomes the FNV-1a hash of the
@@ -24,9 +28,9 @@ pub(super) fn span_id(text: &str) -> Vec<u8> {
 }
 
 fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+    let mut hasher = FnvHasher::default();
+    hasher.write(bytes);
+    hasher.finish()
 }
 
 #[cfg(test)]
@@ -38,7 +42,7 @@ mod tests {
         assert_eq!(span_id("0A"), [0, 0, 0, 0, 0, 0, 0, 10]);
         assert_eq!(trace_id("ef86c83c0a05a6d6").len(), 16);
         assert_eq!(trace_id("ef86c83c0a05a6d6")[..8], [0; 8]);
-        assert_eq!(span_id("G").len(), 8);
+        assert_eq!(span_id("foobar"), 0x8594_4171_f739_67e8_u64.to_be_bytes());
         assert_ne!(span_id("G"), span_id("H"));
         assert!(span_id("").is_empty());
     }

@@ -9,15 +9,17 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
 use prost::Message as _;
 use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
+use serde_json::value::RawValue;
 use takt_formats::{Request, from_json, jaeger};
 
 use super::ids::{span_id, trace_id};
-use super::json;
+use super::{Skipped, json};
 
 #[derive(Deserialize)]
-struct Trace {
-    spans: Vec<Jaeger>,
+struct Trace<S> {
+    spans: Vec<S>,
     #[serde(default)]
     processes: BTreeMap<String, Process>,
 }
@@ -39,7 +41,7 @@ struct Jaeger {
     span: String,
     #[serde(rename = "parentSpanID", default)]
     parent: Option<String>,
-    operation_name: String,
+    operation_name: Option<String>,
     #[serde(default)]
     references: Option<Vec<Reference>>,
     #[serde(default)]
@@ -81,14 +83,15 @@ struct Log {
     fields: Vec<Tag>,
 }
 
-pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
+pub(super) fn read(file: &str, skipped: &mut Skipped) -> anyhow::Result<Vec<ResourceSpans>> {
     let mut room = |_| true;
     let mut request = Request::new(&mut room);
     let file = json::rewrite(file, json::round_time);
     for item in json::items(&file, &["data"])? {
-        let trace: Trace =
-            json::parse(&file, item).context("the file contains an invalid Jaeger trace")?;
-        for mut one in trace.spans {
+        let trace: Trace<&RawValue> = serde_json::from_str(item)
+            .map_err(|error| in_file::<Trace<IgnoredAny>>(&file, item, error))
+            .context("the file contains an invalid Jaeger trace")?;
+        for mut one in valid_spans(&file, &trace.spans, skipped) {
             let named = one
                 .process_id
                 .as_ref()
@@ -98,6 +101,47 @@ pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
         }
     }
     Ok(TracesData::decode(&*request.finish())?.resource_spans)
+}
+
+/// Parses the spans of one trace, and skips the invalid ones.
+///
+/// Hand-written traces have names instead of span IDs, and [`span_id`] hashes those. Among real IDs, a name is a damaged ID.
+fn valid_spans(file: &str, spans: &[&RawValue], skipped: &mut Skipped) -> Vec<Jaeger> {
+    let mut parsed = Vec::new();
+    for text in spans.iter().map(|span| span.get()) {
+        match serde_json::from_str::<Jaeger>(text) {
+            Ok(span) => parsed.push((text, span)),
+            Err(error) => skipped.add(|| {
+                let error = in_file::<Jaeger>(file, text, error);
+                format!("a Jaeger span is invalid: {error}")
+            }),
+        }
+    }
+    let is_hex = |id: &str| id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let has_real_ids = parsed
+        .iter()
+        .any(|(_, it)| it.span.len() == 16 && is_hex(&it.span));
+    let mut valid = Vec::new();
+    for (text, span) in parsed {
+        if has_real_ids && !is_hex(&span.span) {
+            skipped.add(|| {
+                let (line, _) = json::position(file, text);
+                format!("the Jaeger span that starts on line {line} has the `spanID` {:?}, which is not hexadecimal", span.span)
+            });
+        } else {
+            valid.push(span);
+        }
+    }
+    valid
+}
+
+/// Returns the error from parsing `item` as a `T`, with its position in `file` instead of its position in `item`.
+fn in_file<T: DeserializeOwned>(
+    file: &str,
+    item: &str,
+    error: serde_json::Error,
+) -> serde_json::Error {
+    json::parse::<T>(file, item).err().unwrap_or(error)
 }
 
 fn span(span: Jaeger) -> jaeger::Span {
@@ -116,7 +160,7 @@ fn span(span: Jaeger) -> jaeger::Span {
         trace: trace_id(&span.trace),
         id: span_id(&span.span),
         parent: span_id(&span.parent.unwrap_or_default()),
-        name: span.operation_name,
+        name: span.operation_name.unwrap_or_default(),
         start: nanos(span.start_time),
         duration: nanos(span.duration),
         flags: span.flags,

@@ -19,7 +19,12 @@ const MAX_NESTING: usize = 4;
 pub(super) fn items<'a>(file: &'a str, wrappers: &[&str]) -> anyhow::Result<Vec<&'a str>> {
     let mut items = Vec::new();
     for value in serde_json::Deserializer::from_str(file).into_iter::<&RawValue>() {
-        let value = value.context("the file is not valid JSON")?;
+        let value = match value {
+            Err(error) if error.is_eof() => {
+                Err(error).context("the file is truncated, or is still being written")
+            }
+            value => value.context("the file is not valid JSON"),
+        }?;
         add_items(value.get(), wrappers, MAX_NESTING, &mut items);
     }
     Ok(items)
@@ -133,10 +138,14 @@ fn token_length(first: char, json: &str) -> usize {
     length.unwrap_or(json.len())
 }
 
-/// Rounds a Jaeger or Zipkin time to whole microseconds. Grafana computes these times as floats.
+/// Rounds a Jaeger or Zipkin time to whole microseconds. Grafana computes these times as floats. A negative time
+/// becomes 0, as in the receivers.
 pub(super) fn round_time(token: Token<'_>) -> Option<String> {
     let is_time = matches!(token.key, "startTime" | "duration" | "timestamp");
     let number = token.value.filter(|_| is_time && token.parent != "tags")?;
+    if number.starts_with('-') {
+        return Some("0".to_owned());
+    }
     if !number.contains(['.', 'e', 'E']) {
         return None;
     }

@@ -10,11 +10,11 @@ use std::io::Read;
 
 use anyhow::{Context as _, ensure};
 use csv::StringRecord;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 
-use super::Pieces;
 use super::attributes::{Grouped, text};
 use super::ids::{span_id, trace_id};
+use super::{Piece, Pieces, Skipped};
 
 /// Rows that are converted together.
 const PIECE: usize = 4096;
@@ -95,30 +95,38 @@ struct Rows<R> {
 }
 
 impl<R: Read> Iterator for Rows<R> {
-    type Item = anyhow::Result<Vec<ResourceSpans>>;
+    type Item = anyhow::Result<Piece>;
 
     fn next(&mut self) -> Option<Self::Item> {
         match self.read_piece() {
-            Ok(piece) if piece.is_empty() => None,
+            Ok(piece) if piece.resources.is_empty() && piece.skipped.count == 0 => None,
             piece => Some(piece),
         }
     }
 }
 
 impl<R: Read> Rows<R> {
-    fn read_piece(&mut self) -> anyhow::Result<Vec<ResourceSpans>> {
+    fn read_piece(&mut self) -> anyhow::Result<Piece> {
         let (mut grouped, mut row) = (Grouped::default(), StringRecord::new());
-        let mut count = 0;
+        let (mut count, mut skipped) = (0, Skipped::default());
         while count < PIECE && self.reader.read_record(&mut row)? {
             // Files that were concatenated repeat their header.
             if row.iter().all(str::is_empty) || row == self.header {
+                continue;
+            }
+            // A spreadsheet can add a row with totals.
+            let [trace, span, ..] = self.columns.map(|index| row.get(index));
+            if trace == Some("") || span == Some("") {
+                let line = self.line_of(&row);
+                skipped.add(|| format!("the row on line {line} has no trace ID or no span ID"));
                 continue;
             }
             self.add(&mut grouped, &row)
                 .with_context(|| format!("line {}", self.line_of(&row)))?;
             count += 1;
         }
-        Ok(grouped.finish())
+        let resources = grouped.finish();
+        Ok(Piece { resources, skipped })
     }
 
     /// Returns the line of the latest row. The row's own position is that of any empty lines before it.

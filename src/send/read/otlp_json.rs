@@ -6,16 +6,35 @@ use base64::prelude::BASE64_STANDARD;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use prost::Message as _;
+use takt_trace::decode::Malformed;
 use takt_trace::encode::from_otlp_json;
+use takt_trace::scan::scan;
 
-use super::json;
+use super::{Skipped, json};
 
-pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
+pub(super) fn read(file: &str, skipped: &mut Skipped) -> anyhow::Result<Vec<ResourceSpans>> {
     let convert = |text: &str| from_otlp_json(standard(text).as_bytes());
     let mut all = Vec::new();
     for item in json::items(file, &["trace", "result"])? {
         let request = convert(item).or_else(|_| convert(&json::positioned(file, item)));
-        let request = request.context("the file is not OTLP JSON")?;
+        let mut request = request.context("the file is not OTLP JSON")?;
+        let mut number = 0;
+        let scanned = scan(&request, |span| {
+            number += 1;
+            let Some(Malformed::Unconverted(reason)) = span.malformed else {
+                return true;
+            };
+            skipped.add(|| {
+                let (line, _) = json::position(file, item);
+                format!(
+                    "span {number} of the request that starts on line {line} is invalid: {reason}"
+                )
+            });
+            false
+        })?;
+        if scanned.refused > 0 {
+            request = scanned.reframe(&request);
+        }
         all.extend(ExportTraceServiceRequest::decode(&request[..])?.resource_spans);
     }
     Ok(all)
@@ -45,5 +64,5 @@ fn hex_of_base64(string: &str) -> Option<String> {
     let id: String = serde_json::from_str(string).ok()?;
     let bytes = BASE64_STANDARD.decode(&id).ok()?;
     let is_id = id.ends_with('=') && matches!(bytes.len(), 8 | 16);
-    is_id.then(|| bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    is_id.then(|| const_hex::encode(bytes))
 }

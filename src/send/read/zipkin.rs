@@ -4,10 +4,17 @@ use anyhow::Context as _;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
 use prost::Message as _;
 use takt_formats::{Format, Options, translate};
+use takt_model::UnixNano;
+use takt_trace::decode::Malformed;
+use takt_trace::scan::scan;
 
-use super::json;
+use super::{Skipped, json};
 
-pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
+pub(super) fn read(
+    file: &str,
+    now: UnixNano,
+    skipped: &mut Skipped,
+) -> anyhow::Result<Vec<ResourceSpans>> {
     let (mut has_v1_field, mut has_v2_field) = (false, false);
     let file = json::rewrite(file, |token| {
         match (token.parent, token.key) {
@@ -23,13 +30,17 @@ pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
     } else {
         Format::ZipkinJson
     };
+    let options = Options {
+        now,
+        ..Options::default()
+    };
     let convert = |spans: &[&str]| {
         let array = format!("[{}]", spans.join(","));
-        translate(format, array.as_bytes(), Options::default(), &mut |_| true)
+        translate(format, array.as_bytes(), options, &mut |_| true)
     };
     // One request for the whole file, so that a span without a time can get one from its trace.
     let items = json::items(&file, &[])?;
-    let request = convert(&items).with_context(|| {
+    let mut request = convert(&items).with_context(|| {
         match items.iter().find(|span| convert(&[**span]).is_err()) {
             Some(span) => {
                 let (line, _) = json::position(&file, span);
@@ -38,6 +49,23 @@ pub(super) fn read(file: &str) -> anyhow::Result<Vec<ResourceSpans>> {
             None => "the file is not an array of Zipkin spans".to_owned(),
         }
     })?;
+    let scanned = scan(&request, |span| {
+        !matches!(span.malformed, Some(Malformed::Unconverted(_)))
+    })?;
+    if scanned.refused > 0 {
+        request = scanned.reframe(&request);
+        // The request does not keep the order of the file, so each span is converted again to find the invalid ones.
+        for span in &items {
+            if let Err(error) = convert(&[*span]) {
+                skipped.add(|| {
+                    let (line, _) = json::position(&file, span);
+                    format!("the Zipkin span that starts on line {line} is invalid: {error}")
+                });
+            }
+        }
+        // One half of a v1 span can be invalid although the span converts.
+        skipped.count = scanned.refused;
+    }
     let all = TracesData::decode(&request[..])?.resource_spans;
     let scopes = all.iter().flat_map(|it| &it.scope_spans);
     let has_id = scopes

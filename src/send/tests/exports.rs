@@ -20,7 +20,7 @@ const JAEGER: &str = r#"{"data": [{"spans": [{"traceID": "1", "spanID": "2", "op
 const ZIPKIN: &str =
     r#"[{"traceId": "1", "id": "2", "timestamp": 1798558669000000, "duration": 1003}]"#;
 
-const NEZHA: &str = "\
+pub(super) const NEZHA: &str = "\
 TraceID,SpanID,ParentID,PodName,OperationName,StartTimeUnixNano,EndTimeUnixNano,Duration
 a1,b1,root,shop-1-2,pay,1661145517588444295,1661145522996884739,5408440
 a1,b2,b1,shop-1-2,charge,1661145517588606568,1661145517597660566,9053
@@ -85,6 +85,47 @@ fn the_responses_of_takts_trace_api_are_read() {
     assert_eq!(read(protobuf), trace.resource_spans);
     assert_eq!(read(wrapped), trace.resource_spans);
     assert_eq!(from_json, trace.resource_spans);
+}
+
+#[test]
+fn the_format_for_language_models_is_read() {
+    let times = r#""startTimeUnixNano": "5", "endTimeUnixNano": "7", "kind": "SPAN_KIND_SERVER""#;
+    let ids = r#""spanId": "eee19b7ec3c1b174", "parentSpanId": "eee19b7ec3c1b175""#;
+    let trace = r#""traceId": "5b8efff798038103d269b633813fc60c""#;
+    let span = format!(
+        r#"{ids}, {times}, "name": "pay", "status": {{"code": "STATUS_CODE_ERROR", "message": "no"}},
+        "events": [{{"name": "retry", "timeUnixNano": "6"}}], "links": [{{{trace}, "spanId": "eee19b7ec3c1b176"}}]"#
+    );
+    let llm = format!(
+        r#"{{"trace": {{{trace}, "services": [{{"serviceName": "shop", "resource": {{"up": true}}, "scopes": [
+        {{"name": "lib", "spans": [{{{span}, "durationMs": 0.1, "attributes": {{"n": 2}}}}]}}]}}]}}, "status": "COMPLETE"}}"#
+    );
+    let otlp = format!(
+        r#"{{"resourceSpans": [{{"resource": {{"attributes": [{{"key": "service.name", "value": {{"stringValue": "shop"}}}},
+        {{"key": "up", "value": {{"boolValue": true}}}}]}}, "scopeSpans": [{{"scope": {{"name": "lib"}},
+        "spans": [{{{trace}, {span}, "attributes": [{{"key": "n", "value": {{"intValue": 2}}}}]}}]}}]}}]}}"#
+    );
+    assert_eq!(read(llm), read(otlp));
+}
+
+#[test]
+fn jaeger_spans_are_repaired_as_in_the_receivers() {
+    for (old, odd, repaired) in [
+        ("1003", "-700", "0"),
+        ("pay", r"pay \ud83d", "pay \u{fffd}"),
+        ("\"pay\"", "null", "\"\""),
+    ] {
+        assert_eq!(
+            read(JAEGER.replace(old, odd)),
+            read(JAEGER.replace(old, repaired))
+        );
+    }
+}
+
+#[test]
+fn concatenated_files_may_each_have_a_byte_order_mark() {
+    let file = format!("\u{feff}{OTLP}\n");
+    assert_eq!(spans(&read(file.repeat(2))).count(), 2);
 }
 
 #[test]

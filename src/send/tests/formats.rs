@@ -271,7 +271,14 @@ fn json_lines_are_read_like_a_whole_file() {
 fn what_is_no_trace_file_is_refused_by_name() {
     for (content, format, expected) in [
         (&b"hello"[..], None, "unrecognized file format"),
-        (b"", None, "unrecognized file format"),
+        (b"", None, "the file is empty"),
+        (b"{\"trace\": {}}", None, "a query that found nothing"),
+        (
+            b"{\"traces\": [{\"traceID\": \"1\"}]}",
+            None,
+            "a search result",
+        ),
+        (b"{\"resourceSpans\": [", None, "the file is truncated"),
         (b"{\"a\": 1}", None, "unrecognized JSON trace format"),
         (
             b"[{}]",

@@ -76,7 +76,7 @@ async fn retries_end_when_the_time_for_them_is_over() {
     let endpoint = Endpoint::with([Answer::Refuse(long)]);
     let asked = replay_of(&["otlp.json"], &endpoint.http().await);
     let summary = replay(asked, |_| {}).await.unwrap();
-    assert_eq!((summary.refused, summary.retried), (2, 0));
+    assert_eq!((summary.unsent, summary.retried), (2, 0));
     assert!(summary.seconds < 60.0);
 }
 
@@ -97,8 +97,11 @@ async fn an_endpoint_that_is_not_there_is_tried_for_a_while() {
         let mut asked = replay_of(&["otlp.json"], url);
         asked.retry_for = Duration::from_millis(250);
         let summary = replay(asked, |_| {}).await.unwrap();
-        assert_eq!(summary.refused, 2, "{url}");
+        assert_eq!((summary.unsent, summary.refused), (2, 0), "{url}");
         assert!(summary.retried >= 1, "{url}");
+        assert!(summary.seconds >= 0.25, "{summary}");
+        let error = summary.check().unwrap_err().to_string();
+        assert_eq!(error, "2 of 2 spans could not be delivered");
     }
 }
 
@@ -112,7 +115,7 @@ async fn the_replay_stops_once_the_endpoint_has_failed_for_the_retry_time() {
         let summary = replay(asked, |_| {}).await.unwrap();
         // Each of the two senders has started one request at most.
         assert!((1..=2).contains(&summary.requests), "{summary}");
-        assert_eq!(summary.refused, summary.spans);
+        assert_eq!(summary.unsent, summary.spans);
         assert!(summary.to_string().contains("\nstopped "), "{summary}");
     }
 }
@@ -136,6 +139,6 @@ async fn the_client_does_not_give_up_while_other_requests_succeed() {
     let url = endpoint.http().await;
     let client = Client::new(&url, &BTreeMap::new(), None, Duration::from_secs(60)).unwrap();
     let (one, other) = tokio::join!(client.send(Bytes::new(), 1), client.send(Bytes::new(), 1));
-    assert_eq!(one.refused + other.refused, 1);
+    assert_eq!(one.unsent + other.unsent, 1);
     assert!(!client.has_given_up());
 }

@@ -1,0 +1,32 @@
+//! Invalid spans that a reader has left out.
+
+use std::path::Path;
+
+/// Maximum number of reasons to keep. Finding a line number takes a pass over the file.
+const MAX_REASONS: usize = 5;
+
+/// The number of skipped spans, and the reasons for the first ones.
+#[derive(Debug, Default)]
+pub(in crate::send) struct Skipped {
+    pub(in crate::send) count: u64,
+    pub(in crate::send) reasons: Vec<String>,
+}
+
+impl Skipped {
+    /// Counts one span. Its reason must name the line.
+    pub(super) fn add(&mut self, reason: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.reasons.len() < MAX_REASONS {
+            self.reasons.push(reason());
+        }
+    }
+
+    /// Adds the spans that were skipped in `file`.
+    pub(in crate::send) fn append(&mut self, file: &Path, other: Self) {
+        self.count += other.count;
+        let reasons = other.reasons.iter();
+        self.reasons
+            .extend(reasons.map(|reason| format!("`{}`: {reason}", file.display())));
+        self.reasons.truncate(MAX_REASONS);
+    }
+}
