@@ -45,7 +45,7 @@ pub(super) fn text(settings: &Settings) -> String {
 Takt {version} receives traces over OTLP and serves Grafana Tempo's query API.
 
   Console      {console}
-  Send spans   OTLP/gRPC  {grpc}
+  Send spans   OTLP/gRPC  {scheme}://{grpc}
                OTLP/HTTP  {http}/v1/traces
   Query        {api}/api/search   (in Grafana, add a Tempo data source with the URL {api})
   Monitor      {base}/status   {base}/metrics   {base}/ready
