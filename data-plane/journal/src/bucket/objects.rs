@@ -99,24 +99,33 @@ impl Objects {
     }
 
     /// Returns the result of [`Self::newest`], but lists the entries before `from` only if no later one can be read.
-    pub(super) async fn newest_from(
+    pub(super) async fn newest_from(&self, from: u64) -> Result<Option<(u64, Head)>, OpenError> {
+        self.newest_among(self.numbers_from(from).await?, from)
+            .await
+    }
+
+    /// Returns the result of [`Self::newest_from`] for a caller that has just listed the `numbers` from `from` on.
+    pub(super) async fn newest_among(
         &self,
+        mut numbers: Vec<u64>,
         mut from: u64,
     ) -> Result<Option<(u64, Head)>, OpenError> {
-        'anew: loop {
-            let numbers = self.numbers_from(from).await?;
+        loop {
             let last = numbers.last().copied();
-            for number in numbers.into_iter().rev() {
+            let mut is_outdated = false;
+            while !is_outdated && let Some(number) = numbers.pop() {
                 match self.beginning(number).await? {
                     Found::Entry(entry) => return Ok(last.map(|last| (last, entry.head))),
-                    Found::Absent => continue 'anew,
+                    Found::Absent => is_outdated = true,
                     Found::Damaged => {}
                 }
             }
-            if from == 0 {
-                return Ok(last.map(|last| (last, Head::first())));
+            match (is_outdated, from) {
+                (true, _) => {}
+                (false, 0) => return Ok(last.map(|last| (last, Head::first()))),
+                (false, _) => from = 0,
             }
-            from = 0;
+            numbers = self.numbers_from(from).await?;
         }
     }
 

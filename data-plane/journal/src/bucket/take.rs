@@ -27,36 +27,32 @@ pub(super) struct Left {
 /// # Errors
 /// [`OpenError::Ended`] if there is nothing to take; when the store cannot be asked, or this version cannot read the log.
 pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenError> {
-    let mut newest = 0;
+    // Only a listing from the start finds the entries that the last owner has not deleted yet. Later listings skip them.
+    let listed = objects.numbers().await?;
+    let oldest = listed.first().copied().unwrap_or_default();
+    let mut newest = objects.newest_among(listed, 0).await?;
     loop {
-        let (number, last) = match objects.newest_from(newest).await? {
+        let (number, last) = match newest {
             Some((_, head)) if head.kind == Kind::End => return Err(OpenError::Ended),
             Some((last, head)) => (last + 1, head),
             None => (0, Head::first()),
         };
-        newest = number.saturating_sub(1);
         let mut head = last.next(Kind::Fence, node);
         head.fences.push(number);
         let bytes = entry::encode(&mut head, &[], &[]);
-        if objects.create(number, head.id, &bytes).await? != Created::Ours {
-            continue;
+        if objects.create(number, head.id, &bytes).await? == Created::Ours {
+            // Who slept since the first look may have filled a gap that was deleted meanwhile. That fence stays, and fences nobody.
+            let numbers = objects.numbers_from(number).await?;
+            if numbers.last() == Some(&number) || Flaw::NoSecondLook.is_on() {
+                return read(objects, oldest, number, head).await;
+            }
         }
-        // Who slept since the first look may have filled a gap that was deleted meanwhile. That fence stays, and fences nobody.
-        let numbers = objects.numbers().await?;
-        if numbers.last() == Some(&number) || Flaw::NoSecondLook.is_on() {
-            return read(objects, &numbers, number, head).await;
-        }
+        newest = objects.newest_from(number.saturating_sub(1)).await?;
     }
 }
 
 /// What the entries before a fence say. What cannot be read is passed over: the rest is not to be lost with it.
-async fn read(
-    objects: &Objects,
-    numbers: &[u64],
-    fence: u64,
-    head: Head,
-) -> Result<Left, OpenError> {
-    let oldest = numbers.first().copied().unwrap_or_default();
+async fn read(objects: &Objects, oldest: u64, fence: u64, head: Head) -> Result<Left, OpenError> {
     let from = if Flaw::NoMark.is_on() {
         oldest
     } else {
@@ -87,7 +83,7 @@ async fn read(
         match notes {
             Some(notes) => notes.iter().for_each(|note| tail.cuts.apply(note)),
             // Deleted by the next owner already; the first write tells.
-            None if objects.numbers().await?.last() > Some(&fence) => break,
+            None if objects.numbers_from(fence).await?.last() > Some(&fence) => break,
             None => objects.give_up(number).await,
         }
     }

@@ -264,6 +264,27 @@ async fn repeated_listings_skip_the_entries_that_were_listed_before() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_takeover_lists_the_old_entries_once() {
+    let world = World::new();
+    let (held, taken) = world.begin().await;
+    for byte in 0..20 {
+        append(&taken, byte).await.unwrap();
+    }
+    let slow = ThrottleConfig {
+        wait_list_per_entry: Duration::from_secs(1),
+        ..ThrottleConfig::default()
+    };
+    let objects = Objects {
+        store: Arc::new(ThrottledStore::new(Arc::clone(&world.store), slow)),
+        ..world.spans(&held)
+    };
+    let began = Instant::now();
+    let left = take::fence(&objects, "b").await.unwrap();
+    assert_eq!((left.oldest, left.stored.len()), (0, 20));
+    assert!(began.elapsed() < Duration::from_secs(25));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_newest_head_is_found_before_the_offset_if_later_entries_are_damaged() {
     let world = World::new();
     let (held, taken) = world.begin().await;
