@@ -3,10 +3,23 @@
 use takt_model::{BlockFormat, Field, LimitError, Limits, OverridesPatch};
 
 use crate::config::fields::Fields;
-use crate::config::value::words;
+use crate::config::value::Value;
 use crate::input::scalar::override_value;
 
-words!(BlockFormat, "`native`, `vparquet4` or `vparquet5`": BlockFormat::Native = "native", BlockFormat::Vparquet4 = "vparquet4", BlockFormat::Vparquet5 = "vparquet5");
+impl Value for BlockFormat {
+    const UNIT: &'static str = "`native`, `vparquet4` or `vparquet5`";
+
+    /// Ignores case, because Tempo writes `vParquet4`.
+    fn parse(text: &str) -> Result<Self, String> {
+        let mut formats = Self::ALL.into_iter();
+        let found = formats.find(|format| format.name().eq_ignore_ascii_case(text));
+        found.ok_or_else(|| format!("`{text}` is not one of `native`, `vparquet4`, `vparquet5`"))
+    }
+
+    fn print(&self) -> String {
+        self.name().to_owned()
+    }
+}
 
 /// Returns the default limits and the default block format.
 pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> (Limits, BlockFormat) {
@@ -78,5 +91,17 @@ fn read_under(
                 fields.refuse(name, format!("`{}`: {error}", rule.query));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_format_can_be_spelled_as_in_tempo() {
+        assert_eq!(BlockFormat::parse("vParquet4"), Ok(BlockFormat::Vparquet4));
+        assert_eq!(BlockFormat::parse("vparquet5"), Ok(BlockFormat::Vparquet5));
+        assert!(BlockFormat::parse("vParquet3").is_err());
     }
 }
