@@ -1,13 +1,14 @@
-//! Where things are kept that are not blocks: backups, and decisions of long ago.
+//! Locations that are given as a path or a URL: backups, the audit archive, and the `--store` flag of `takt block`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, absolute};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use object_store::local::LocalFileSystem;
-use object_store::{ObjectStore, parse_url_opts};
+use object_store::{ObjectStore, ObjectStoreScheme, parse_url_opts};
 
-/// A file or a directory, on this machine or in an object store; credentials are taken from the environment.
+/// A file or a directory, on this machine or in an object store. The environment selects the identity for a bucket.
 pub(crate) struct Place {
     pub(crate) store: Arc<dyn ObjectStore>,
     pub(crate) path: object_store::path::Path,
@@ -15,16 +16,30 @@ pub(crate) struct Place {
 
 impl Place {
     /// # Errors
-    /// When there is no such kind of place, or something it needs is missing.
+    /// When the URL is not supported, or the identity is incomplete or unsupported.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if !text.contains("://") {
             return Self::file(Path::new(text));
         }
+        let variables = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Self::url(text, &variables.collect())
+    }
+
+    fn url(text: &str, variables: &BTreeMap<String, String>) -> Result<Self> {
         let url =
             reqwest::Url::parse(text).with_context(|| format!("`{text}` is not a valid URL"))?;
-        let (store, path) = parse_url_opts(&url, std::env::vars())
+        let (scheme, path) = ObjectStoreScheme::parse(&url)
             .with_context(|| format!("cannot use `{text}` as a storage location; expected a local path or an `s3://`, `gs://` or `az://` URL"))?;
-        let store = store.into();
+        let unusable = || format!("cannot use `{text}` as a storage location");
+        let bucket = takt_store::open_url(&scheme, url.as_str(), variables);
+        let store = match bucket.with_context(unusable)? {
+            Some(bucket) => bucket,
+            None => parse_url_opts(&url, variables)
+                .with_context(unusable)?
+                .0
+                .into(),
+        };
         Ok(Self { store, path })
     }
 
@@ -33,5 +48,31 @@ impl Place {
         let path = object_store::path::Path::from_absolute_path(path)?;
         let store = Arc::new(LocalFileSystem::new().with_fsync(true));
         Ok(Self { store, path })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_bucket_url_needs_a_complete_identity() {
+        let bucket = takt_testkit::Bucket::start(0).await.unwrap();
+        let variables = [
+            ("AWS_ENDPOINT_URL", bucket.address()),
+            ("AWS_ALLOW_HTTP", "true"),
+            ("AWS_ACCESS_KEY_ID", "a"),
+        ];
+        let mut variables =
+            BTreeMap::from(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let error = Place::url("s3://b/backups/log", &variables).err().unwrap();
+        assert!(format!("{error:#}").contains("set `AWS_SECRET_ACCESS_KEY`"));
+
+        variables.insert("AWS_SECRET_ACCESS_KEY".to_owned(), "b".to_owned());
+        let place = Place::url("s3://b/backups/log", &variables).unwrap();
+        place.store.put(&place.path, "events".into()).await.unwrap();
+        assert_eq!(bucket.ending("backups/log").await, ["events"]);
     }
 }

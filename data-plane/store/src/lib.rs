@@ -48,8 +48,8 @@ pub use conditional::ConditionalWrites;
 pub use groups::{Group, Groups};
 pub use metrics::Metrics;
 pub use open::{
-    Azure, Backend, DataProtection, DiskCacheSettings, Encryption, Environment, Gcs, S3, Settings,
-    aws_credentials, identity, open as client,
+    Azure, Backend, CredentialsError, DataProtection, DiskCacheSettings, Encryption, Environment,
+    Gcs, S3, Settings, aws_credentials, identity, open as client, open_url,
 };
 pub use partitions::PartitionReader;
 pub use read::{Decode, Decoded};

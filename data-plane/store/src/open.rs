@@ -2,6 +2,8 @@
 
 mod aws;
 mod azure;
+mod container;
+mod credentials;
 mod environment;
 mod federation;
 mod google;
@@ -9,6 +11,7 @@ mod network;
 mod protection;
 #[cfg(test)]
 mod tests;
+mod url;
 
 use std::fmt;
 use std::os::unix::fs::MetadataExt as _;
@@ -23,9 +26,11 @@ use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 
+pub use self::credentials::CredentialsError;
 pub use self::environment::Environment;
 use self::network::Connector;
 pub use self::protection::DataProtection;
+pub use self::url::open_url;
 use crate::Error;
 use crate::listing::DirectoryLister;
 
@@ -216,7 +221,10 @@ impl Client {
         Self::connect(settings, Connector(settings.environment.clone()))
     }
 
-    fn connect(settings: &Settings, connector: impl HttpConnector) -> Result<Self, Error> {
+    fn connect(settings: &Settings, connector: impl HttpConnector + Clone) -> Result<Self, Error> {
+        if let Some(class) = &settings.merged_class {
+            network::check_header(class, "`storage.merged_class`")?;
+        }
         Ok(match &settings.backend {
             Backend::Local { path } => local(path, settings.read_only)?,
             Backend::S3(it) => {

@@ -7,12 +7,14 @@ use http::{HeaderValue, Uri};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::HttpConnector;
 
-use super::network::{self, check_url};
+use super::container::{Token, WithToken};
+use super::credentials::{Identity, checked};
+use super::network::{self, check_header, check_url};
 use super::{Encryption, Environment, S3, Settings, read_file};
 use crate::Error;
 
-/// A builder that has credentials, and a description of their identity.
-type Authenticated = Result<(AmazonS3Builder, String), Error>;
+/// A builder that has credentials, and their identity.
+type Authenticated = Result<(AmazonS3Builder, Identity), Error>;
 
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_KEY: &str = "AWS_SECRET_ACCESS_KEY";
@@ -20,14 +22,18 @@ const SESSION_TOKEN: &str = "AWS_SESSION_TOKEN";
 const ROLE: &str = "AWS_ROLE_ARN";
 const WEB_TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 const TASK_PATH: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
-const POD_URL: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
-const POD_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+const CONTAINER_URL: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+const CONTAINER_TOKEN: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
+const CONTAINER_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+/// The endpoints that the client uses for an ECS task and, by default, for an EC2 instance.
+const TASK_ENDPOINT: &str = "http://169.254.170.2";
+const INSTANCE_ENDPOINT: &str = "http://169.254.169.254";
 
 /// Returns the client and a description of its identity.
 pub(super) fn client(
     s3: &S3,
     settings: &Settings,
-    connector: impl HttpConnector,
+    connector: impl HttpConnector + Clone,
 ) -> Result<(AmazonS3, String), Error> {
     let has_keys = s3.access_key.is_some() || s3.secret_key.is_some() || s3.session_token.is_some();
     // With keys in the file, the variables may be meant for another account or another store.
@@ -39,6 +45,7 @@ pub(super) fn client(
     };
     let own_region = environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
     let region = s3.region.as_deref().or(own_region).unwrap_or("us-east-1");
+    check_header(region, "the region")?;
     let ca_bundle = environment.get("AWS_CA_BUNDLE").map(Path::new);
     let is_path_style = uses_path_style(s3);
     let mut builder = AmazonS3Builder::new()
@@ -47,15 +54,22 @@ pub(super) fn client(
         .with_virtual_hosted_style_request(!is_path_style)
         .with_retry(network::retry(settings))
         .with_client_options(network::options(settings, s3.insecure, ca_bundle)?)
-        .with_http_connector(connector);
+        .with_http_connector(connector.clone());
     if let Some(endpoint) = &s3.endpoint {
         let mut url = network::url(endpoint, s3.insecure);
+        check_url(&url, "`storage.s3.endpoint`")?;
         // The client does not add the bucket to the host name of a custom endpoint.
         if !is_path_style {
             url = url.replacen("://", &format!("://{}.", s3.bucket), 1);
         }
-        check_url(&url, "`storage.s3.endpoint`")?;
+        check_url(&format!("{url}/{}", s3.bucket), "the bucket name")?;
         builder = builder.with_endpoint(url);
+    } else {
+        let url = match is_path_style {
+            true => format!("https://s3.{region}.amazonaws.com/{}", s3.bucket),
+            false => format!("https://{}.s3.{region}.amazonaws.com", s3.bucket),
+        };
+        check_url(&url, "the bucket name and the region")?;
     }
     let builder = match &s3.sse {
         None => builder,
@@ -65,11 +79,18 @@ pub(super) fn client(
         }
         Some(Encryption::Kms { key_id }) => builder.with_sse_kms_encryption(key_id),
     };
-    let (builder, identity) = match has_keys {
+    let sts_region = own_region.unwrap_or(region);
+    let (mut builder, identity) = match has_keys {
         true => configured_keys(builder, s3)?,
-        false => from_environment(builder, environment, own_region.unwrap_or(region))?,
+        false => from_environment(builder, environment, sts_region, connector.clone())?,
     };
-    Ok((builder.build().map_err(Error::Open)?, identity))
+    if let Some(url) = &identity.token_url {
+        let unchecked = builder.clone().build().map_err(Error::Open)?;
+        builder = builder.with_credentials(checked(unchecked.credentials(), url));
+    }
+    // The connector of a container endpoint must not be used for the bucket.
+    let client = builder.with_http_connector(connector).build();
+    Ok((client.map_err(Error::Open)?, identity.description))
 }
 
 /// Returns whether the bucket goes in the URL's path. An IP address has no subdomains, and a wildcard certificate does not cover
@@ -88,9 +109,9 @@ fn configured_keys(builder: AmazonS3Builder, s3: &S3) -> Authenticated {
         let reason = "the credentials in `storage.s3` are incomplete; set both `access_key` and `secret_key`, or remove them and `session_token`";
         return Err(Error::Setup(reason.to_owned()));
     };
-    let builder = with_keys(builder, id, secret, s3.session_token.as_deref());
+    let builder = with_keys(builder, id, secret, s3.session_token.as_deref())?;
     let identity = "the access key in `storage.s3.access_key`";
-    Ok((builder, identity.to_owned()))
+    Ok((builder, Identity::key(identity)))
 }
 
 fn with_keys(
@@ -98,13 +119,15 @@ fn with_keys(
     id: &str,
     secret: &str,
     token: Option<&str>,
-) -> AmazonS3Builder {
+) -> Result<AmazonS3Builder, Error> {
+    check_header(id, "the AWS access key ID")?;
+    check_header(token.unwrap_or_default(), "the AWS session token")?;
     let builder = builder.with_access_key_id(id);
     let builder = builder.with_secret_access_key(secret);
-    match token {
+    Ok(match token {
         Some(token) => builder.with_token(token),
         None => builder,
-    }
+    })
 }
 
 /// Selects an identity in the order of the AWS SDKs.
@@ -112,13 +135,17 @@ fn from_environment(
     builder: AmazonS3Builder,
     environment: &Environment,
     sts_region: &str,
+    connector: impl HttpConnector,
 ) -> Authenticated {
     let has_any = |names: &[&str]| environment.first(names).is_some();
     if has_any(&[KEY_ID, SECRET_KEY, SESSION_TOKEN]) {
         let id = environment.require(KEY_ID, "an AWS access key")?;
         let secret = environment.require(SECRET_KEY, "an AWS access key")?;
-        let builder = with_keys(builder, id, secret, environment.get(SESSION_TOKEN));
-        return Ok((builder, format!("the access key in `{KEY_ID}`")));
+        let builder = with_keys(builder, id, secret, environment.get(SESSION_TOKEN))?;
+        return Ok((
+            builder,
+            Identity::key(format!("the access key in `{KEY_ID}`")),
+        ));
     }
     if has_any(&[ROLE, WEB_TOKEN_FILE]) {
         return web_identity(builder, environment, sts_region);
@@ -136,10 +163,13 @@ fn from_environment(
             return Err(Error::Setup(reason));
         }
         let builder = builder.with_config(Key::ContainerCredentialsRelativeUri, path);
-        return Ok((builder, "the ECS task role".to_owned()));
+        return Ok((
+            builder,
+            Identity::issued_by(TASK_ENDPOINT, "the ECS task role"),
+        ));
     }
-    if has_any(&[POD_URL, POD_TOKEN_FILE]) {
-        return pod_identity(builder, environment);
+    if has_any(&[CONTAINER_URL, CONTAINER_TOKEN, CONTAINER_TOKEN_FILE]) {
+        return container_role(builder, environment, connector);
     }
     instance_role(builder, environment)
 }
@@ -158,41 +188,64 @@ fn web_identity(
         None => format!("https://sts.{region}.amazonaws.com"),
     };
     check_url(&sts, "`AWS_ENDPOINT_URL_STS` and the region")?;
+    if network::is_plain_http(Some(&sts)) {
+        let reason = "`AWS_ENDPOINT_URL_STS` must be an HTTPS URL";
+        return Err(Error::Setup(reason.to_owned()));
+    }
     let session = environment.get("AWS_ROLE_SESSION_NAME").unwrap_or("takt");
     let builder = builder
         .with_config(Key::RoleArn, role)
         .with_config(Key::WebIdentityTokenFile, file)
         .with_config(Key::RoleSessionName, session)
-        .with_config(Key::StsEndpoint, sts);
+        .with_config(Key::StsEndpoint, &sts);
     let identity = format!("the role `{role}`, through web identity (IRSA)");
-    Ok((builder, identity))
+    Ok((builder, Identity::issued_by(&sts, identity)))
 }
 
-fn pod_identity(builder: AmazonS3Builder, environment: &Environment) -> Authenticated {
-    let url = environment.require(POD_URL, "EKS Pod Identity")?;
-    let file = environment.require(POD_TOKEN_FILE, "EKS Pod Identity")?;
-    check_url(url, &format!("`{POD_URL}`"))?;
-    let token = read_file(Path::new(file), "the EKS Pod Identity token")?;
-    // The client sends the file as a header, and would panic on an invalid one.
-    if HeaderValue::from_bytes(&token).is_err() {
-        let reason = format!("the token in `{file}` must not contain a line break");
-        return Err(Error::Setup(reason));
-    }
+/// Selects EKS Pod Identity or another container credentials endpoint. As in the AWS SDKs, the token is optional, and its file
+/// takes precedence over its variable.
+fn container_role(
+    builder: AmazonS3Builder,
+    environment: &Environment,
+    connector: impl HttpConnector,
+) -> Authenticated {
+    let url = environment.require(CONTAINER_URL, "container credentials")?;
+    check_url(url, &format!("`{CONTAINER_URL}`"))?;
+    let token = match environment.find(&[CONTAINER_TOKEN_FILE, CONTAINER_TOKEN]) {
+        Some((CONTAINER_TOKEN_FILE, file)) => Token::File(file.into()),
+        Some((name, value)) => {
+            let invalid = |_| Error::Setup(format!("`{name}` must not contain a line break"));
+            let mut value = HeaderValue::from_str(value).map_err(invalid)?;
+            value.set_sensitive(true);
+            Token::Value(value)
+        }
+        None => Token::None,
+    };
+    token.read()?;
     let builder = builder
         .with_config(Key::ContainerCredentialsFullUri, url)
-        .with_config(Key::ContainerAuthorizationTokenFile, file);
-    Ok((builder, "the role from EKS Pod Identity".to_owned()))
+        // The client uses the URL only together with a file. The connector replaces the empty token.
+        .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null")
+        .with_http_connector(WithToken {
+            inner: connector,
+            token,
+        });
+    let identity = "the role from EKS Pod Identity or another container credentials endpoint";
+    Ok((builder, Identity::issued_by(url, identity)))
 }
 
-fn instance_role(mut builder: AmazonS3Builder, environment: &Environment) -> Authenticated {
+fn instance_role(builder: AmazonS3Builder, environment: &Environment) -> Authenticated {
     let disabled = environment.get("AWS_EC2_METADATA_DISABLED");
     if disabled.is_some_and(|it| it.eq_ignore_ascii_case("true")) {
         let reason = "no AWS credentials are configured, and `AWS_EC2_METADATA_DISABLED` forbids the instance's role; see docs/object-storage.md";
         return Err(Error::Setup(reason.to_owned()));
     }
-    if let Some(url) = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT") {
-        check_url(url, "`AWS_EC2_METADATA_SERVICE_ENDPOINT`")?;
-        builder = builder.with_metadata_endpoint(url.trim_end_matches('/'));
-    }
-    Ok((builder, "the role of the EC2 instance".to_owned()))
+    let url = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    let url = url.unwrap_or(INSTANCE_ENDPOINT);
+    check_url(url, "`AWS_EC2_METADATA_SERVICE_ENDPOINT`")?;
+    let builder = builder.with_metadata_endpoint(url.trim_end_matches('/'));
+    Ok((
+        builder,
+        Identity::issued_by(url, "the role of the EC2 instance"),
+    ))
 }

@@ -2,17 +2,28 @@
 
 use std::path::Path;
 
-use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder, authority_hosts};
+use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder, authority_hosts, split_sas};
 use object_store::client::HttpConnector;
 
-use super::network::{self, check_url};
+use super::credentials::{Identity, checked};
+use super::network::{self, check_header, check_url};
 use super::{Azure, Environment, Settings, read_file};
 use crate::Error;
 
-/// A builder that has credentials, and a description of their identity.
-type Authenticated = Result<(MicrosoftAzureBuilder, String), Error>;
+/// A builder that has credentials, and their identity.
+type Authenticated = Result<(MicrosoftAzureBuilder, Identity), Error>;
 
 const CLIENT_ID: &str = "AZURE_CLIENT_ID";
+/// The names that the Azure CLI and other tools have for the account key and for a shared access signature (SAS).
+const ACCOUNT_KEY: [&str; 4] = [
+    "AZURE_STORAGE_KEY",
+    "AZURE_STORAGE_ACCOUNT_KEY",
+    "AZURE_STORAGE_ACCESS_KEY",
+    "AZURE_STORAGE_MASTER_KEY",
+];
+const SAS_TOKEN: [&str; 2] = ["AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_SAS_KEY"];
+/// The endpoint that the client uses by default for a managed identity.
+const METADATA_ENDPOINT: &str = "http://169.254.169.254";
 
 /// Returns the client and a description of its identity.
 pub(super) fn client(
@@ -20,6 +31,7 @@ pub(super) fn client(
     settings: &Settings,
     connector: impl HttpConnector,
 ) -> Result<(MicrosoftAzure, String), Error> {
+    check_header(&azure.storage_account_name, "the storage account name")?;
     let insecure = network::is_plain_http(azure.endpoint.as_deref());
     let mut builder = MicrosoftAzureBuilder::new()
         .with_account(&azure.storage_account_name)
@@ -31,22 +43,31 @@ pub(super) fn client(
         builder = builder.with_endpoint(network::url(endpoint, insecure));
     }
     let environment = &settings.environment;
-    let (builder, identity) = match (&azure.storage_account_key, &azure.user_assigned_id) {
+    let (mut builder, identity) = match (&azure.storage_account_key, &azure.user_assigned_id) {
         (Some(key), _) => {
             let identity = "the account key in `storage.azure.storage_account_key`";
-            (builder.with_access_key(key), identity.to_owned())
+            (builder.with_access_key(key), Identity::key(identity))
         }
         (None, Some(id)) => managed_identity(builder, environment, Some(id.as_str()))?,
         (None, None) => from_environment(builder, environment)?,
     };
-    Ok((builder.build().map_err(Error::Open)?, identity))
+    if let Some(url) = &identity.token_url {
+        let unchecked = builder.clone().build().map_err(Error::Open)?;
+        builder = builder.with_credentials(checked(unchecked.credentials(), url));
+    }
+    Ok((builder.build().map_err(Error::Open)?, identity.description))
 }
 
-/// Selects the account key, or else an identity in the order of the Azure SDKs.
+/// Selects the account key or a SAS token, or else an identity in the order of the Azure SDKs.
 fn from_environment(builder: MicrosoftAzureBuilder, environment: &Environment) -> Authenticated {
-    if let Some(key) = environment.get("AZURE_STORAGE_KEY") {
-        let identity = "the account key in `AZURE_STORAGE_KEY`";
-        return Ok((builder.with_access_key(key), identity.to_owned()));
+    if let Some((name, key)) = environment.find(&ACCOUNT_KEY) {
+        let identity = Identity::key(format!("the account key in `{name}`"));
+        return Ok((builder.with_access_key(key), identity));
+    }
+    if let Some((name, token)) = environment.find(&SAS_TOKEN) {
+        let invalid = |_| Error::Setup(format!("`{name}` is not a valid SAS token"));
+        let builder = builder.with_sas_authorization(split_sas(token).map_err(invalid)?);
+        return Ok((builder, Identity::key(format!("the SAS token in `{name}`"))));
     }
     if let Some(secret) = environment.get("AZURE_CLIENT_SECRET") {
         let builder = builder.with_client_secret(secret);
@@ -59,6 +80,7 @@ fn from_environment(builder: MicrosoftAzureBuilder, environment: &Environment) -
         let builder = builder.with_federated_token_file(file);
         return application(builder, environment, "workload identity");
     }
+    environment.reject(&["AZURE_STORAGE_CONNECTION_STRING"], "a connection string")?;
     managed_identity(builder, environment, environment.get(CLIENT_ID))
 }
 
@@ -79,9 +101,9 @@ fn application(
     let builder = builder
         .with_client_id(client)
         .with_tenant_id(tenant)
-        .with_authority_host(host);
+        .with_authority_host(&host);
     let identity = format!("the client `{client}` of tenant `{tenant}`, through {method}");
-    Ok((builder, identity))
+    Ok((builder, Identity::issued_by(&host, identity)))
 }
 
 fn managed_identity(
@@ -92,7 +114,8 @@ fn managed_identity(
     let of_service_fabric = ["IDENTITY_SERVER_THUMBPRINT"];
     environment.reject(&of_service_fabric, "the managed identity of Service Fabric")?;
     let has_header = environment.get("IDENTITY_HEADER").is_some();
-    match environment.get("IDENTITY_ENDPOINT") {
+    let endpoint = environment.get("IDENTITY_ENDPOINT");
+    match endpoint {
         // App Service and Container Apps. The client reads the header's value itself.
         Some(url) if has_header => {
             check_url(url, "`IDENTITY_ENDPOINT`")?;
@@ -103,11 +126,13 @@ fn managed_identity(
             "the managed identity of Azure Arc, Cloud Shell or Azure ML",
         )?,
     }
-    Ok(match client {
+    let (builder, identity) = match client {
         Some(client) => (
             builder.with_client_id(client),
             format!("the user-assigned managed identity `{client}`"),
         ),
         None => (builder, "the machine's managed identity".to_owned()),
-    })
+    };
+    let url = endpoint.unwrap_or(METADATA_ENDPOINT);
+    Ok((builder, Identity::issued_by(url, identity)))
 }

@@ -10,6 +10,7 @@ const VARIABLES: &[&str] = &[
     "AWS_ACCESS_KEY_ID",
     "AWS_CA_BUNDLE",
     "AWS_CONFIG_FILE",
+    "AWS_CONTAINER_AUTHORIZATION_TOKEN",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
@@ -30,7 +31,13 @@ const VARIABLES: &[&str] = &[
     "AZURE_CLIENT_ID",
     "AZURE_CLIENT_SECRET",
     "AZURE_FEDERATED_TOKEN_FILE",
+    "AZURE_STORAGE_ACCESS_KEY",
+    "AZURE_STORAGE_ACCOUNT_KEY",
+    "AZURE_STORAGE_CONNECTION_STRING",
     "AZURE_STORAGE_KEY",
+    "AZURE_STORAGE_MASTER_KEY",
+    "AZURE_STORAGE_SAS_KEY",
+    "AZURE_STORAGE_SAS_TOKEN",
     "AZURE_TENANT_ID",
     "AZURE_USERNAME",
     "IDENTITY_ENDPOINT",
@@ -80,6 +87,11 @@ impl Environment {
         names.iter().find_map(|name| self.get(name))
     }
 
+    /// Returns the name and the value of the first of these variables that is set.
+    pub(super) fn find<'a>(&self, names: &[&'a str]) -> Option<(&'a str, &str)> {
+        names.iter().find_map(|name| Some((*name, self.get(name)?)))
+    }
+
     /// Returns a variable that `identity` cannot work without.
     pub(super) fn require(&self, name: &str, identity: &str) -> Result<&str, Error> {
         self.get(name).ok_or_else(|| {
@@ -91,8 +103,8 @@ impl Environment {
 
     /// Fails if one of these variables is set. They select `identity`, which Takt does not support.
     pub(super) fn reject(&self, names: &[&str], identity: &str) -> Result<(), Error> {
-        match names.iter().find(|name| self.get(name).is_some()) {
-            Some(name) => Err(Error::Setup(format!(
+        match self.find(names) {
+            Some((name, _)) => Err(Error::Setup(format!(
                 "`{name}` selects {identity}, which Takt does not support; unset it, and use one of the identities in docs/object-storage.md"
             ))),
             None => Ok(()),

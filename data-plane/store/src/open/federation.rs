@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::credentials::Identity;
 use super::network::check_url;
 use super::read_file;
 use crate::Error;
@@ -69,7 +70,21 @@ struct Impersonation {
 #[derive(Deserialize)]
 struct Exchanged {
     access_token: String,
-    expires_in: u32,
+    #[serde(default)]
+    expires_in: Value,
+}
+
+impl Exchanged {
+    /// Returns the token's lifetime in seconds. It is optional (RFC 8693), and some servers send it as a string.
+    fn lifetime(&self) -> Result<u32, Failure> {
+        let text = match &self.expires_in {
+            Value::Null => return Ok(DEFAULT_LIFETIME_SECONDS),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        let invalid = |_| format!("`expires_in` is not a valid number of seconds: {text}").into();
+        text.parse().map_err(invalid)
+    }
 }
 
 /// Provides access tokens, and refreshes each one after half of its lifetime.
@@ -114,7 +129,7 @@ impl Federation {
         })
     }
 
-    pub(super) fn identity(&self) -> String {
+    pub(super) fn identity(&self) -> Identity {
         let url = self.account.service_account_impersonation_url.as_deref();
         let identity = match url.and_then(|url| url.rsplit('/').next()) {
             Some(call) => {
@@ -123,7 +138,8 @@ impl Federation {
             }
             None => format!("a principal of `{}`", self.account.audience),
         };
-        format!("{identity}, through workload identity federation")
+        let description = format!("{identity}, through workload identity federation");
+        Identity::issued_by(&self.account.token_url, description)
     }
 
     /// Reads the other issuer's token, which may have been replaced since the last call.
@@ -165,7 +181,8 @@ impl Federation {
         let response = send(&self.client, post(&account.token_url), body.to_string()).await?;
         let exchanged: Exchanged = serde_json::from_slice(&response)?;
         let Some(url) = &account.service_account_impersonation_url else {
-            return Ok((exchanged.access_token, exchanged.expires_in));
+            let seconds = exchanged.lifetime()?;
+            return Ok((exchanged.access_token, seconds));
         };
         let seconds = account.service_account_impersonation.token_lifetime_seconds;
         let seconds = seconds.unwrap_or(DEFAULT_LIFETIME_SECONDS);

@@ -9,12 +9,16 @@ use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use super::credentials::{Identity, checked};
 use super::federation::{ExternalAccount, Federation};
 use super::{Environment, Gcs, Settings, network, read_file};
 use crate::Error;
 
 /// Where `gcloud auth application-default login` saves credentials, relative to the home directory.
 const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
+/// The endpoints that the client uses for the machine's service account and for a user account.
+const METADATA_ENDPOINT: &str = "http://metadata.google.internal";
+const OAUTH_ENDPOINT: &str = "https://accounts.google.com";
 
 /// Returns the client and a description of its identity.
 pub(super) fn client(
@@ -38,11 +42,15 @@ pub(super) fn client(
         Some(file) => from_file(builder, &file, &connector, options)?,
         None => {
             let identity = "the service account that the metadata server provides";
-            (builder, identity.to_owned())
+            (builder, Identity::issued_by(METADATA_ENDPOINT, identity))
         }
     };
-    let client = builder.with_http_connector(connector).build();
-    Ok((client.map_err(Error::Open)?, identity))
+    let mut builder = builder.with_http_connector(connector);
+    if let Some(url) = &identity.token_url {
+        let unchecked = builder.clone().build().map_err(Error::Open)?;
+        builder = builder.with_credentials(checked(unchecked.credentials(), url));
+    }
+    Ok((builder.build().map_err(Error::Open)?, identity.description))
 }
 
 /// Returns the file with the application default credentials, if there is one.
@@ -59,24 +67,32 @@ fn from_file(
     file: &Path,
     connector: &impl HttpConnector,
     options: ClientOptions,
-) -> Result<(GoogleCloudStorageBuilder, String), Error> {
+) -> Result<(GoogleCloudStorageBuilder, Identity), Error> {
     let path = file.display().to_string();
     let unusable = |reason: String| {
         Error::Setup(format!(
             "cannot use the Google credentials in `{path}`: {reason}"
         ))
     };
-    let json = serde_json::from_slice::<Value>(&read_file(file, "the Google credentials")?);
+    let bytes = read_file(file, "the Google credentials")?;
+    let without_bom = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let json = serde_json::from_slice::<Value>(without_bom);
     let json = json.map_err(|error| unusable(error.to_string()))?;
-    let (builder, identity) = match json["type"].as_str() {
+    let (builder, mut identity) = match json["type"].as_str() {
         Some("service_account") | None => {
             let email = json["client_email"].as_str().unwrap_or_default();
-            let builder = builder.with_service_account_path(&path);
-            (builder, format!("the service account `{email}`"))
+            let builder = builder.with_service_account_key(json.to_string());
+            (
+                builder,
+                Identity::key(format!("the service account `{email}`")),
+            )
         }
         Some("authorized_user") => {
             let builder = builder.with_application_credentials(&path);
-            (builder, "a user account".to_owned())
+            (
+                builder,
+                Identity::issued_by(OAUTH_ENDPOINT, "a user account"),
+            )
         }
         Some("external_account") => {
             // The token may come from a local service without TLS.
@@ -93,5 +109,6 @@ fn from_file(
             )));
         }
     };
-    Ok((builder, format!("{identity}, from `{path}`")))
+    identity.description = format!("{}, from `{path}`", identity.description);
+    Ok((builder, identity))
 }

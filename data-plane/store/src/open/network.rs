@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use http::Uri;
+use http::{HeaderValue, Uri};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
@@ -18,7 +18,7 @@ const NEVER_PROXIED: &str =
     "localhost,127.0.0.1,::1,169.254.0.0/16,fd00:ec2::/32,metadata.google.internal";
 
 /// Creates HTTP clients that use the proxies in the environment.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Connector(pub(super) Environment);
 
 impl HttpConnector for Connector {
@@ -119,11 +119,31 @@ pub(super) fn is_plain_http(endpoint: Option<&str>) -> bool {
 
 /// Checks a URL that comes from `origin`. The client would panic on an invalid one at its first request.
 pub(super) fn check_url(url: &str, origin: &str) -> Result<(), Error> {
-    let uri = url.parse::<Uri>().ok();
+    let has_valid_port = |uri: &Uri| {
+        uri.authority().is_some_and(|it| {
+            it.port().is_some() || it.as_str().trim_end_matches(':').ends_with(it.host())
+        })
+    };
+    let uri = url.parse::<Uri>().ok().filter(has_valid_port);
     match uri.as_ref().and_then(Uri::scheme_str) {
         Some("http" | "https") => Ok(()),
         _ => Err(Error::Setup(format!(
-            "`{url}` is not a valid HTTP or HTTPS URL; check {origin}"
+            "`{}` is not a valid HTTP or HTTPS URL; check {origin}",
+            url.escape_debug()
+        ))),
+    }
+}
+
+pub(super) fn is_header_value(text: &str) -> bool {
+    HeaderValue::from_str(text).is_ok()
+}
+
+/// Checks a value that comes from `origin` and is sent in a header. The client would panic on an invalid one.
+pub(super) fn check_header(value: &str, origin: &str) -> Result<(), Error> {
+    match is_header_value(value) {
+        true => Ok(()),
+        false => Err(Error::Setup(format!(
+            "{origin} must not contain a line break or another control character"
         ))),
     }
 }

@@ -32,7 +32,7 @@ impl DataProtection {
 
     pub(super) async fn detect_with(
         settings: &Settings,
-        connector: impl HttpConnector,
+        connector: impl HttpConnector + Clone,
     ) -> Result<Self, Failure> {
         match &settings.backend {
             // GCS returns a generation for every write, also without versioning.

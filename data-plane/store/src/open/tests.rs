@@ -7,6 +7,7 @@ mod azure;
 mod google;
 mod mock;
 mod network;
+mod url;
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use object_store::path::Path;
 use tempfile::NamedTempFile;
 
 use self::mock::Mock;
-use super::{Azure, Backend, Client, Environment, S3, Settings, sweep_staged};
+use super::{Azure, Backend, Client, CredentialsError, Environment, S3, Settings, sweep_staged};
 
 type Variables<'a> = &'a [(&'a str, &'a str)];
 
@@ -51,6 +52,13 @@ async fn try_put(client: &Client) -> object_store::Result<()> {
 
 async fn put(client: &Client) {
     try_put(client).await.unwrap();
+}
+
+/// Returns the cause of a write that fails for lack of credentials.
+async fn credentials_error(client: &Client) -> String {
+    let error = anyhow::Error::from(try_put(client).await.unwrap_err());
+    assert!(error.root_cause().is::<CredentialsError>(), "{error:?}");
+    error.root_cause().to_string()
 }
 
 /// A temporary file with a token, a key or a certificate.

@@ -1,6 +1,6 @@
 //! Identities, encryption and addressing of S3.
 
-use super::{Mock, TextFile, assert_contains, connect, put, setup_error, try_put};
+use super::{Mock, TextFile, assert_contains, connect, credentials_error, put, setup_error};
 use crate::{Backend, Encryption, S3};
 
 const ROLE: &str = "arn:aws:iam::111122223333:role/traces";
@@ -57,8 +57,9 @@ async fn web_identity_assumes_the_role_with_the_current_token() {
     }
 
     mock.respond("//sts.", 403, "AccessDenied");
-    let error = try_put(&client).await.unwrap_err();
-    assert_contains(&error.to_string(), "AccessDenied");
+    let error = credentials_error(&client).await;
+    assert_contains(&error, "from `sts.eu-west-1.amazonaws.com`");
+    assert_contains(&error, "AccessDenied");
     let [only] = mock.requests();
     assert_contains(&only.url, "//sts.");
 }
@@ -73,13 +74,96 @@ async fn pod_identity_sends_the_current_token() {
     let client = connect(&mock, Backend::S3(keyless()), &variables);
     assert_contains(&client.identity, "EKS Pod Identity");
     for token in ["first", "second"] {
-        file.write(token);
+        file.write(&format!("{token}\n"));
         mock.respond(POD_URL, 200, &credentials(token));
         put(&client).await;
         let [agent, stored] = mock.requests();
         assert_eq!(agent.url, POD_URL);
         assert_eq!(agent.header("authorization"), token);
         assert_contains(stored.header("authorization"), &format!("={token}/"));
+    }
+    file.write("two\nlines");
+    assert_contains(&credentials_error(&client).await, "line break");
+}
+
+#[tokio::test]
+async fn a_container_endpoint_gets_the_token_in_the_variable_or_none() {
+    let mock = Mock::start().await;
+    mock.respond(POD_URL, 200, &credentials("ISSUED"));
+    for token in ["secret", ""] {
+        let variables = [
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", POD_URL),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN", token),
+        ];
+        put(&connect(&mock, Backend::S3(keyless()), &variables)).await;
+        let [agent, stored] = mock.requests();
+        assert_eq!(agent.header("authorization"), token);
+        assert_contains(stored.header("authorization"), "=ISSUED/");
+    }
+}
+
+#[tokio::test]
+async fn an_unusable_response_of_the_token_endpoint_fails_only_that_request() {
+    let mock = Mock::start().await;
+    let variables = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", POD_URL)];
+    let client = connect(&mock, Backend::S3(keyless()), &variables);
+    for response in [credentials("line\\nbreak"), "<html>".to_owned()] {
+        mock.respond(POD_URL, 200, &response);
+        assert_contains(&credentials_error(&client).await, "from `169.254.170.23`");
+    }
+    mock.respond(POD_URL, 200, &credentials("ISSUED"));
+    put(&client).await;
+}
+
+#[tokio::test]
+async fn a_value_that_cannot_be_sent_is_an_error() {
+    let mock = Mock::start().await;
+    let text = |text: &str| Some(text.to_owned());
+    let bucket = |name: &str, endpoint, forcepathstyle| S3 {
+        bucket: name.to_owned(),
+        endpoint,
+        forcepathstyle,
+        ..with_keys()
+    };
+    for (s3, expected) in [
+        (
+            S3 {
+                access_key: text("a\n"),
+                ..with_keys()
+            },
+            "access key ID",
+        ),
+        (
+            S3 {
+                session_token: text("t\n"),
+                ..with_keys()
+            },
+            "session token",
+        ),
+        (
+            S3 {
+                region: text("eu\n"),
+                ..with_keys()
+            },
+            "the region",
+        ),
+        (
+            S3 {
+                region: text("eu west"),
+                ..with_keys()
+            },
+            "the region",
+        ),
+        (bucket("my traces", None, false), "bucket name"),
+        (bucket("traces ", None, true), "bucket name"),
+        (bucket("traces ", text("s3.test"), true), "bucket name"),
+        (
+            bucket("tenant:traces", text("s3.test"), false),
+            "bucket name",
+        ),
+        (bucket("traces", text("s3.test:99999"), true), "endpoint"),
+    ] {
+        assert_contains(&setup_error(&mock, Backend::S3(s3), &[]), expected);
     }
 }
 
@@ -99,16 +183,18 @@ async fn the_ecs_task_role_is_refreshed() {
 }
 
 #[tokio::test]
-async fn the_instance_role_applies_without_variables() {
+async fn the_instance_role_applies_without_variables_and_is_refreshed() {
     let mock = Mock::start().await;
     mock.respond("/api/token", 200, "session");
     mock.respond("/security-credentials/", 200, "node");
-    mock.respond("/security-credentials/node", 200, &credentials("NODE"));
     let client = connect(&mock, Backend::S3(keyless()), &[("AWS_ROLE_ARN", "")]);
     assert_contains(&client.identity, "EC2 instance");
-    put(&client).await;
-    let [_, _, _, stored] = mock.requests();
-    assert_contains(stored.header("authorization"), "=NODE/");
+    for key in ["first", "second"] {
+        mock.respond("/security-credentials/node", 200, &credentials(key));
+        put(&client).await;
+        let [_, _, _, stored] = mock.requests();
+        assert_contains(stored.header("authorization"), &format!("={key}/"));
+    }
 }
 
 #[tokio::test]
@@ -133,18 +219,21 @@ async fn keys_in_the_file_come_first_and_then_keys_in_the_environment() {
 
 #[tokio::test]
 async fn an_incomplete_or_unsupported_identity_is_an_error() {
-    let (mock, file) = (Mock::start().await, TextFile::new("token\n"));
+    let (mock, file) = (Mock::start().await, TextFile::new("two\nlines"));
     let role = ("AWS_ROLE_ARN", ROLE);
     let pod_url = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", POD_URL);
     let pod_token = ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", file.path());
     let absent = ("AWS_WEB_IDENTITY_TOKEN_FILE", "/no/such/token");
+    let web_token = ("AWS_WEB_IDENTITY_TOKEN_FILE", file.path());
+    let plain_sts = ("AWS_ENDPOINT_URL_STS", "http://localhost:9");
     let task = ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "v2");
     for (variables, expected) in [
         (vec![("AWS_ACCESS_KEY_ID", "a")], "AWS_SECRET_ACCESS_KEY"),
         (vec![role], "AWS_WEB_IDENTITY_TOKEN_FILE"),
         (vec![absent], "AWS_ROLE_ARN"),
         (vec![role, absent], "/no/such/token"),
-        (vec![pod_url], "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+        (vec![role, web_token, plain_sts], "must be an HTTPS URL"),
+        (vec![pod_token], "AWS_CONTAINER_CREDENTIALS_FULL_URI"),
         (vec![pod_url, pod_token], "line break"),
         (vec![task], "starts with `/`"),
         (vec![("AWS_PROFILE", "prod")], "an AWS profile"),

@@ -1,6 +1,6 @@
 //! Identities of Azure.
 
-use super::{Mock, TextFile, assert_contains, connect, put, setup_error};
+use super::{Mock, TextFile, assert_contains, connect, credentials_error, put, setup_error};
 use crate::{Azure, Backend};
 
 const CLIENT: (&str, &str) = ("AZURE_CLIENT_ID", "client-1");
@@ -56,9 +56,8 @@ async fn a_service_principal_signs_in_with_its_secret() {
 }
 
 #[tokio::test]
-async fn a_managed_identity_is_selected_by_its_client_id() {
+async fn a_managed_identity_is_selected_by_its_client_id_and_is_refreshed() {
     let mock = Mock::start().await;
-    issue(&mock, "issued");
     let (metadata, local) = ("http://169.254.169.254/", "http://localhost:9/msi/token");
     let container_app = vec![("IDENTITY_ENDPOINT", local), ("IDENTITY_HEADER", "h")];
     for (configured, variables, service, expected) in [
@@ -73,12 +72,43 @@ async fn a_managed_identity_is_selected_by_its_client_id() {
         };
         let client = connect(&mock, Backend::Azure(azure), &variables);
         assert_contains(&client.identity, expected.unwrap_or("machine"));
-        put(&client).await;
-        let [request, stored] = mock.requests();
-        assert_contains(&request.url, service);
-        assert_eq!(request.url.split("client_id=").nth(1), expected);
-        assert_eq!(stored.header("authorization"), "Bearer issued");
+        for token in ["first", "second"] {
+            issue(&mock, token);
+            put(&client).await;
+            let [request, stored] = mock.requests();
+            assert_contains(&request.url, service);
+            assert_eq!(request.url.split("client_id=").nth(1), expected);
+            assert_eq!(stored.header("authorization"), format!("Bearer {token}"));
+        }
     }
+}
+
+#[tokio::test]
+async fn an_unusable_token_fails_only_that_request() {
+    let mock = Mock::start().await;
+    let variables = [CLIENT, TENANT, ("AZURE_CLIENT_SECRET", "hidden")];
+    let client = connect(&mock, Backend::Azure(keyless()), &variables);
+    issue(&mock, "line\\nbreak");
+    assert_contains(&credentials_error(&client).await, "line break");
+    let endless = format!(r#"{{"access_token":"t","expires_in":{}}}"#, u64::MAX);
+    mock.respond("/token", 200, &endless);
+    assert_contains(
+        &credentials_error(&client).await,
+        "`login.microsoftonline.com`",
+    );
+    issue(&mock, "issued");
+    put(&client).await;
+}
+
+#[tokio::test]
+async fn a_sas_token_is_sent_in_the_query() {
+    let mock = Mock::start().await;
+    let variables = [CLIENT, ("AZURE_STORAGE_SAS_TOKEN", "?sv=1&sig=a%2Bb")];
+    let client = connect(&mock, Backend::Azure(keyless()), &variables);
+    assert_contains(&client.identity, "AZURE_STORAGE_SAS_TOKEN");
+    put(&client).await;
+    let [stored] = mock.requests();
+    assert_contains(&stored.url, "sv=1&sig=a%2Bb");
 }
 
 #[tokio::test]
@@ -88,6 +118,7 @@ async fn an_account_key_comes_before_other_identities() {
     for (key, variables) in [
         (Some("a2V5".to_owned()), vec![incomplete]),
         (None, vec![incomplete, ("AZURE_STORAGE_KEY", "a2V5")]),
+        (None, vec![("AZURE_STORAGE_ACCOUNT_KEY", "a2V5")]),
     ] {
         let azure = Azure {
             storage_account_key: key,
@@ -110,6 +141,14 @@ async fn an_incomplete_or_unsupported_identity_is_an_error() {
         (vec![token, CLIENT, ("AZURE_TENANT_ID", "a b")], "URL"),
         (vec![CLIENT, TENANT, certificate], "a client certificate"),
         (vec![("IDENTITY_ENDPOINT", "http://localhost:9")], "Arc"),
+        (
+            vec![("AZURE_STORAGE_SAS_TOKEN", "x")],
+            "not a valid SAS token",
+        ),
+        (
+            vec![("AZURE_STORAGE_CONNECTION_STRING", "x")],
+            "a connection string",
+        ),
     ] {
         let error = setup_error(&mock, Backend::Azure(keyless()), &variables);
         assert_contains(&error, expected);

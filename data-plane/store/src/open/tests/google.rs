@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Mock, TextFile, assert_contains, connect, put, settings, setup_error, try_put};
+use super::{
+    Mock, TextFile, assert_contains, connect, credentials_error, put, settings, setup_error,
+};
 use crate::open::Client;
 use crate::{Backend, DataProtection, Gcs};
 
@@ -102,8 +104,26 @@ async fn federation_refreshes_its_token_and_keeps_a_valid_one_during_an_outage()
     let [_, _, stored] = mock.requests();
     assert_eq!(stored.header("authorization"), "Bearer second");
     advance(30).await;
-    let error = try_put(&client).await.unwrap_err();
-    assert_contains(&error.to_string(), "overloaded");
+    assert_contains(&credentials_error(&client).await, "overloaded");
+}
+
+#[tokio::test]
+async fn federation_accepts_a_file_with_a_bom_and_any_form_of_lifetime() {
+    let (mock, token) = (Mock::start().await, TextFile::new("external"));
+    let credentials = external_account(&json!({ "file": token.path() }));
+    let file = TextFile::new(&format!("\u{feff}{credentials}"));
+    let client = || connect(&mock, bucket(), &[(VARIABLE, file.path())]);
+    for response in [
+        r#"{"access_token":"issued","expires_in":"3600"}"#,
+        r#"{"access_token":"issued"}"#,
+    ] {
+        mock.respond(STS, 200, response);
+        put(&client()).await;
+        let [_, stored] = mock.requests();
+        assert_eq!(stored.header("authorization"), "Bearer issued");
+    }
+    issue(&mock, "line\nbreak");
+    assert_contains(&credentials_error(&client()).await, "line break");
 }
 
 #[tokio::test]
