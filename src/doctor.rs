@@ -162,13 +162,16 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
         report.tell("store", bucket::ownership(settings).await)?;
     }
     report.tell("kafka", machine::brokers(settings).await)?;
-    match runs || is_named {
-        true => report.tell("server", server::examine(&connection).await?),
-        false => report.tell(
-            "server",
-            [Finding::ok(format!("no server is running on {address}"))],
-        ),
+    if !runs && !is_named {
+        let stopped = Finding::ok(format!("no server is running on {address}"));
+        return report.tell("server", [stopped]);
     }
+    report.tell("server", server::examine(&connection).await?)?;
+    let issuers = settings.control.auth.sign_in.keys();
+    report.tell(
+        "server",
+        server::sign_in(&connection.admin()?, issuers).await,
+    )
 }
 
 /// Holds this machine's clock against what `whose` clock said, in Unix seconds, at some moment since `asked`.

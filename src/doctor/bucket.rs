@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use object_store::{ObjectStore, ObjectStoreExt as _, path::Path};
 use takt_journal::bucket::Bucket;
-use takt_store::{ConditionalWrites, DataProtection};
+use takt_store::{ConditionalWrites, CredentialsError, DataProtection};
 use tokio::time::Instant;
 
 use super::{Finding, clock};
@@ -17,6 +17,9 @@ use crate::serve::wire;
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 const PROBE: &[u8] = b"written by `takt doctor`; may be deleted\n";
 const ADVICE: &str = "check the endpoint, bucket and credentials under `storage`; the credentials need put, get, list and delete permissions";
+const IDENTITY_ADVICE: &str = "check that this machine can reach the token endpoint, and that the identity exists and trusts this workload; see docs/object-storage.md";
+const LIFECYCLE: &str =
+    "let deleted objects expire soon; see \"Versioning and soft delete\" in docs/object-storage.md";
 const SEE_MANUAL: &str = "see docs/object-storage.md";
 
 /// A directory is a matter of the disk.
@@ -24,30 +27,38 @@ pub(super) async fn examine(settings: &Settings) -> Vec<Finding> {
     if matches!(settings.storage.backend, Backend::Local { .. }) {
         return Vec::new();
     }
-    let problem = |error: anyhow::Error, advice| {
-        let seen = format!("{error}: {}", error.root_cause());
-        Finding::problem(seen, advice)
-    };
     let mut findings = match takt_store::identity(&wire::store(settings)) {
-        Ok(identity) => vec![Finding::ok(format!("Takt uses {identity}"))],
+        Ok(identity) => vec![Finding::ok(format!("Takt is configured to use {identity}"))],
         Err(error) => return vec![Finding::problem(error.to_string(), SEE_MANUAL)],
     };
     match rights(settings).await {
         Ok(found) => findings.extend(found),
         Err(error) => {
-            findings.push(problem(error, ADVICE));
+            findings.push(problem(&error, ADVICE));
             return findings;
         }
     }
     findings.extend(conditions(settings).await.unwrap_or_else(|error| {
         let advice = "a cluster needs an object store that supports `If-None-Match: *`, and permissions under `cluster.prefix`";
-        Some(problem(error, advice))
+        Some(problem(&error, advice))
     }));
     if !settings.storage.read_only {
         findings.extend(Box::pin(deleted_objects(settings)).await);
     }
     findings.extend(storage_class(settings));
     findings
+}
+
+/// Describes a failed check. `advice` applies unless the token endpoint is at fault.
+fn problem(error: &anyhow::Error, advice: &str) -> Finding {
+    let cause = error.root_cause();
+    if cause.is::<CredentialsError>() {
+        return Finding::problem(cause.to_string(), IDENTITY_ADVICE);
+    }
+    match error.chain().len() {
+        1 => Finding::problem(error.to_string(), advice),
+        _ => Finding::problem(format!("{error}: {cause}"), advice),
+    }
 }
 
 /// Warns if verification reads the blocks too often for S3 to move them to a cheaper tier.
@@ -65,7 +76,6 @@ fn storage_class(settings: &Settings) -> Option<Finding> {
 
 /// Warns about each bucket that keeps the objects that Takt deletes.
 async fn deleted_objects(settings: &Settings) -> Vec<Finding> {
-    const LIFECYCLE: &str = "let deleted objects expire soon; see \"Versioning and soft delete\" in docs/object-storage.md";
     let backend = &settings.storage.backend;
     let bucket_of = |backend: &Backend| {
         let path = backend.path().display().to_string();
@@ -79,25 +89,29 @@ async fn deleted_objects(settings: &Settings) -> Vec<Finding> {
     }
     let mut findings = Vec::new();
     for (bucket, store) in buckets {
-        let found = match DataProtection::detect(&impatient(store)).await {
-            Ok(found) => found,
+        match DataProtection::detect(&impatient(store)).await {
+            Ok(found) => findings.extend(data_protection(&bucket, found)),
             Err(error) => {
-                findings.push(Finding::warning(format!("`{bucket}`: {error}"), LIFECYCLE));
-                continue;
+                findings.push(Finding::warning(format!("`{bucket}`: {error}"), LIFECYCLE))
             }
-        };
-        let features = [
-            (found.versioning, "versioning"),
-            (found.soft_delete, "soft delete"),
-        ];
-        for (_, feature) in features.into_iter().filter(|(is_on, _)| *is_on) {
-            let seen = format!(
-                "`{bucket}` has {feature} enabled, so it keeps and bills deleted objects, including redacted spans"
-            );
-            findings.push(Finding::warning(seen, LIFECYCLE));
         }
     }
     findings
+}
+
+/// Returns a warning for each feature that is enabled.
+fn data_protection(bucket: &str, found: DataProtection) -> impl Iterator<Item = Finding> {
+    let features = [
+        (found.versioning, "versioning"),
+        (found.soft_delete, "soft delete"),
+    ];
+    let enabled = features.into_iter().filter(|(is_on, _)| *is_on);
+    enabled.map(move |(_, feature)| {
+        let seen = format!(
+            "`{bucket}` has {feature} enabled, so it keeps and bills deleted objects, including redacted spans"
+        );
+        Finding::warning(seen, LIFECYCLE)
+    })
 }
 
 fn impatient(settings: takt_store::Settings) -> takt_store::Settings {
@@ -143,16 +157,20 @@ async fn rights(settings: &Settings) -> Result<Vec<Finding>> {
     let put = store.put(&probe, PROBE.into()).await;
     put.context("cannot put an object")?;
     let read = read(&*store, &dir, &probe).await;
-    let conditional = ConditionalWrites::probe(&*store, &probe).await;
     let deleted = store.delete(&probe).await;
     deleted.with_context(|| format!("cannot delete `{probe}`"))?;
     let (written, took) = (read?, asked.elapsed());
+
+    let probe = dir.join("conditional");
+    let conditional = ConditionalWrites::probe_new(&*store, &probe).await?;
+    let deleted = store.delete(&probe).await;
+    deleted.with_context(|| format!("cannot delete `{probe}`"))?;
     Ok(vec![
         Finding::ok(format!(
             "put, get, list and delete work ({took:.0?} in total)"
         )),
         clock("the object store", written, asked),
-        conditional_writes(&conditional?),
+        conditional_writes(&conditional),
     ])
 }
 
@@ -163,7 +181,9 @@ fn conditional_writes(found: &ConditionalWrites) -> Finding {
             "the object store ignores the condition of a conditional write",
             "let only one process write to this bucket, or use an object store that supports `If-None-Match: *`",
         ),
-        (None, _) => Finding::ok("a conditional write does not replace an existing object"),
+        (None, _) => Finding::ok(
+            "a conditional write creates a new object, and does not replace an existing one",
+        ),
     }
 }
 
@@ -208,15 +228,22 @@ mod tests {
 
     const KEYS: &str = "access_key: a, secret_key: b";
 
-    /// Examines `bucket`. `s3` has more fields of `storage.s3`, and `storage` more fields of `storage`.
-    async fn examine_with(bucket: &takt_testkit::Bucket, s3: &str, storage: &str) -> Vec<Finding> {
+    /// Returns settings for `bucket`. `s3` has more fields of `storage.s3`, and `storage` more fields of `storage`.
+    fn settings(bucket: &takt_testkit::Bucket, s3: &str, storage: &str) -> Box<Settings> {
         let (file, endpoint) = (tempfile::NamedTempFile::new().unwrap(), bucket.address());
         let text = format!(
             "storage: {{ backend: s3, s3: {{ bucket: b, endpoint: '{endpoint}', insecure: true, {s3} }}, {storage} }}"
         );
         std::fs::write(file.path(), text).unwrap();
-        let config = crate::config::load(Some(file.path()), None).unwrap();
-        Box::pin(examine(&config.settings)).await
+        Box::new(
+            crate::config::load(Some(file.path()), None)
+                .unwrap()
+                .settings,
+        )
+    }
+
+    async fn examine_with(bucket: &takt_testkit::Bucket, s3: &str, storage: &str) -> Vec<Finding> {
+        Box::pin(examine(&settings(bucket, s3, storage))).await
     }
 
     /// Asserts that exactly one finding is not `Ok`, and that it has this verdict and text.
@@ -254,11 +281,55 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_conflict_for_a_new_object_is_a_problem() {
+        let bucket = takt_testkit::Bucket::start(0).await.unwrap();
+        bucket.fail_preconditions(true);
+        let findings = examine_with(&bucket, KEYS, "").await;
+        assert_only(&findings, Verdict::Problem, "rejects conditional writes");
+        assert!(bucket.names().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_failing_token_endpoint_is_not_blamed_on_the_bucket() {
+        let bucket = takt_testkit::Bucket::start(0).await.unwrap();
+        let mut settings = settings(&bucket, "", "");
+        let url = format!("{}/no/credentials", bucket.address());
+        settings.storage.environment = takt_store::Environment::read(&|name| {
+            (name == "AWS_CONTAINER_CREDENTIALS_FULL_URI").then(|| url.clone())
+        });
+        let findings = Box::pin(examine(&settings)).await;
+        assert_only(
+            &findings,
+            Verdict::Problem,
+            "cannot get credentials from `127.0.0.1:",
+        );
+        assert_eq!(findings[1].advice, IDENTITY_ADVICE);
+    }
+
+    #[test]
+    fn a_cause_is_named_once() {
+        let error = anyhow::anyhow!("not listed");
+        assert_eq!(problem(&error, "").seen, "not listed");
+        let error = error.context("cannot list");
+        assert_eq!(problem(&error, "").seen, "cannot list: not listed");
+    }
+
+    #[tokio::test]
     async fn a_versioned_bucket_is_a_warning() {
         let bucket = takt_testkit::Bucket::start(0).await.unwrap();
         bucket.report_versions();
         let findings = examine_with(&bucket, KEYS, "").await;
         assert_only(&findings, Verdict::Warning, "`b` has versioning enabled");
+    }
+
+    #[test]
+    fn soft_delete_is_a_warning() {
+        let found = DataProtection {
+            versioning: false,
+            soft_delete: true,
+        };
+        let findings = Vec::from_iter(data_protection("b", found));
+        assert_only(&findings, Verdict::Warning, "`b` has soft delete enabled");
     }
 
     #[tokio::test]

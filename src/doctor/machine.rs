@@ -29,6 +29,7 @@ pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
     let mut findings = vec![Finding::ok("all fields are valid")];
     let server = &settings.server;
     findings.extend(files(settings));
+    findings.extend(settings.storage.unused_section.clone().map(Finding::from));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != Auth::Required {
             findings.push(Finding::warning(

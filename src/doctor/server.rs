@@ -8,8 +8,10 @@ use chrono::DateTime;
 use takt_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
 use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
 use takt_wire::takt::admin::v1::node_service_client::NodeServiceClient;
+use takt_wire::takt::admin::v1::oidc_issuer_service_client::OidcIssuerServiceClient;
 use takt_wire::takt::admin::v1::{
-    Cluster, GetAttentionRequest, GetClusterRequest, ListNodesRequest, Need, Node, NodeState,
+    Cluster, GetAttentionRequest, GetClusterRequest, GetOidcIssuerRequest, ListNodesRequest, Need,
+    Node, NodeState,
 };
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
@@ -54,6 +56,26 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
         Err(status) => findings.extend(problems.into_iter().chain([unanswered(&status)])),
     }
     Ok(findings)
+}
+
+/// Warns about each sign-in client of the console whose OIDC issuer does not exist. [`examine`] reports failed requests.
+pub(super) async fn sign_in(
+    client: &Client,
+    issuers: impl Iterator<Item = &String>,
+) -> Vec<Finding> {
+    let mut service = OidcIssuerServiceClient::new(client.channel());
+    let mut findings = Vec::new();
+    for name in issuers {
+        let request = client.request(GetOidcIssuerRequest { name: name.clone() });
+        let response = timeout(ANSWERS_WITHIN, service.get_oidc_issuer(request)).await;
+        if matches!(response, Ok(Err(status)) if status.code() == Code::NotFound) {
+            findings.push(Finding::warning(
+                format!("the console has a sign-in client for the OIDC issuer `{name}`, which does not exist"),
+                "correct the name under `control.auth`, or create the issuer; `takt ctl oidc-issuer list` shows the names",
+            ));
+        }
+    }
+    findings
 }
 
 /// Reads a line of `/ready` that names a problem of the process.

@@ -48,7 +48,11 @@ impl Stores {
             disk_cache: settings.storage.disk_cache.clone(),
             ..wire::store(settings)
         };
-        let mut store = Store::open(&with_cache, metrics.clone())?.sharing(caches);
+        if let Some(warning) = &settings.storage.unused_section {
+            tracing::warn!("{}; {}", warning.summary, warning.detail);
+        }
+        let store = Store::open(&with_cache, metrics.clone())?;
+        let mut store = store.sharing(caches).with_problems(problems.clone());
         let mut installation = None;
         if !settings.storage.read_only {
             let own = installation_settings(settings)?;

@@ -84,6 +84,18 @@ control: {{ auth: {{ admin_token_file: {junk} }} }}",
     assert_eq!(problems(&said), ["config", "config", "ports"], "{said}");
 }
 
+#[tokio::test]
+async fn the_doctor_warns_about_a_sign_in_client_without_an_issuer() {
+    let dir = directory();
+    let _server = start(&dir, "control: { auth: { sign_in: typo=console } }").await;
+    let config = dir.path().join("takt.yaml").display().to_string();
+    let (well, said) = takt(&["doctor", "--config", &config]);
+    assert!(
+        well && said.contains("`typo`, which does not exist"),
+        "{said}"
+    );
+}
+
 #[test]
 fn the_doctor_tries_the_rights_to_a_bucket() {
     let Some(store) = prerequisite("TAKT_TEST_VERSITYGW_ENDPOINT") else {

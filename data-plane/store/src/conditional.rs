@@ -6,12 +6,12 @@ use takt_kit::Problem;
 
 use crate::{CLOCK, Error, Store, failed};
 
-/// A store's response to a conditional write of an object that already exists.
+/// A store's response to a conditional write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConditionalWrites {
-    /// It kept the existing object.
+    /// It kept an existing object.
     Enforced,
-    /// It replaced the object.
+    /// It replaced an existing object.
     Ignored,
     /// It failed with this error, although plain writes succeed.
     Rejected(String),
@@ -38,6 +38,20 @@ impl ConditionalWrites {
             Self::Rejected(_) => attempt().await,
             found => Ok(found),
         }
+    }
+
+    /// Does the same as [`Self::probe`] for a `path` without an object, and first tests that a conditional write creates one.
+    ///
+    /// # Errors
+    /// When a plain write fails too.
+    pub async fn probe_new(objects: &dyn ObjectStore, path: &Path) -> Result<Self, Error> {
+        let created = objects.put_opts(path, PutPayload::new(), PutMode::Create.into());
+        let created = created.await;
+        let found = Self::probe(objects, path).await?;
+        Ok(match created {
+            Ok(_) => found,
+            Err(error) => Self::Rejected(takt_kit::cause(&error)),
+        })
     }
 
     /// Returns the problem to report if Takt cannot store blocks.

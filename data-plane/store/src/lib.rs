@@ -27,6 +27,7 @@ pub mod shared;
 mod stripes;
 mod tempo;
 mod upload;
+mod write_attempts;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -55,6 +56,7 @@ pub use partitions::PartitionReader;
 pub use read::{Decode, Decoded};
 pub use stripes::BlockUpload;
 pub use upload::Upload;
+pub use write_attempts::WriteAttempts;
 
 use cache::Caches;
 use objects::persist;
@@ -151,6 +153,7 @@ pub struct Store {
     shared: SharedCaches,
     /// Partitions that this process has found to be damaged.
     suspects: Arc<Mutex<BTreeSet<PartitionId>>>,
+    write_problem: write_attempts::WriteProblem,
     metrics: Metrics,
 }
 
@@ -213,6 +216,7 @@ impl Store {
             caches: Caches::new(cache_bytes),
             shared: SharedCaches::default(),
             suspects: Arc::default(),
+            write_problem: write_attempts::WriteProblem::default(),
             metrics,
         }
     }

@@ -104,13 +104,17 @@ impl Store {
             let stored = self.objects.put_opts(&path, payload, options.clone());
             match stored.await {
                 Ok(_) => Ok(true),
-                Err(object_store::Error::AlreadyExists { .. }) => {
+                Err(conflict @ object_store::Error::AlreadyExists { .. }) => {
                     match self.objects.get(&path).await {
                         // S3 says the same of a conflict in which nothing was stored.
-                        Err(absent @ object_store::Error::NotFound { .. }) => {
+                        Err(object_store::Error::NotFound { .. }) => {
+                            let reason = format!(
+                                "the store rejected the write although the object does not exist: {}",
+                                takt_kit::cause(&conflict)
+                            );
                             Err(object_store::Error::Generic {
                                 store: "conditional put",
-                                source: absent.into(),
+                                source: reason.into(),
                             })
                         }
                         found => Ok(found?.bytes().await? == bytes),

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use takt_kit::Problem;
 use takt_model::ByteSize;
 use takt_store::{DiskCacheSettings, Encryption, Environment};
 
@@ -23,6 +24,8 @@ pub(crate) struct Storage {
     pub(crate) merged_class: Option<String>,
     pub(crate) adopt_tempo_blocks: bool,
     pub(crate) read_only: bool,
+    /// A warning, if the file names a bucket although the backend is `local`.
+    pub(crate) unused_section: Option<Problem>,
 }
 
 /// The one place blocks are in, with what it takes to get there.
@@ -164,6 +167,7 @@ impl Storage {
                 merged_class,
                 adopt_tempo_blocks,
                 read_only,
+                unused_section: unused_section(fields).filter(|_| kind == Kind::Local),
             }
         })
     }
@@ -178,6 +182,21 @@ impl Storage {
             fields.refuse("storage.adopt_tempo_blocks", message);
         }
     }
+}
+
+/// Returns a warning about the first section that names a bucket.
+fn unused_section(fields: &Fields<'_, '_, '_>) -> Option<Problem> {
+    let buckets = ["s3.bucket", "gcs.bucket_name", "azure.container_name"];
+    let (section, _) = buckets
+        .iter()
+        .find(|path| fields.has(path))?
+        .split_once('.')?;
+    Some(Problem::warning(
+        format!("`storage.{section}` is ignored, because `storage.backend` is `local`"),
+        format!(
+            "set `storage.backend: {section}` to store blocks in the bucket, or remove the section"
+        ),
+    ))
 }
 
 fn disk_cache(
@@ -215,7 +234,7 @@ fn local(fields: &mut Fields<'_, '_, '_>, data: &Path) -> PathBuf {
 }
 
 fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
-    fields.section("s3", "Amazon S3 or an S3-compatible store.", |fields| S3 {
+    fields.section("s3", "Amazon S3 or an S3-compatible store.", |fields| { let s3 = S3 {
         bucket: required(fields, "bucket", used, "Name of an existing bucket."),
         prefix: prefix(fields),
         endpoint: fields.optional(
@@ -242,6 +261,18 @@ fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
             "Whether to put the bucket name in the URL path instead of the host name. Most S3-compatible stores need this. Takt always uses the path if `endpoint` is an IP address, and with HTTPS if the bucket name contains dots.",
         ),
         sse: sse(fields),
+    };
+        for (name, value) in [
+            ("region", s3.region.as_deref()),
+            ("access_key", s3.access_key.as_ref().map(Secret::reveal)),
+            ("secret_key", s3.secret_key.as_ref().map(Secret::reveal)),
+            ("session_token", s3.session_token.as_ref().map(Secret::reveal)),
+        ] {
+            if used && value.is_some_and(|it| it.contains(char::is_control)) {
+                fields.refuse(name, "must not contain a line break or another control character; if the value comes from a file or a Secret, remove its final line break");
+            }
+        }
+        s3
     })
 }
 
@@ -331,7 +362,7 @@ fn prefix(fields: &mut Fields<'_, '_, '_>) -> Option<String> {
     )
 }
 
-/// A text that the chosen backend cannot do without.
+/// Reads the name of a bucket or an account, which the selected backend requires.
 fn required(
     fields: &mut Fields<'_, '_, '_>,
     name: &'static str,
@@ -341,6 +372,10 @@ fn required(
     let value: Option<String> = fields.optional(name, "none; required", doc);
     if used && value.is_none() {
         fields.refuse(name, "is required for the selected `storage.backend`");
+    }
+    let is_invalid = |character: char| character.is_whitespace() || character.is_control();
+    if used && value.as_ref().is_some_and(|it| it.contains(is_invalid)) {
+        fields.refuse(name, "must not contain spaces or line breaks");
     }
     value.unwrap_or_default()
 }
@@ -352,6 +387,10 @@ mod tests {
     use crate::serve::wire;
 
     fn store_settings(text: &str) -> takt_store::Settings {
+        wire::store(&settings(text))
+    }
+
+    fn settings(text: &str) -> crate::config::Settings {
         let variable = |name: &str| {
             (name == "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").then(|| "/v2/task".to_owned())
         };
@@ -362,7 +401,32 @@ mod tests {
             host: Some("host".to_owned()),
             target: None,
         };
-        wire::store(&parse("takt.yaml", text, &surroundings).unwrap().settings)
+        parse("takt.yaml", text, &surroundings).unwrap().settings
+    }
+
+    #[test]
+    fn a_line_break_in_a_credential_or_a_space_in_a_bucket_name_is_rejected() {
+        for (s3, field) in [
+            ("bucket: my traces", "bucket"),
+            ("bucket: b, region: '${VALUE}'", "region"),
+            ("bucket: b, access_key: '${VALUE}'", "access_key"),
+            ("bucket: b, secret_key: '${VALUE}'", "secret_key"),
+            ("bucket: b, session_token: '${VALUE}'", "session_token"),
+        ] {
+            let text = format!("storage: {{ backend: s3, s3: {{ {s3} }} }}");
+            let found = problems(&text, &|name| (name == "VALUE").then(|| "a\n".to_owned()));
+            assert_eq!(found.len(), 1, "{found:?}");
+            assert_eq!(found[0].0, format!("storage.s3.{field}"));
+        }
+    }
+
+    #[test]
+    fn a_bucket_with_the_local_backend_is_valid_and_a_warning() {
+        let warning = |text| settings(text).storage.unused_section;
+        let found = warning("storage: { s3: { bucket: my traces } }").unwrap();
+        assert!(found.summary.starts_with("`storage.s3` is ignored"));
+        assert_eq!(warning("storage: { backend: s3, s3: { bucket: b } }"), None);
+        assert_eq!(warning("storage: { backend: local }"), None);
     }
 
     #[test]

@@ -48,6 +48,7 @@ struct Objects {
     /// Takes "if absent" and does not keep it.
     is_careless: AtomicBool,
     rejects_conditions: AtomicBool,
+    fails_preconditions: AtomicBool,
     reports_versions: AtomicBool,
     delay_millis: AtomicU64,
     /// One of so many requests fails; 0 is none.
@@ -102,6 +103,7 @@ impl Bucket {
             behind,
             is_careless: AtomicBool::default(),
             rejects_conditions: AtomicBool::default(),
+            fails_preconditions: AtomicBool::default(),
             reports_versions: AtomicBool::default(),
             delay_millis: AtomicU64::default(),
             is_away: AtomicBool::default(),
@@ -150,6 +152,11 @@ impl Bucket {
     pub fn reject_conditions(&self, reject: bool) {
         let rejects = &self.state.rejects_conditions;
         rejects.store(reject, Ordering::SeqCst);
+    }
+
+    /// Sets whether every conditional PUT gets status 412, even if the object does not exist.
+    pub fn fail_preconditions(&self, fail: bool) {
+        self.state.fails_preconditions.store(fail, Ordering::SeqCst);
     }
 
     /// Makes the response to each later PUT name a version, as a versioned bucket does. Old versions are not kept.
@@ -399,7 +406,8 @@ impl Objects {
             );
         }
         let mut objects = self.objects.lock().await;
-        if if_absent && objects.contains_key(&key) && !self.is_careless.load(Ordering::SeqCst) {
+        let exists = objects.contains_key(&key) || self.fails_preconditions.load(Ordering::SeqCst);
+        if if_absent && exists && !self.is_careless.load(Ordering::SeqCst) {
             return said(
                 StatusCode::PRECONDITION_FAILED,
                 "<Error><Code>PreconditionFailed</Code></Error>",

@@ -1,0 +1,112 @@
+//! Reports a problem while blocks cannot be written, whatever the cause.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use takt_kit::{Problem, Problems};
+use tokio::time::Instant;
+
+use crate::Store;
+
+const PROBLEM: &str = "block_writes";
+/// Failures that end sooner are not a problem.
+const REPORT_AFTER: Duration = Duration::from_secs(10);
+
+/// The problem that all writers of a store share.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WriteProblem {
+    problems: Problems,
+    /// Number of writers that report the problem.
+    writers: Arc<Mutex<usize>>,
+}
+
+/// The attempts of one retry loop that must succeed before a block is stored. Drop it when the loop ends.
+#[derive(Debug)]
+#[must_use]
+pub struct WriteAttempts {
+    problem: WriteProblem,
+    began: Instant,
+    is_reported: bool,
+}
+
+impl WriteAttempts {
+    /// Records a failed attempt. Lasting failures are a problem until this value is dropped.
+    pub fn failed(&mut self, error: &dyn Display) {
+        if self.began.elapsed() < REPORT_AFTER {
+            return;
+        }
+        let mut writers = self.problem.writers.lock();
+        if !self.is_reported {
+            self.is_reported = true;
+            *writers += 1;
+        }
+        let detail = format!(
+            "Spans stay in the journal until it is full, and Takt keeps retrying. Run `takt doctor --config FILE` to test the store. The last error: {error}"
+        );
+        let problem = Problem::critical("Takt cannot write blocks", detail);
+        self.problem.problems.set(PROBLEM, Some(problem));
+    }
+}
+
+impl Drop for WriteAttempts {
+    fn drop(&mut self) {
+        if self.is_reported {
+            let mut writers = self.problem.writers.lock();
+            *writers -= 1;
+            if *writers == 0 {
+                self.problem.problems.set(PROBLEM, None);
+            }
+        }
+    }
+}
+
+impl Store {
+    /// Sets the list to which [`WriteAttempts`] reports.
+    #[must_use]
+    pub fn with_problems(mut self, problems: Problems) -> Self {
+        self.write_problem.problems = problems;
+        self
+    }
+
+    /// Begins to track a retry loop. Call it before the first attempt.
+    pub fn write_attempts(&self) -> WriteAttempts {
+        WriteAttempts {
+            problem: self.write_problem.clone(),
+            began: Instant::now(),
+            is_reported: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::Metrics;
+
+    #[tokio::test(start_paused = true)]
+    async fn lasting_failures_are_a_problem_until_the_last_writer_succeeds() {
+        let problems = Problems::default();
+        let store = Store::over(Arc::new(InMemory::new()), "".into(), 0, Metrics::default());
+        let store = store.with_problems(problems.clone());
+        let mut kept = store.write_attempts();
+        let mut dropped = store.beside("dropped").write_attempts();
+        kept.failed(&"timeout");
+        assert_eq!(problems.own(), []);
+
+        tokio::time::advance(REPORT_AFTER).await;
+        dropped.failed(&"timeout");
+        kept.failed(&"timeout");
+        kept.failed(&"access denied");
+        assert!(problems.own()[0].detail.ends_with("access denied"));
+
+        drop(store.write_attempts());
+        drop(kept);
+        assert!(problems.own()[0].is_critical);
+        drop(dropped);
+        assert_eq!(problems.own(), []);
+    }
+}
