@@ -4,6 +4,7 @@ mod access;
 mod accidents;
 mod ask;
 mod billing;
+mod block_writes;
 mod client_commands;
 mod cluster;
 mod collector;

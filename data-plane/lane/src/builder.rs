@@ -143,9 +143,11 @@ impl BlockBuilder {
             tracing::warn!(%error, "cannot clean up partly written files of quarantined spans");
         }
         let mut backoff = BACKOFF;
+        let mut attempts = self.parts.catalogue.store().write_attempts();
         while self.parts.log.is_shared()
             && let Err(error) = self.settle(&mut cuts).await
         {
+            attempts.failed(&error);
             let pause = backoff.delay();
             tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks from this journal are already in the object store; retrying, and the journal is not read until the check succeeds");
             if !wait(pause, &tasks).await {
@@ -163,6 +165,7 @@ impl BlockBuilder {
         }
         self.parts.live.begin(&cuts);
         while let Err(error) = self.take_back(&unsettled).await {
+            attempts.failed(&error);
             self.store_away.store(true, Ordering::Relaxed);
             let pause = backoff.delay();
             tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks were stored before the last restart; retrying, and no new blocks are written until the check succeeds");
@@ -170,6 +173,7 @@ impl BlockBuilder {
                 return Ok(());
             }
         }
+        drop(attempts);
         self.build(&tasks).await;
         // Nothing of this is needed for safety, the journal has it all; it makes the next start quick.
         self.parts.live.catch_up(Duration::from_secs(5)).await;
@@ -295,8 +299,10 @@ impl BlockBuilder {
         while let Some(sealed) = self.parts.live.sealed(&tenant) {
             let mut backoff = BACKOFF;
             let mut is_begun = false;
+            let mut attempts = self.parts.catalogue.store().write_attempts();
             while let Err(error) = self.write(&tenant, &sealed, &mut is_begun, tasks).await {
                 self.parts.metrics.failures.inc();
+                attempts.failed(&error);
                 let pause = backoff.delay();
                 tracing::warn!(%tenant, block = %sealed.cut.block, %error, retry_in = ?pause, "block not stored; Takt will retry, and until then the block's spans stay in memory in the live store");
                 if !wait(pause, tasks).await {
