@@ -118,7 +118,9 @@ fn parse(name: &str, text: &str, surroundings: &Surroundings<'_>) -> Result<Conf
 /// # Errors
 /// As [`load`].
 pub(crate) fn check(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<ExitCode> {
-    load(path, target)?;
+    if let Some(warning) = load(path, target)?.settings.storage.unused_section {
+        println!("warning: {}; {}", warning.summary, warning.detail);
+    }
     match path {
         Some(path) => println!("{} is valid", path.display()),
         None => println!("no configuration file given; the defaults are valid"),

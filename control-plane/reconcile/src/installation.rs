@@ -71,6 +71,8 @@ pub enum InstallationError {
     Store(String, #[source] object_store::Error),
     #[error("`{0}` did not respond in time")]
     Timeout(String),
+    #[error("`{0}` rejected a conditional write although the object does not exist")]
+    Conflict(String),
     #[error("`{path}` is damaged, or a newer version wrote it: {reason}")]
     Damaged { path: String, reason: String },
     #[error("cannot read the control log: {0}")]

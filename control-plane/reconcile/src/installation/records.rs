@@ -223,7 +223,7 @@ impl Location {
         }
         // S3 also reports a conflict between two writers of which neither has succeeded yet.
         let found = self.read().await?;
-        found.ok_or_else(|| InstallationError::Timeout(self.name.clone()))
+        found.ok_or_else(|| InstallationError::Conflict(self.name.clone()))
     }
 
     pub(super) async fn delete(&self, path: &Path) -> Result<(), InstallationError> {

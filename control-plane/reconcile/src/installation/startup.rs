@@ -160,7 +160,7 @@ impl Installation {
                     return None;
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot look for a backup of the control log; retrying");
+                    tracing::warn!(%error, "the start waits for the store, which may contain a backup of the control log; retrying");
                     sleep(self.settings.period / 2).await;
                 }
             }
