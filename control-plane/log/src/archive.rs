@@ -13,7 +13,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
 use redb::{Durability, ReadTransaction};
 use takt_domain::cluster::ClusterId;
-use takt_kit::Tasks;
+use takt_kit::{Backoff, Tasks};
 use takt_model::{Revision, UnixNano};
 use takt_wire::takt::control::log::v1::{ArchivedBatches, Batch, Stretch};
 
@@ -25,8 +25,8 @@ use crate::store::{AUDIT, Store, corrupt};
 
 /// How often it looks whether there is something to write.
 const EVERY: Duration = Duration::from_secs(5);
-/// The longest pause while the archive does not answer.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// Delays while the archive is unavailable.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(300));
 const OBJECT_BYTES: usize = 1 << 20;
 /// Less than that is written when the oldest of it is so old.
 const WAIT_MAX: Duration = Duration::from_hours(24);
@@ -174,6 +174,7 @@ pub(crate) async fn run(
     tasks: Tasks,
 ) -> io::Result<()> {
     let mut pause = EVERY;
+    let mut backoff = BACKOFF;
     loop {
         tokio::select! {
             biased;
@@ -186,11 +187,14 @@ pub(crate) async fn run(
             archived = put(&archive, &members, &store) => archived?,
         };
         pause = match archived {
-            Ok(()) => EVERY,
+            Ok(()) => {
+                backoff.reset();
+                EVERY
+            }
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
                 tracing::warn!(error, "failed to archive audit records; retrying");
-                (pause * 2).min(PAUSE_MAX)
+                backoff.delay()
             }
         };
     }

@@ -5,7 +5,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use takt_kit::Tasks;
+use takt_kit::{Backoff, Tasks};
 
 use crate::calls::Joined;
 use crate::members::Members;
@@ -24,7 +24,12 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
     };
     let mut asked = 0_usize;
     let mut leader = None;
-    let mut pause = PAUSE_MIN;
+    let max_delay = if members.elastic {
+        PAUSE_ELASTIC
+    } else {
+        PAUSE_MAX
+    };
+    let mut backoff = Backoff::new(PAUSE_MIN * 2, max_delay);
     loop {
         let known = members.others().into_iter().map(|(_, address)| address);
         let places: Vec<String> = at.iter().cloned().chain(known).collect();
@@ -49,11 +54,14 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
             () = tasks.stopped() => return Ok(()),
             answer = asking => answer,
         };
-        match answer {
+        if answer.is_ok() {
+            backoff.reset();
+        }
+        let pause = match answer {
             // Who was away may have been let go, and nobody tells it.
             Ok(Joined::Voter | Joined::Learner) if members.elastic => {
-                pause = PAUSE_MAX;
                 leader = Some(place);
+                PAUSE_MAX
             }
             Ok(Joined::Voter) => {
                 tracing::info!(
@@ -63,12 +71,12 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
                 return Ok(());
             }
             Ok(Joined::AskAt(address)) => {
-                pause = PAUSE_MIN;
                 leader = Some(address);
+                PAUSE_MIN
             }
             Ok(Joined::Learner) => {
-                pause = PAUSE_MIN;
                 leader = Some(place);
+                PAUSE_MIN
             }
             Err(error) => {
                 match members.elastic && members.leader().is_some() {
@@ -79,14 +87,9 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
                         tracing::warn!(%place, %error, "cannot join the control plane yet; retrying")
                     }
                 }
-                let longest = if members.elastic {
-                    PAUSE_ELASTIC
-                } else {
-                    PAUSE_MAX
-                };
-                pause = (pause * 2).min(longest);
+                backoff.delay()
             }
-        }
+        };
         tokio::select! {
             biased;
             () = tasks.stopped() => return Ok(()),

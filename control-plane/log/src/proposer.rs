@@ -16,7 +16,7 @@ use openraft::errors::{
 use takt_domain::{
     Applied, Batch, Command, CommandId, Event, Facts, Fingerprint, Rejection, State, decide,
 };
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Backoff, Clock, Tasks};
 use takt_model::{NodeId, Revision, UnixNano};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -32,8 +32,8 @@ use crate::types::TypeConfig;
 const ROUND_MAX: usize = 1024;
 /// How often a round is decided anew because something else came first.
 const STALE_MAX: usize = 3;
-pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(5);
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(200);
+pub(crate) const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
 /// A command on its way in.
 #[derive(Debug, Clone)]
@@ -174,7 +174,7 @@ impl Proposer {
     async fn serve(&self, jobs: Vec<Job>) -> io::Result<()> {
         let deadline = Instant::now() + self.timeout;
         let mut stale = 0;
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         let failure = loop {
             match tokio::time::timeout_at(deadline, self.round(&jobs)).await {
                 Ok(Ok(answers)) => {
@@ -190,8 +190,7 @@ impl Proposer {
                 }
                 Ok(Err(Setback::Later(reason))) => {
                     self.count_retry(reason);
-                    tokio::time::sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
+                    backoff.wait().await;
                     if Instant::now() >= deadline {
                         break ProposeError::Timeout;
                     }
@@ -430,16 +429,13 @@ pub(crate) async fn confirm_within(
     timeout: Duration,
 ) -> Result<(), ProposeError> {
     let patient = async {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         loop {
             match confirm(raft, node).await {
                 Ok(()) => return Ok(()),
                 Err(Setback::NotLeader(leader)) => return Err(ProposeError::NotLeader { leader }),
                 Err(Setback::Fatal(_)) => return Err(ProposeError::Stopped),
-                Err(Setback::Stale | Setback::Later(_)) => {
-                    tokio::time::sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
-                }
+                Err(Setback::Stale | Setback::Later(_)) => backoff.wait().await,
             }
         }
     };

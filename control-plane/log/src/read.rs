@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::machine::{Published, Raft};
 use crate::members::Members;
-use crate::proposer::{BACKOFF_MAX, BACKOFF_MIN, ProposeError, Setback, forwarded};
+use crate::proposer::{BACKOFF, ProposeError, Setback, forwarded};
 
 /// How long the leader may take to say how far the log is.
 const INDEX_WITHIN: Duration = Duration::from_secs(1);
@@ -96,7 +96,7 @@ impl Reader {
             return Err(ProposeError::NoCluster);
         }
         let deadline = Instant::now() + self.timeout;
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         loop {
             match tokio::time::timeout_at(deadline, attempt()).await {
                 Ok(Ok(answer)) => return Ok(answer),
@@ -104,10 +104,7 @@ impl Reader {
                     return Err(ProposeError::NotLeader { leader });
                 }
                 Ok(Err(Setback::Fatal(_))) => return Err(ProposeError::Stopped),
-                Ok(Err(Setback::Stale | Setback::Later(_))) => {
-                    tokio::time::sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
-                }
+                Ok(Err(Setback::Stale | Setback::Later(_))) => backoff.wait().await,
                 Err(_elapsed) => return Err(ProposeError::Timeout),
             }
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use takt_kit::rate::Throttle;
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Backoff, Clock, Tasks};
 use takt_model::{BlockFormat, Limits, Revision, UnixNano};
 use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::control_service_client::ControlServiceClient;
@@ -30,11 +30,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(6);
 /// How long a replica may take to begin.
 const BEGIN_WITHIN: Duration = Duration::from_secs(3);
 const BEAT_EVERY: Duration = Duration::from_secs(2);
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// Short, so that a decision arrives within a second after the control plane came back.
-const BACKOFF_MAX: Duration = Duration::from_millis(400);
-/// Up to this much is added to each wait, so that nodes do not come all at once.
-const BACKOFF_SPREAD_MILLIS: u64 = 200;
+/// Delay before trying the next replica.
+const NEXT_REPLICA_DELAY: Duration = Duration::from_millis(50);
+/// Delays after all replicas have failed. They are short, so that updates resume within a second of the end of an outage.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(150), Duration::from_millis(600));
 /// What a replica that hears from no leader says is old; others may know better.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 const UPDATE_BYTES_MAX: usize = 64 << 20;
@@ -264,7 +263,8 @@ enum Next {
 impl<S: Source> Follower<S> {
     async fn run(mut self, tasks: Tasks) -> Result<(), DiskError> {
         let mut stopped = pin!(tasks.stopped());
-        let mut away = Away::default();
+        let mut backoff = BACKOFF;
+        let mut warnings = Throttle::every(SAY_AWAY_EVERY);
         for turn in (0..self.clients.len()).cycle() {
             let before = self.status.borrow().confirmed_at;
             let Err(lost) = self.subscribe(turn, stopped.as_mut()).await else {
@@ -272,13 +272,18 @@ impl<S: Source> Follower<S> {
             };
             self.status.send_modify(|status| status.connected = false);
             if self.status.borrow().confirmed_at != before {
-                away = Away::default();
+                backoff.reset();
+                warnings = Throttle::every(SAY_AWAY_EVERY);
             }
             self.measure();
             self.metrics.reconnects.inc();
-            self.say_away(&lost, &away);
+            self.say_away(&lost, &warnings);
             let all_were_asked = turn + 1 == self.clients.len();
-            let wait = away.wait(all_were_asked, self.clock.now());
+            let wait = if all_were_asked {
+                backoff.delay()
+            } else {
+                NEXT_REPLICA_DELAY
+            };
             tokio::select! {
                 biased;
                 () = &mut stopped => break,
@@ -434,8 +439,8 @@ impl<S: Source> Follower<S> {
         self.measure();
     }
 
-    fn say_away(&self, lost: &Lost, away: &Away) {
-        if !away.warnings.passes() {
+    fn say_away(&self, lost: &Lost, warnings: &Throttle) {
+        if !warnings.passes() {
             tracing::debug!(
                 error = lost as &dyn std::error::Error,
                 "control plane is still unreachable"
@@ -453,33 +458,6 @@ impl<S: Source> Follower<S> {
 
     fn measure(&self) {
         self.metrics.show(*self.status.borrow());
-    }
-}
-
-/// How the search for somebody who answers is going.
-#[derive(Debug)]
-struct Away {
-    backoff: Duration,
-    warnings: Throttle,
-}
-
-impl Default for Away {
-    fn default() -> Self {
-        let (backoff, warnings) = (BACKOFF_MIN, Throttle::every(SAY_AWAY_EVERY));
-        Self { backoff, warnings }
-    }
-}
-
-impl Away {
-    /// How long to wait for the next try: longer and longer each time all were asked.
-    fn wait(&mut self, all_were_asked: bool, now: UnixNano) -> Duration {
-        let spread = Duration::from_millis(now.0 / 1000 % BACKOFF_SPREAD_MILLIS);
-        if !all_were_asked {
-            return BACKOFF_MIN;
-        }
-        let wait = self.backoff + spread;
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
-        wait
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use takt_kit::Backoff;
 use takt_model::{Revision, UnixNano};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
@@ -15,8 +16,8 @@ const KEEP_EVERY: Duration = Duration::from_secs(60);
 /// After a view was written, the next one waits this many times as long as that took: a small view is kept at
 /// once, a large one does not keep the disk busy.
 const REST: u32 = 10;
-/// A view that could not be written is tried again after so long, then twice as long, up to [`KEEP_EVERY`].
-const RETRY_FIRST: Duration = Duration::from_secs(1);
+/// Delays before retrying a failed write.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), KEEP_EVERY);
 
 #[derive(Debug)]
 pub(crate) struct Keeper {
@@ -26,8 +27,7 @@ pub(crate) struct Keeper {
     /// When the next one is due.
     due_at: Instant,
     rest_until: Instant,
-    /// How long the next failure makes it wait.
-    retry: Duration,
+    backoff: Backoff,
     /// What is on disk, if that is known.
     kept: (Revision, Option<UnixNano>),
 }
@@ -57,7 +57,7 @@ impl Keeper {
             keeping: None,
             due_at: now,
             rest_until: now,
-            retry: RETRY_FIRST,
+            backoff: BACKOFF,
             kept: (revision, confirmed_at),
         }
     }
@@ -111,12 +111,14 @@ impl Keeper {
             })
         });
         match &written {
-            Ok(()) => (self.kept, self.retry) = (what, RETRY_FIRST),
+            Ok(()) => {
+                self.kept = what;
+                self.backoff.reset();
+            }
             // A decision holds even while the disk is full; it is tried again.
             Err(_) => {
-                self.rest_until += self.retry;
+                self.rest_until += self.backoff.delay();
                 self.due_at = self.rest_until;
-                self.retry = (self.retry * 2).min(KEEP_EVERY);
             }
         }
         written

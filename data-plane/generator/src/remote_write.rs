@@ -20,8 +20,8 @@ use reqwest::{Certificate, Url};
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_journal::{Note, Offset, Taken};
-use takt_kit::Tasks;
 use takt_kit::rate::Throttle;
+use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -31,8 +31,7 @@ use crate::{Metrics, metrics};
 const BATCH_BYTES: usize = 4 << 20;
 /// How often it is noted where the lines stand.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
-const RETRY_FIRST: Duration = Duration::from_millis(100);
-const RETRY_MOST: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// A receiver may ask for so long a pause.
 const PAUSE_MOST: Duration = Duration::from_secs(60);
 /// So long a process that stops goes on sending. What is left goes at its next start.
@@ -87,11 +86,22 @@ pub struct Queue {
 type Key = (usize, TenantId);
 type Attempts = FuturesUnordered<BoxFuture<'static, (Key, Offset, Result<(), Failure>)>>;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Line {
     records: VecDeque<Offset>,
     /// Before the next attempt; none unless the last has failed.
     pause: Duration,
+    backoff: Backoff,
+}
+
+impl Default for Line {
+    fn default() -> Self {
+        Self {
+            records: VecDeque::new(),
+            pause: Duration::ZERO,
+            backoff: BACKOFF,
+        }
+    }
 }
 
 /// All before `next` is done with, but for what the lines have that are `behind`.
@@ -210,15 +220,13 @@ impl Queue {
             (outcome, line.pause) = match &sent {
                 Ok(()) => ("delivered", Duration::ZERO),
                 Err(Failure::ForGood(_)) => ("refused", Duration::ZERO),
-                Err(Failure::ForNow(_, asked)) => (
-                    "retried",
-                    (line.pause * 2)
-                        .clamp(RETRY_FIRST, RETRY_MOST)
-                        .max(PAUSE_MOST.min(*asked)),
-                ),
+                Err(Failure::ForNow(_, asked)) => {
+                    ("retried", line.backoff.delay().max(PAUSE_MOST.min(*asked)))
+                }
             };
             if line.pause.is_zero() {
                 line.records.pop_front();
+                line.backoff.reset();
             }
             self.count(&key, outcome, 1, sent.err().map(|it| it.to_string()));
         }

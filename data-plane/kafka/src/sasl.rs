@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use takt_kit::Tasks;
 use takt_kit::rate::Throttle;
+use takt_kit::{Backoff, Tasks};
 use tokio::time::sleep;
 
 pub(crate) use self::native::Native;
@@ -105,21 +105,20 @@ impl Tokens {
 
     async fn keep_refreshing(&self, source: &dyn TokenSource) {
         let warnings = Throttle::every(WARN_EVERY);
-        let mut retry_delay = MIN_RETRY_DELAY;
+        let mut backoff = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
             let refreshed = source.fetch().await.and_then(|token| self.publish(token));
             self.0.lock().failure = refreshed.clone().err();
             match refreshed {
                 Ok(refresh_after) => {
-                    retry_delay = MIN_RETRY_DELAY;
+                    backoff.reset();
                     sleep(refresh_after.max(MIN_RETRY_DELAY)).await;
                 }
                 Err(error) => {
                     if warnings.passes() {
                         tracing::warn!(error, "cannot get a new token for Kafka; retrying");
                     }
-                    sleep(retry_delay).await;
-                    retry_delay = MAX_RETRY_DELAY.min(retry_delay * 2);
+                    backoff.wait().await;
                 }
             }
         }

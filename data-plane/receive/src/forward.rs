@@ -21,7 +21,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use reqwest::{Certificate, Client, Url};
 use takt_follower::ViewHandle;
-use takt_kit::{Share, Shares, Tasks};
+use takt_kit::{Backoff, Share, Shares, Tasks};
 use takt_model::TenantId;
 use takt_sampling::Selector;
 use takt_trace::SpanColumns;
@@ -29,7 +29,7 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::scan::{ScannedSpan, room, scan};
 use takt_trace::wire::Malformed;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::Code;
 
 /// On each copy. What comes with it is not forwarded again, so nothing goes round in circles.
@@ -44,8 +44,7 @@ const UNDER_WAY: usize = 8 * OF_A_TENANT;
 const SELECTING: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const LONGEST_ANSWER: usize = 64 << 10;
-const RETRY_FIRST: Duration = Duration::from_millis(250);
-const RETRY_MOST: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 const RETRY_FOR: Duration = Duration::from_secs(60);
 /// So long a process that stops goes on sending.
 const LAST_SEND: Duration = Duration::from_secs(3);
@@ -261,7 +260,8 @@ impl Forwarder {
                     return Some(false);
                 }
             };
-            let (body, mut pause) = (self.framed(request), RETRY_FIRST);
+            let body = self.framed(request);
+            let mut backoff = BACKOFF;
             let attempt = || async {
                 let _turn = own_turns.acquire().await;
                 self.attempt(&copy.tenant, body.clone()).await
@@ -271,8 +271,7 @@ impl Forwarder {
                 if !can_help {
                     return Some(false);
                 }
-                sleep(pause).await;
-                pause = (pause * 2).min(RETRY_MOST);
+                backoff.wait().await;
             }
             Some(true)
         });

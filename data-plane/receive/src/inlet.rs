@@ -13,10 +13,9 @@ use http_body_util::Full;
 use takt_formats::Format;
 use takt_http::Peer;
 use takt_kafka::Subscription;
-use takt_kit::Tasks;
 use takt_kit::rate::Throttle;
+use takt_kit::{Backoff, Tasks};
 use tokio::net::UdpSocket;
-use tokio::time::sleep;
 
 use crate::encoding::Encoding;
 use crate::receiver::{Arrived, Receiver, Sent};
@@ -26,8 +25,7 @@ use crate::{Form, Transport};
 const LONGEST_DATAGRAM: usize = 65_535;
 /// So many wait for the journal at once. More wait in the socket's buffer, and are lost when that is full.
 const AT_ONCE: usize = 1000;
-const RETRY_FIRST: Duration = Duration::from_millis(100);
-const RETRY_MOST: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// One of those ways in. What comes by it is treated as if it had come with some headers.
@@ -113,14 +111,15 @@ impl Inlet {
 
     /// True when it is taken in or refused for good; false when the process stops first.
     async fn insist(&self, message: Bytes, tasks: &Tasks) -> bool {
-        let (peer, mut pause) = (Peer::new(Ipv4Addr::UNSPECIFIED.into(), []), RETRY_FIRST);
+        let peer = Peer::new(Ipv4Addr::UNSPECIFIED.into(), []);
+        let mut backoff = BACKOFF;
         while let Err(refusal) = self.take(message.clone(), peer.clone()).await {
             if !self.transport.keeps(&refusal) {
                 break;
             }
             tokio::select! {
                 () = tasks.stopped() => return false,
-                () = sleep(pause) => pause = (pause * 2).min(RETRY_MOST),
+                () = backoff.wait() => {}
             }
         }
         true

@@ -14,7 +14,7 @@ use http::{HeaderMap, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use reqwest::{Client, Url};
-use takt_kit::Tasks;
+use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
@@ -22,8 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::metrics::{Queue as QueueLabel, QueueMetrics};
 use crate::settings::Endpoint;
 
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Most things in one request.
 const REQUEST_ITEMS_MAX: usize = 500;
 
@@ -209,13 +208,13 @@ impl<T: Send + Sync + 'static> Courier<T> {
         let count = items.len() as u64;
         let body = Bytes::from((self.route.encode)(items));
         let deadline = Instant::now() + self.retry_for;
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         loop {
             let Err(refusal) = self.send(tenant, body.clone()).await else {
                 self.delivered.inc_by(count);
                 return;
             };
-            let wait = refusal.retry_after(backoff);
+            let wait = refusal.retry_after(backoff.delay());
             let next = wait.map(|wait| Instant::now() + wait);
             let Some(next) = next.filter(|next| *next < deadline && !tasks.is_stopped()) else {
                 self.lost.inc_by(count);
@@ -231,7 +230,6 @@ impl<T: Send + Sync + 'static> Courier<T> {
             // Woken early when the process stops: one more attempt, then it is given up.
             let _stopped_or_waited = timeout_at(next, tasks.stopped()).await;
             self.retries.inc();
-            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 

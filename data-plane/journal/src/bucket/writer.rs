@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use takt_kit::Tasks;
-use tokio::time::{Instant, sleep, sleep_until};
+use takt_kit::{Backoff, Tasks};
+use tokio::time::{Instant, sleep_until};
 
 use super::LISTING_HOLDS;
 use super::chain::{Chain, Waiting};
@@ -17,8 +17,7 @@ use crate::{Append, AppendError, Cuts, Note};
 
 /// After so many entries one says everything again: the next owner reads the notes of no more.
 const BASE_EVERY: u64 = 64;
-const RETRY_FIRST: Duration = Duration::from_millis(20);
-const RETRY_MOST: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Where a log ends.
 #[derive(Debug)]
@@ -136,7 +135,7 @@ impl Tail {
 
 /// Tries until the entry is stored. False when another's is.
 async fn create(chain: &Chain, number: u64, head: &Head, bytes: &Bytes) -> bool {
-    let mut pause = RETRY_FIRST;
+    let mut backoff = BACKOFF;
     loop {
         match chain.objects.create(number, head.id, bytes).await {
             Ok(Created::Ours) => return true,
@@ -144,7 +143,6 @@ async fn create(chain: &Chain, number: u64, head: &Head, bytes: &Bytes) -> bool 
             Ok(Created::Nothing) => {}
             Err(error) => chain.failed(error.to_string()),
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(RETRY_MOST);
+        backoff.wait().await;
     }
 }

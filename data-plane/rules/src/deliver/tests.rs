@@ -217,7 +217,7 @@ async fn after_the_deadline_it_is_given_up() {
     let world = World::new(&[(500, None); 9], Duration::from_millis(350)).await;
     world.queue.offer(&tenant(), points(1)).unwrap();
     world.queue.offer(&tenant(), points(1)).unwrap();
-    // At once, after 100 ms and after 300 ms; then the next parcel.
+    // At once, within 100 ms and within 300 ms; then the next parcel.
     world.requests(4).await;
     let (_, delivered, lost, _) = world.end().await;
     assert_eq!((delivered, lost), (0, 2));

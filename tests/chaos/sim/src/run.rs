@@ -50,6 +50,9 @@ pub struct Failure {
 /// # Errors
 /// The first thing that did not hold.
 pub fn run(plan: &Plan) -> Result<Report, Failure> {
+    // The jitter of the nodes' retry delays must follow from the seed.
+    #[cfg(debug_assertions)]
+    takt_kit::simulation::begin(plan.seed);
     let world = World::new(plan.clone());
     let mut at = Duration::ZERO;
     let run = AssertUnwindSafe(|| simulate(&world, &mut at));
