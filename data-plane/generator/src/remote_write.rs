@@ -15,7 +15,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use http::HeaderValue;
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Certificate, Url};
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
@@ -25,9 +26,11 @@ use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+pub use self::encode::WriteRequest;
 use self::send::{Failure, Sender};
 use crate::{Metrics, metrics};
 
+const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
 const BATCH_BYTES: usize = 4 << 20;
 /// How often it is noted where the lines stand.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
@@ -60,6 +63,25 @@ pub struct Endpoint {
 pub enum Version {
     One,
     Two,
+}
+
+impl Version {
+    /// Returns the request headers that the protocol requires.
+    #[must_use]
+    pub fn headers(self) -> HeaderMap {
+        let (content_type, version) = match self {
+            Self::One => ("application/x-protobuf", "0.1.0"),
+            Self::Two => (
+                "application/x-protobuf;proto=io.prometheus.write.v2.Request",
+                "2.0.0",
+            ),
+        };
+        HeaderMap::from_iter([
+            (CONTENT_TYPE, HeaderValue::from_static(content_type)),
+            (CONTENT_ENCODING, HeaderValue::from_static("snappy")),
+            (VERSION, HeaderValue::from_static(version)),
+        ])
+    }
 }
 
 /// One for each process.

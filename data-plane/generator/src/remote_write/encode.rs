@@ -3,8 +3,9 @@
 //! Labels are most of a request, and are written straight from where they lie.
 
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint, message, uint32};
+use prost::encoding::{message, uint32};
 use takt_trace::Dict;
+use takt_trace::wire::{put_bytes, put_message};
 
 use super::Version;
 use crate::collection::{Collection, Sample};
@@ -70,6 +71,33 @@ struct Metadata {
     help: u32,
 }
 
+/// The body of a version 1.0 request in which each series has one sample.
+#[derive(Debug, Default)]
+pub struct WriteRequest(Vec<u8>);
+
+impl WriteRequest {
+    /// Adds a series. The labels must be sorted by name, and the timestamp is in milliseconds since the Unix epoch.
+    pub fn push<'l>(
+        &mut self,
+        labels: impl Iterator<Item = (&'l str, &'l str)>,
+        value: f64,
+        timestamp: u64,
+    ) {
+        put_message(&mut self.0, 1, |series| {
+            put_labels(series, labels);
+            message::encode(2, &Value { value, timestamp }, series);
+        });
+    }
+
+    /// Returns the compressed body.
+    #[must_use]
+    pub fn finish(self) -> Vec<u8> {
+        snap::raw::Encoder::new()
+            .compress_vec(&self.0)
+            .expect("a request is far below Snappy's limit of 4 GiB")
+    }
+}
+
 struct Writer<'a> {
     collection: &'a Collection,
     version: Version,
@@ -113,7 +141,7 @@ pub(super) fn request(collection: &Collection, version: Version) -> Vec<u8> {
         writer
             .symbols
             .iter()
-            .for_each(|symbol| bytes(&mut writer.request, 4, symbol));
+            .for_each(|symbol| put_bytes(&mut writer.request, 4, symbol));
     }
     writer.request
 }
@@ -179,7 +207,7 @@ impl Writer<'_> {
                 &mut example,
                 [(&*layout.trace_label, &*exemplar.trace())].into_iter(),
             );
-            bytes(&mut series, of_exemplars, &example);
+            put_bytes(&mut series, of_exemplars, &example);
         }
         if self.version == Version::Two {
             let help = self.symbols.intern(help.as_bytes());
@@ -192,7 +220,7 @@ impl Writer<'_> {
                 &mut series,
             );
         }
-        bytes(&mut self.request, of_series, &series);
+        put_bytes(&mut self.request, of_series, &series);
         self.series = series;
     }
 
@@ -205,13 +233,7 @@ impl Writer<'_> {
                 .collect();
             return uint32::encode_packed(1, &references, out);
         }
-        let field = |text: &str| 1 + prost::length_delimiter_len(text.len()) + text.len();
-        for (name, value) in labels {
-            encode_key(1, WireType::LengthDelimited, out);
-            encode_varint((field(name) + field(value)) as u64, out);
-            bytes(out, 1, name.as_bytes());
-            bytes(out, 2, value.as_bytes());
-        }
+        put_labels(out, labels);
     }
 }
 
@@ -244,8 +266,12 @@ fn native(histogram: &Histogram, sum: f64, timestamp: u64) -> Native {
     }
 }
 
-fn bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    encode_key(field, WireType::LengthDelimited, out);
-    encode_varint(bytes.len() as u64, out);
-    out.extend_from_slice(bytes);
+/// Appends labels as field 1 of a series or an exemplar, in version 1.0.
+fn put_labels<'l>(out: &mut Vec<u8>, labels: impl Iterator<Item = (&'l str, &'l str)>) {
+    for (name, value) in labels {
+        put_message(out, 1, |out| {
+            put_bytes(out, 1, name.as_bytes());
+            put_bytes(out, 2, value.as_bytes());
+        });
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use http::header::{AUTHORIZATION, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use prost::Message as _;
 use reqwest::{Client, Response};
@@ -19,7 +19,6 @@ use crate::collection::Collection;
 /// To one endpoint, each of another tenant.
 const AT_ONCE: usize = 16;
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
-const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
 /// A receiver of 1.0 may take a request of 2.0 for an empty one. It does not answer with this.
 const WRITTEN: &str = "x-prometheus-remote-write-samples-written";
 
@@ -123,20 +122,7 @@ impl Sender {
                 headers.insert(name, value);
             }
         }
-        let (content, version) = match self.endpoint.version {
-            Version::One => ("application/x-protobuf", "0.1.0"),
-            Version::Two => (
-                "application/x-protobuf;proto=io.prometheus.write.v2.Request",
-                "2.0.0",
-            ),
-        };
-        for (name, value) in [
-            (CONTENT_TYPE, content),
-            (CONTENT_ENCODING, "snappy"),
-            (VERSION, version),
-        ] {
-            headers.insert(name, HeaderValue::from_static(value));
-        }
+        headers.extend(self.endpoint.version.headers());
         headers
     }
 

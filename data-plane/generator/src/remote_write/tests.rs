@@ -70,7 +70,7 @@ async fn receive(
     let request = Request::decode(&*snap::raw::Decoder::new().decompress_vec(&body).unwrap());
     receiver.taken.push((tenant.to_owned(), request.unwrap()));
     receiver.last_headers = headers;
-    let written = http::HeaderName::from_static("x-prometheus-remote-write-samples-written");
+    let written = HeaderName::from_static("x-prometheus-remote-write-samples-written");
     (
         StatusCode::NO_CONTENT,
         HeaderMap::from_iter([(written, 2.into())]),
