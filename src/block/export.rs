@@ -168,11 +168,6 @@ impl Format {
 
 fn rows_of(tenant: &str, request: &ExportTraceServiceRequest) -> Result<Vec<u8>> {
     let mut out = csv::Writer::from_writer(Vec::new());
-    let hex = |id: &[u8]| {
-        id.iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<String>()
-    };
     let named = |names: &[&str], number: i32| {
         let name = usize::try_from(number).ok().and_then(|at| names.get(at));
         name.map_or_else(|| number.to_string(), ToString::to_string)
@@ -187,9 +182,9 @@ fn rows_of(tenant: &str, request: &ExportTraceServiceRequest) -> Result<Vec<u8>>
                 .saturating_sub(span.start_time_unix_nano);
             let cells: [&str; 13] = [
                 tenant,
-                &hex(&span.trace_id),
-                &hex(&span.span_id),
-                &hex(&span.parent_span_id),
+                &const_hex::encode(&span.trace_id),
+                &const_hex::encode(&span.span_id),
+                &const_hex::encode(&span.parent_span_id),
                 service.unwrap_or_default(),
                 &span.name,
                 &named(&Kind::NAMES, span.kind),

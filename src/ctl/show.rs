@@ -390,10 +390,7 @@ fn compact(field: &FieldDescriptor, value: &Value) -> String {
         Value::Bytes(value) if value.len() == 16 => {
             Uuid::from_slice(value).unwrap_or_default().to_string()
         }
-        Value::Bytes(value) => value.iter().fold(String::new(), |mut text, byte| {
-            let _infallible = write!(text, "{byte:02x}");
-            text
-        }),
+        Value::Bytes(value) => const_hex::encode(value),
     }
 }
 

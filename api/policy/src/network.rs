@@ -3,68 +3,35 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 /// A range of addresses, `10.0.0.0/8`; kept without bits below the mask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Network {
-    address: IpAddr,
-    bits: u8,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// Reads `10.0.0.0/8`, `2001:db8::/32` or a lone address. `None` if it is none of these, or has bits below its mask.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = match text.split_once('/') {
-            Some((address, bits)) => (address, Some(bits)),
-            None => (text, None),
+        // The parser of `IpNet` accepts leading zeros, which other tools read as octal.
+        let network = match text.split_once('/') {
+            Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok()?,
+            None => IpNet::from(text.parse::<IpAddr>().ok()?),
         };
-        let address: IpAddr = address.parse().ok()?;
-        let longest = longest(address);
-        let bits = match bits {
-            Some(bits) => bits.parse().ok()?,
-            None => longest,
-        };
-        if bits > longest || masked(address, bits) != number(address) {
-            return None;
-        }
-        Some(Self { address, bits })
+        (network == network.trunc()).then_some(Self(network))
     }
 
     /// An IPv4 address that comes as IPv6 (`::ffff:10.0.0.1`) counts as what it is.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        let address = address.to_canonical();
-        longest(address) == longest(self.address)
-            && masked(address, self.bits) == number(self.address)
+        self.0.contains(&address.to_canonical())
     }
 }
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.bits)
+        self.0.fmt(f)
     }
-}
-
-fn longest(address: IpAddr) -> u8 {
-    match address {
-        IpAddr::V4(_) => 32,
-        IpAddr::V6(_) => 128,
-    }
-}
-
-fn number(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u128::from(u32::from(address)) << 96,
-        IpAddr::V6(address) => u128::from(address),
-    }
-}
-
-fn masked(address: IpAddr, bits: u8) -> u128 {
-    let mask = match bits {
-        0 => 0,
-        bits => u128::MAX << (128 - u32::from(bits)),
-    };
-    number(address) & mask
 }
 
 #[cfg(test)]
@@ -103,6 +70,7 @@ mod tests {
             "10.0.0.0/33",
             "10.0.0.1/8",
             "10.0/8",
+            "010.0.0.0/8",
             "::/129",
             "a/8",
             "10.0.0.0/-1",

@@ -106,12 +106,7 @@ pub(crate) fn object(
 
 /// Lower-case hex.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .map(|digit| char::from(DIGITS[usize::from(digit)]))
-        .collect()
+    const_hex::encode(bytes)
 }
 
 /// The name of the service of a resource; empty if it has none.

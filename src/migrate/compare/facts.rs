@@ -215,7 +215,7 @@ fn typed(value: &Value) -> String {
 fn hex(of: &Value, key: &str) -> String {
     let id = text(of, key);
     match base64::engine::general_purpose::STANDARD.decode(id) {
-        Ok(bytes) if id.ends_with('=') => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+        Ok(bytes) if id.ends_with('=') => const_hex::encode(bytes),
         _ => id.to_lowercase(),
     }
 }

@@ -94,15 +94,14 @@ fn presigned_url(credential: &AwsCredential, region: &str, now: DateTime<Utc>) -
         let key = hmac::Key::new(hmac::HMAC_SHA256, &signed);
         signed = hmac::sign(&key, part.as_bytes()).as_ref().to_vec();
     }
-    format!("https://{host}/?{query}&X-Amz-Signature={}", hex(&signed))
+    format!(
+        "https://{host}/?{query}&X-Amz-Signature={}",
+        const_hex::encode(signed)
+    )
 }
 
 fn sha256(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    const_hex::encode(digest::digest(&digest::SHA256, text.as_bytes()))
 }
 
 #[cfg(test)]

@@ -136,10 +136,7 @@ fn single(
         Form::Text => text(out, &String::from_utf8_lossy(value.bytes(number)?)),
         Form::Id if dialect == Dialect::Otlp => {
             out.push('"');
-            value
-                .bytes(number)?
-                .iter()
-                .for_each(|byte| show(out, format_args!("{byte:02x}")));
+            out.push_str(&const_hex::encode(value.bytes(number)?));
             out.push('"');
         }
         Form::Enum(_) if dialect == Dialect::Otlp => show(out, value.varint(number)?),
