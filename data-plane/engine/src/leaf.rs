@@ -8,7 +8,7 @@ use crate::find::Search;
 use crate::guard::{Guard, Stopped};
 use crate::ints::Ints;
 use crate::plan::{Child, Leaf};
-use crate::row::{Spot, hex_of_span, hex_of_trace, of_scope, of_trace, since_start};
+use crate::row::{Spot, UNSCOPED_LOOKUP_ORDER, hex_of_span, of_scope, of_trace, since_start};
 use crate::value::{Test, Val};
 
 type Rows = Result<Bitmap, Stopped>;
@@ -81,13 +81,7 @@ impl Search<'_> {
     /// An attribute without a scope: each row asks the first scope that has it.
     fn nearest(&self, key: &str, test: &Test) -> Rows {
         let (mut rows, mut decided) = (self.none(), self.none());
-        for scope in [
-            Scope::Span,
-            Scope::Resource,
-            Scope::Event,
-            Scope::Link,
-            Scope::Instrumentation,
-        ] {
+        for scope in UNSCOPED_LOOKUP_ORDER {
             let mut passing = self.attribute(scope, key, test)?;
             passing.subtract(&decided);
             rows.or(&passing);
@@ -249,7 +243,7 @@ impl Search<'_> {
             }
             What::Intrinsic(Intrinsic::LinkTraceId) => self.filter(&all, |link| {
                 let id = columns.links.trace_id[link as usize];
-                test.holds(Val::Str(&hex_of_trace(id)))
+                test.holds(Val::Str(&id.to_string()))
             }),
             What::Intrinsic(_) => self.filter(&all, |link| {
                 let id = columns.links.span_id[link as usize];

@@ -1,11 +1,20 @@
 //! One row at a time: the values of fields, and expressions that are no leaves.
 
-use takt_model::{SpanId, TraceId};
+use takt_model::SpanId;
 use takt_trace::{NO_ROW, SpanColumns};
 use takt_traceql::{BinaryOp, Expr, Field, Intrinsic, Kind, Scope, Status, UnaryOp, What};
 
 use crate::family::Family;
 use crate::value::{self, Val};
+
+/// The order in which scopes are searched for an attribute that has no scope in the query.
+pub(crate) const UNSCOPED_LOOKUP_ORDER: [Scope; 5] = [
+    Scope::Span,
+    Scope::Resource,
+    Scope::Event,
+    Scope::Link,
+    Scope::Instrumentation,
+];
 
 /// Where a value is looked for: a span, and one of its events or links if that one alone counts.
 #[derive(Debug, Clone, Copy)]
@@ -99,13 +108,7 @@ impl<'a> Reader<'a> {
 
     /// An attribute without a scope: of the first scope that has it.
     fn nearest(&self, key: &str, at: Spot, emit: Emit<'_>) {
-        for scope in [
-            Scope::Span,
-            Scope::Resource,
-            Scope::Event,
-            Scope::Link,
-            Scope::Instrumentation,
-        ] {
+        for scope in UNSCOPED_LOOKUP_ORDER {
             let mut found = false;
             self.attribute(scope, key, at, &mut |value| {
                 found = true;
@@ -188,9 +191,7 @@ impl<'a> Reader<'a> {
             }
             Intrinsic::LinkTraceId => {
                 for link in self.links(at) {
-                    emit(Val::Str(&hex_of_trace(
-                        columns.links.trace_id[link as usize],
-                    )));
+                    emit(Val::Str(&columns.links.trace_id[link as usize].to_string()));
                 }
             }
             Intrinsic::LinkSpanId => {
@@ -301,7 +302,7 @@ pub(crate) fn of_trace(
     let traces = &columns.traces;
     let root = traces.root[trace as usize];
     match intrinsic {
-        Intrinsic::TraceId => emit(Val::Str(&hex_of_trace(traces.id[trace as usize]))),
+        Intrinsic::TraceId => emit(Val::Str(&traces.id[trace as usize].to_string())),
         Intrinsic::TraceDuration => {
             let (start, end) = (traces.start[trace as usize], traces.end[trace as usize]);
             emit(Val::Duration(end.saturating_sub(start).cast_signed()));
@@ -335,8 +336,4 @@ pub(crate) fn hex_of_span(id: SpanId) -> String {
     } else {
         id.to_string()
     }
-}
-
-pub(crate) fn hex_of_trace(id: TraceId) -> String {
-    id.to_string()
 }

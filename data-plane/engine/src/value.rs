@@ -261,7 +261,7 @@ pub(crate) fn arithmetic(op: BinaryOp, left: Val<'_>, right: Val<'_>) -> Option<
     let duration = matches!(left, Val::Duration(_)) || matches!(right, Val::Duration(_));
     match (number(left)?, number(right)?) {
         (Number::Int(left), Number::Int(right)) => {
-            let result = on_ints(op, left, right)?;
+            let result = op.apply_to_ints(left, right)?;
             Some(if duration {
                 Val::Duration(result)
             } else {
@@ -269,7 +269,7 @@ pub(crate) fn arithmetic(op: BinaryOp, left: Val<'_>, right: Val<'_>) -> Option<
             })
         }
         (left, right) => {
-            let result = on_floats(op, as_float(left), as_float(right))?;
+            let result = op.apply_to_floats(as_float(left), as_float(right))?;
             (!result.is_nan()).then_some(Val::Float(result))
         }
     }
@@ -283,34 +283,6 @@ fn as_float(number: Number) -> f64 {
     match number {
         Number::Int(number) => number as f64,
         Number::Float(number) => number,
-    }
-}
-
-fn on_ints(op: BinaryOp, left: i64, right: i64) -> Option<i64> {
-    match op {
-        BinaryOp::Add => Some(left.wrapping_add(right)),
-        BinaryOp::Sub => Some(left.wrapping_sub(right)),
-        BinaryOp::Mul => Some(left.wrapping_mul(right)),
-        BinaryOp::Div => (right != 0).then(|| left.wrapping_div(right)),
-        BinaryOp::Mod => (right != 0).then(|| left.wrapping_rem(right)),
-        BinaryOp::Pow => {
-            let power = as_float(Number::Int(left)).powf(as_float(Number::Int(right)));
-            #[expect(clippy::cast_possible_truncation, reason = "saturates, as documented")]
-            Some(power as i64)
-        }
-        _ => None,
-    }
-}
-
-fn on_floats(op: BinaryOp, left: f64, right: f64) -> Option<f64> {
-    match op {
-        BinaryOp::Add => Some(left + right),
-        BinaryOp::Sub => Some(left - right),
-        BinaryOp::Mul => Some(left * right),
-        BinaryOp::Div => Some(left / right),
-        BinaryOp::Mod => Some(left % right),
-        BinaryOp::Pow => Some(left.powf(right)),
-        _ => None,
     }
 }
 

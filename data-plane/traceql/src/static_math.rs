@@ -10,14 +10,15 @@ pub(crate) fn arithmetic(op: BinaryOp, left: &Static, right: &Static) -> Option<
         .any(|operand| matches!(operand, Static::Duration(_)));
     match (integer(left), integer(right)) {
         (Some(left), Some(right)) => {
-            let result = on_ints(op, left, right)?;
+            let result = op.apply_to_ints(left, right)?;
             if duration {
                 Some(Static::Duration(result)).filter(|_| result != i64::MIN)
             } else {
                 Some(Static::Int(result))
             }
         }
-        _ => on_floats(op, float(left)?, float(right)?)
+        _ => op
+            .apply_to_floats(float(left)?, float(right)?)
             .filter(|number| number.is_finite())
             .map(Static::Float),
     }
@@ -43,31 +44,36 @@ pub(crate) fn float(literal: &Static) -> Option<f64> {
     }
 }
 
-fn on_ints(op: BinaryOp, left: i64, right: i64) -> Option<i64> {
-    match op {
-        BinaryOp::Add => Some(left.wrapping_add(right)),
-        BinaryOp::Sub => Some(left.wrapping_sub(right)),
-        BinaryOp::Mul => Some(left.wrapping_mul(right)),
-        BinaryOp::Div => (right != 0).then(|| left.wrapping_div(right)),
-        BinaryOp::Mod => (right != 0).then(|| left.wrapping_rem(right)),
-        BinaryOp::Pow => {
-            let power = float(&Static::Int(left))?.powf(float(&Static::Int(right))?);
+impl BinaryOp {
+    /// Applies an arithmetic operator to integers. Returns `None` for other operators and for a division by zero.
+    #[must_use]
+    #[inline]
+    pub fn apply_to_ints(self, left: i64, right: i64) -> Option<i64> {
+        match self {
+            Self::Add => Some(left.wrapping_add(right)),
+            Self::Sub => Some(left.wrapping_sub(right)),
+            Self::Mul => Some(left.wrapping_mul(right)),
+            Self::Div => (right != 0).then(|| left.wrapping_div(right)),
+            Self::Mod => (right != 0).then(|| left.wrapping_rem(right)),
             #[expect(clippy::cast_possible_truncation, reason = "saturates, as documented")]
-            Some(power as i64)
+            Self::Pow => Some((left as f64).powf(right as f64) as i64),
+            _ => None,
         }
-        _ => None,
     }
-}
 
-fn on_floats(op: BinaryOp, left: f64, right: f64) -> Option<f64> {
-    match op {
-        BinaryOp::Add => Some(left + right),
-        BinaryOp::Sub => Some(left - right),
-        BinaryOp::Mul => Some(left * right),
-        BinaryOp::Div => Some(left / right),
-        BinaryOp::Mod => Some(left % right),
-        BinaryOp::Pow => Some(left.powf(right)),
-        _ => None,
+    /// Applies an arithmetic operator to floats. Returns `None` for other operators.
+    #[must_use]
+    #[inline]
+    pub fn apply_to_floats(self, left: f64, right: f64) -> Option<f64> {
+        match self {
+            Self::Add => Some(left + right),
+            Self::Sub => Some(left - right),
+            Self::Mul => Some(left * right),
+            Self::Div => Some(left / right),
+            Self::Mod => Some(left % right),
+            Self::Pow => Some(left.powf(right)),
+            _ => None,
+        }
     }
 }
 

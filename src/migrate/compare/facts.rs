@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use serde_json::Value;
+use takt_model::{KINDS, STATUSES};
 
 use crate::query::json::{float, items, number, text};
 
@@ -20,15 +21,6 @@ pub(super) enum Fact {
 }
 
 const NANOS: u64 = 1_000_000_000;
-const KINDS: [&str; 6] = [
-    "unspecified",
-    "internal",
-    "server",
-    "client",
-    "producer",
-    "consumer",
-];
-const STATUSES: [&str; 3] = ["unset", "ok", "error"];
 
 /// The traces of two searches by id, but for those that reach out of the time: how much of them a server sees
 /// depends on where its blocks were cut.

@@ -6,14 +6,14 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use takt_model::{KINDS, STATUSES};
 use takt_trace::{Dict, KeyColumn, SpanColumns, Value};
-use takt_traceql::{Field, Intrinsic, Scope, What, format_duration};
+use takt_traceql::{Field, Intrinsic, Scope, What};
 
 use super::accumulate::Run;
 use super::partial::{memory_of, order_of_values};
 use crate::Stopped;
 use crate::leaf::indexes;
 use crate::row::{of_scope, of_trace};
-use crate::value::Val;
+use crate::value::shown;
 
 /// What a row without a value has.
 const NONE: u32 = 0;
@@ -407,20 +407,6 @@ pub(super) fn hash(value: &Value) -> u64 {
         Value::Float(number) => STATE.hash_one(number.to_bits()),
         Value::Bool(flag) => STATE.hash_one(flag),
         Value::Other(bytes) => STATE.hash_one(bytes),
-    }
-}
-
-/// A value as a label has it.
-pub(super) fn shown(value: Val<'_>) -> Value {
-    match value {
-        Val::Int(number) => Value::Int(number),
-        Val::Float(number) => Value::Float(number),
-        Val::Str(text) => Value::String(text.to_owned()),
-        Val::Bool(flag) => Value::Bool(flag),
-        Val::Duration(nanos) => Value::String(format_duration(nanos)),
-        Val::Status(status) => text(status.name()),
-        Val::Kind(kind) => text(kind.name()),
-        Val::Other(encoded) => Value::Other(encoded.to_vec()),
     }
 }
 

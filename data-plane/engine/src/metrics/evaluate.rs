@@ -210,26 +210,12 @@ fn labels(plan: &MetricsPlan, key: &[Option<Value>], alone: bool) -> Labels {
         labels.push(match by.first() {
             Some(field) => (field.to_string(), None),
             None => {
-                let name = function_name(&plan.query.function);
+                let name = plan.query.function.name();
                 (NAME.to_owned(), Some(Value::String(name.to_owned())))
             }
         });
     }
     labels
-}
-
-fn function_name(function: &Function) -> &'static str {
-    match function {
-        Function::Rate => "rate",
-        Function::CountOverTime => "count_over_time",
-        Function::MinOverTime(_) => "min_over_time",
-        Function::MaxOverTime(_) => "max_over_time",
-        Function::AvgOverTime(_) => "avg_over_time",
-        Function::SumOverTime(_) => "sum_over_time",
-        Function::QuantileOverTime(..) => "quantile_over_time",
-        Function::HistogramOverTime(_) => "histogram_over_time",
-        Function::Compare(_) => "compare",
-    }
 }
 
 /// Examples with their values: where spans are only counted, that of the sample they stand by.

@@ -13,13 +13,12 @@ use takt_traceql::{Field, Function};
 
 use super::accumulate::Run;
 use super::batch::Batch;
-use super::codes::shown;
 use super::measure::number;
 use super::measured;
 use super::partial::{Candidate, Partial, order_of_keys, order_of_values};
 use super::told::TRACE_ID;
 use crate::Stopped;
-use crate::value::Val;
+use crate::value::{Val, shown};
 
 /// For each example, so many traces are looked at beforehand.
 const SPARE: u64 = 6;
