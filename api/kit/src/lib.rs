@@ -11,6 +11,7 @@ pub mod code;
 pub mod erased;
 pub mod file;
 pub mod ids;
+mod metrics;
 pub mod problems;
 pub mod rate;
 pub mod shares;

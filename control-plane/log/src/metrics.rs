@@ -18,79 +18,44 @@ pub(crate) struct Peer {
     pub(crate) node: u64,
 }
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Metrics {
-    pub(crate) queue: Gauge,
-    pub(crate) queue_capacity: Gauge,
-    pub(crate) proposals: Family<Outcome, Counter>,
-    pub(crate) retries: Family<Outcome, Counter>,
-    pub(crate) revision: Gauge,
-    pub(crate) comparisons: Family<Outcome, Counter>,
-    pub(crate) leads: Gauge,
-    pub(crate) term: Gauge,
-    pub(crate) leader_changes: Counter,
-    pub(crate) lag: Family<Peer, Gauge>,
-    pub(crate) call_errors: Family<Peer, Counter>,
+takt_kit::metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct Metrics {
+        #[metric("takt_log_queue_length", "Change requests waiting to be written to the control log")]
+        pub(crate) queue: Gauge,
+        #[metric(
+            "takt_log_queue_length_max",
+            "Maximum number of change requests that can wait for the control log; further requests are rejected"
+        )]
+        pub(crate) queue_capacity: Gauge,
+        #[metric("takt_log_proposals", "Change requests processed by the control plane, by outcome")]
+        pub(crate) proposals: Family<Outcome, Counter>,
+        #[metric("takt_log_proposal_retries", "Retried attempts to write a change to the control log, by reason")]
+        pub(crate) retries: Family<Outcome, Counter>,
+        #[metric("takt_log_revision", "Current revision of the control log (total number of events applied)")]
+        pub(crate) revision: Gauge,
+        #[metric(
+            "takt_log_state_comparisons",
+            "Comparisons of this node's state with the other voters, by outcome; with the outcome `minority`, this node disagrees with the others and stops"
+        )]
+        pub(crate) comparisons: Family<Outcome, Counter>,
+        #[metric("takt_log_leads", "1 if this node is the control plane leader, otherwise 0")]
+        pub(crate) leads: Gauge,
+        #[metric("takt_log_term", "Current Raft term, which increases with each election")]
+        pub(crate) term: Gauge,
+        #[metric("takt_log_leader_changes", "Control plane leader changes seen by this node")]
+        pub(crate) leader_changes: Counter,
+        #[metric("takt_log_lag_entries", "Number of control log entries that the leader has and a member has not received yet")]
+        pub(crate) lag: Family<Peer, Gauge>,
+        #[metric("takt_log_peer_call_errors", "Raft calls to another node that got no response")]
+        pub(crate) call_errors: Family<Peer, Counter>,
+    }
 }
 
 impl Metrics {
     pub(crate) fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "takt_log_queue_length",
-            "Change requests waiting to be written to the control log",
-            metrics.queue.clone(),
-        );
-        registry.register(
-            "takt_log_queue_length_max",
-            "Maximum number of change requests that can wait for the control log; further requests are rejected",
-            metrics.queue_capacity.clone(),
-        );
-        registry.register(
-            "takt_log_proposals",
-            "Change requests processed by the control plane, by outcome",
-            metrics.proposals.clone(),
-        );
-        registry.register(
-            "takt_log_proposal_retries",
-            "Retried attempts to write a change to the control log, by reason",
-            metrics.retries.clone(),
-        );
-        registry.register(
-            "takt_log_revision",
-            "Current revision of the control log (total number of events applied)",
-            metrics.revision.clone(),
-        );
-        registry.register(
-            "takt_log_state_comparisons",
-            "Comparisons of this node's state with the other voters, by outcome; with the outcome `minority`, this node disagrees with the others and stops",
-            metrics.comparisons.clone(),
-        );
-        registry.register(
-            "takt_log_leads",
-            "1 if this node is the control plane leader, otherwise 0",
-            metrics.leads.clone(),
-        );
-        registry.register(
-            "takt_log_term",
-            "Current Raft term, which increases with each election",
-            metrics.term.clone(),
-        );
-        registry.register(
-            "takt_log_leader_changes",
-            "Control plane leader changes seen by this node",
-            metrics.leader_changes.clone(),
-        );
-        registry.register(
-            "takt_log_lag_entries",
-            "Number of control log entries that the leader has and a member has not received yet",
-            metrics.lag.clone(),
-        );
-        registry.register(
-            "takt_log_peer_call_errors",
-            "Raft calls to another node that got no response",
-            metrics.call_errors.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 

@@ -9,14 +9,28 @@ use prometheus_client::registry::Registry;
 const LAG: [f64; 9] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 2.0, 10.0];
 const COALESCED: [f64; 6] = [1.0, 2.0, 5.0, 20.0, 100.0, 1000.0];
 
-#[derive(Debug, Clone)]
-pub(crate) struct Metrics {
-    pub(crate) revision: Gauge,
-    pub(crate) subscribers: Gauge,
-    pub(crate) resets: Counter,
-    pub(crate) refusals: Counter,
-    pub(crate) lag: Histogram,
-    pub(crate) coalesced: Histogram,
+takt_kit::metrics! {
+    #[derive(Debug, Clone)]
+    pub(crate) struct Metrics {
+        #[metric("takt_views_revision", "Latest control log revision published to subscribers")]
+        pub(crate) revision: Gauge,
+        #[metric("takt_views_subscribers", "Subscribers that follow the control log on this replica")]
+        pub(crate) subscribers: Gauge,
+        #[metric(
+            "takt_views_resets",
+            "Subscribers that reloaded the full control plane state because the changes that they had missed were no longer stored"
+        )]
+        pub(crate) resets: Counter,
+        #[metric("takt_views_refusals", "Subscribers rejected because the subscriber limit was reached")]
+        pub(crate) refusals: Counter,
+        #[metric("takt_views_lag_seconds", "Time from applying a change on this replica until a subscriber receives it")]
+        pub(crate) lag: Histogram,
+        #[metric(
+            "takt_views_coalesced_decisions",
+            "Changes delivered to a subscriber in one update; high values indicate a slow subscriber"
+        )]
+        pub(crate) coalesced: Histogram,
+    }
 }
 
 impl Metrics {
@@ -29,36 +43,7 @@ impl Metrics {
             lag: Histogram::new(LAG),
             coalesced: Histogram::new(COALESCED),
         };
-        registry.register(
-            "takt_views_revision",
-            "Latest control log revision published to subscribers",
-            metrics.revision.clone(),
-        );
-        registry.register(
-            "takt_views_subscribers",
-            "Subscribers that follow the control log on this replica",
-            metrics.subscribers.clone(),
-        );
-        registry.register(
-            "takt_views_resets",
-            "Subscribers that reloaded the full control plane state because the changes that they had missed were no longer stored",
-            metrics.resets.clone(),
-        );
-        registry.register(
-            "takt_views_refusals",
-            "Subscribers rejected because the subscriber limit was reached",
-            metrics.refusals.clone(),
-        );
-        registry.register(
-            "takt_views_lag_seconds",
-            "Time from applying a change on this replica until a subscriber receives it",
-            metrics.lag.clone(),
-        );
-        registry.register(
-            "takt_views_coalesced_decisions",
-            "Changes delivered to a subscriber in one update; high values indicate a slow subscriber",
-            metrics.coalesced.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 }

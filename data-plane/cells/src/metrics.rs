@@ -10,32 +10,26 @@ pub(crate) struct CellLabel {
     pub(crate) cell: String,
 }
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Metrics {
-    /// Requests that a cell did not answer.
-    pub(crate) unanswered: Family<CellLabel, Counter>,
-    pub(crate) mirrored: Family<CellLabel, Counter>,
-    pub(crate) dropped: Family<CellLabel, Counter>,
+takt_kit::metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct Metrics {
+        /// Requests that a cell did not answer.
+        #[metric("takt_cells_unanswered", "Requests that failed because another cell was unavailable")]
+        pub(crate) unanswered: Family<CellLabel, Counter>,
+        #[metric("takt_cells_mirrored_requests", "Requests copied (mirrored) to a second cell, which is another Takt installation")]
+        pub(crate) mirrored: Family<CellLabel, Counter>,
+        #[metric(
+            "takt_cells_mirror_dropped_requests",
+            "Requests not mirrored because the second cell did not accept them or the mirror queue was full"
+        )]
+        pub(crate) dropped: Family<CellLabel, Counter>,
+    }
 }
 
 impl Metrics {
     pub(crate) fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "takt_cells_unanswered",
-            "Requests that failed because another cell was unavailable",
-            metrics.unanswered.clone(),
-        );
-        registry.register(
-            "takt_cells_mirrored_requests",
-            "Requests copied (mirrored) to a second cell, which is another Takt installation",
-            metrics.mirrored.clone(),
-        );
-        registry.register(
-            "takt_cells_mirror_dropped_requests",
-            "Requests not mirrored because the second cell did not accept them or the mirror queue was full",
-            metrics.dropped.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 }

@@ -6,83 +6,38 @@ use prometheus_client::registry::Registry;
 
 use crate::rewrite::Rewritten;
 
-/// Counters and gauges of planner and worker.
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    blocks: Counter,
-    spans: Counter,
-    bytes: Counter,
-    pub(crate) errors: Counter,
-    pub(crate) deleted: Counter,
-    pub(crate) damaged: Counter,
-    pub(crate) verified: Counter,
-    pub(crate) backlog_blocks: Gauge,
-    pub(crate) backlog_bytes: Gauge,
-    pub(crate) backlog_seconds: Gauge,
+takt_kit::metrics! {
+    /// Counters and gauges of planner and worker.
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric("tempodb_compaction_blocks", "New blocks that compaction created by merging other blocks")]
+        blocks: Counter,
+        #[metric("takt_compact_spans", "Spans rewritten by compaction")]
+        spans: Counter,
+        #[metric("tempodb_compaction_bytes_written", "Bytes written by compaction")]
+        bytes: Counter,
+        #[metric("tempodb_compaction_errors", "Failed compaction and maintenance jobs")]
+        pub(crate) errors: Counter,
+        #[metric("tempodb_retention_deleted", "Blocks deleted because they were replaced or past retention")]
+        pub(crate) deleted: Counter,
+        #[metric("takt_compact_blocks_damaged", "Blocks found to be damaged; query results omit them")]
+        pub(crate) damaged: Counter,
+        #[metric("takt_compact_blocks_verified", "Blocks read to check for damage")]
+        pub(crate) verified: Counter,
+        #[metric("tempodb_compaction_outstanding_blocks", "Blocks waiting to be compacted")]
+        pub(crate) backlog_blocks: Gauge,
+        #[metric("takt_compact_backlog_bytes", "Bytes of blocks waiting to be compacted")]
+        pub(crate) backlog_bytes: Gauge,
+        #[metric("takt_compact_backlog_seconds", "How long the oldest pending compaction has been waiting to run")]
+        pub(crate) backlog_seconds: Gauge,
+    }
 }
 
 impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        for (name, help, counter) in [
-            (
-                "tempodb_compaction_blocks",
-                "New blocks that compaction created by merging other blocks",
-                &metrics.blocks,
-            ),
-            (
-                "takt_compact_spans",
-                "Spans rewritten by compaction",
-                &metrics.spans,
-            ),
-            (
-                "tempodb_compaction_bytes_written",
-                "Bytes written by compaction",
-                &metrics.bytes,
-            ),
-            (
-                "tempodb_compaction_errors",
-                "Failed compaction and maintenance jobs",
-                &metrics.errors,
-            ),
-            (
-                "tempodb_retention_deleted",
-                "Blocks deleted because they were replaced or past retention",
-                &metrics.deleted,
-            ),
-            (
-                "takt_compact_blocks_damaged",
-                "Blocks found to be damaged; query results omit them",
-                &metrics.damaged,
-            ),
-            (
-                "takt_compact_blocks_verified",
-                "Blocks read to check for damage",
-                &metrics.verified,
-            ),
-        ] {
-            registry.register(name, help, counter.clone());
-        }
-        for (name, help, gauge) in [
-            (
-                "tempodb_compaction_outstanding_blocks",
-                "Blocks waiting to be compacted",
-                &metrics.backlog_blocks,
-            ),
-            (
-                "takt_compact_backlog_bytes",
-                "Bytes of blocks waiting to be compacted",
-                &metrics.backlog_bytes,
-            ),
-            (
-                "takt_compact_backlog_seconds",
-                "How long the oldest pending compaction has been waiting to run",
-                &metrics.backlog_seconds,
-            ),
-        ] {
-            registry.register(name, help, gauge.clone());
-        }
+        metrics.register_fields(registry);
         metrics
     }
 

@@ -13,14 +13,27 @@ use takt_model::UnixNano;
 
 use crate::Status;
 
-#[derive(Debug, Clone)]
-pub(crate) struct Metrics {
-    revision: Gauge,
-    confirmed: Gauge,
-    connected: Gauge,
-    pub(crate) reconnects: Counter,
-    pub(crate) damaged: Counter,
-    age: Age,
+takt_kit::metrics! {
+    #[derive(Debug, Clone)]
+    pub(crate) struct Metrics {
+        #[metric("takt_control_view_revision", "Revision of the control plane state that this process is using")]
+        revision: Gauge,
+        #[metric(
+            "takt_control_view_confirmed_timestamp_seconds",
+            "Time at which the control plane last confirmed that this process's copy of its state is current"
+        )]
+        confirmed: Gauge,
+        #[metric("takt_control_connected", "1 while this process is connected to the control plane and receiving updates, otherwise 0")]
+        connected: Gauge,
+        #[metric("takt_control_reconnects", "Times that the subscription to the control plane was restarted")]
+        pub(crate) reconnects: Counter,
+        #[metric(
+            "takt_control_view_damaged",
+            "Times that the local copy of the control plane's state was damaged and had to be fetched again"
+        )]
+        pub(crate) damaged: Counter,
+        age: Age,
+    }
 }
 
 impl Metrics {
@@ -36,31 +49,7 @@ impl Metrics {
                 clock,
             },
         };
-        registry.register(
-            "takt_control_view_revision",
-            "Revision of the control plane state that this process is using",
-            metrics.revision.clone(),
-        );
-        registry.register(
-            "takt_control_view_confirmed_timestamp_seconds",
-            "Time at which the control plane last confirmed that this process's copy of its state is current",
-            metrics.confirmed.clone(),
-        );
-        registry.register(
-            "takt_control_connected",
-            "1 while this process is connected to the control plane and receiving updates, otherwise 0",
-            metrics.connected.clone(),
-        );
-        registry.register(
-            "takt_control_reconnects",
-            "Times that the subscription to the control plane was restarted",
-            metrics.reconnects.clone(),
-        );
-        registry.register(
-            "takt_control_view_damaged",
-            "Times that the local copy of the control plane's state was damaged and had to be fetched again",
-            metrics.damaged.clone(),
-        );
+        metrics.register_fields(registry);
         registry.register_collector(Box::new(metrics.age.clone()));
         metrics
     }

@@ -77,20 +77,39 @@ const BARE: [(&str, &str); 3] = [
 /// Only a gauge can have such a name.
 type BareCounter = Gauge<u64, AtomicU64>;
 
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    of_tenants: [Family<Tenant, Counter>; OF_TENANTS.len()],
-    bare: [Family<Tenant, BareCounter>; BARE.len()],
-    discarded: Family<Discarded, Counter>,
-    series: Family<Tenant, Gauge>,
-    names: TenantNames<String>,
-    /// The memory is shared by this, too.
-    pub(crate) bytes: Gauge,
-    pub(crate) failed_checkpoints: Counter,
-    pub(crate) unqueued: Counter,
-    pub(crate) queued_bytes: Gauge,
-    pub(crate) waiting: Family<Endpoint, Gauge>,
-    pub(crate) requests: Family<Outcome, Counter>,
+takt_kit::metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        of_tenants: [Family<Tenant, Counter>; OF_TENANTS.len()],
+        bare: [Family<Tenant, BareCounter>; BARE.len()],
+        #[metric("tempo_metrics_generator_spans_discarded", "Spans that the metrics generator discarded without counting them")]
+        discarded: Family<Discarded, Counter>,
+        #[metric("tempo_metrics_generator_registry_active_series", "Active series generated from spans")]
+        series: Family<Tenant, Gauge>,
+        names: TenantNames<String>,
+        /// The memory is shared by this, too.
+        #[metric(
+            "takt_generator_memory_bytes",
+            "Memory reserved for series and incomplete service graph edges, limited by `metrics_generator.max_memory`"
+        )]
+        pub(crate) bytes: Gauge,
+        #[metric(
+            "tempo_metrics_generator_registry_collections_failed",
+            "Collection intervals in which the metrics generator sent no samples because the checkpoint could not be written"
+        )]
+        pub(crate) failed_checkpoints: Counter,
+        #[metric("takt_generator_unqueued_requests", "Remote write requests that could not be written to the queue on disk")]
+        pub(crate) unqueued: Counter,
+        #[metric("takt_generator_queue_bytes", "Size of the remote write queue in bytes")]
+        pub(crate) queued_bytes: Gauge,
+        #[metric("takt_generator_waiting_requests", "Remote write requests waiting to be sent to an endpoint")]
+        pub(crate) waiting: Family<Endpoint, Gauge>,
+        #[metric(
+            "takt_generator_requests",
+            "Remote write requests by outcome: `delivered`, `retried`, `refused` (rejected permanently) or `dropped` (the queue was full)"
+        )]
+        pub(crate) requests: Family<Outcome, Counter>,
+    }
 }
 
 /// Those of one tenant.
@@ -149,42 +168,7 @@ impl Metrics {
         for ((name, help), family) in BARE.into_iter().zip(&metrics.bare) {
             registry.register(name, help, family.clone());
         }
-        registry.register(
-            "tempo_metrics_generator_spans_discarded",
-            "Spans that the metrics generator discarded without counting them",
-            metrics.discarded.clone(),
-        );
-        registry.register(
-            "tempo_metrics_generator_registry_active_series",
-            "Active series generated from spans",
-            metrics.series.clone(),
-        );
-        registry.register(
-            "takt_generator_memory_bytes",
-            "Memory reserved for series and incomplete service graph edges, limited by `metrics_generator.max_memory`",
-            metrics.bytes.clone(),
-        );
-        registry.register(
-            "tempo_metrics_generator_registry_collections_failed",
-            "Collection intervals in which the metrics generator sent no samples because the checkpoint could not be written",
-            metrics.failed_checkpoints.clone(),
-        );
-        registry.register(
-            "takt_generator_unqueued_requests",
-            "Remote write requests that could not be written to the queue on disk",
-            metrics.unqueued.clone(),
-        );
-        registry.register(
-            "takt_generator_queue_bytes",
-            "Size of the remote write queue in bytes",
-            metrics.queued_bytes.clone(),
-        );
-        registry.register(
-            "takt_generator_waiting_requests",
-            "Remote write requests waiting to be sent to an endpoint",
-            metrics.waiting.clone(),
-        );
-        registry.register("takt_generator_requests", "Remote write requests by outcome: `delivered`, `retried`, `refused` (rejected permanently) or `dropped` (the queue was full)", metrics.requests.clone());
+        metrics.register_fields(registry);
         metrics
     }
 

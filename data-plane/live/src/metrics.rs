@@ -15,19 +15,33 @@ struct TenantLabel {
     tenant: String,
 }
 
-/// Counters and gauges of the live store; the names dashboards of Tempo know are kept.
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    spans: Family<TenantLabel, Counter>,
-    copies: Family<TenantLabel, Counter>,
-    attributes_truncated: Family<TenantLabel, Counter>,
-    reversed: Family<TenantLabel, Counter>,
-    malformed: Family<TenantLabel, Counter>,
-    blocks_cut: Family<TenantLabel, Counter>,
-    tenants: TenantNames<Counters>,
-    live_spans: Gauge,
-    live_traces: Gauge,
-    live_bytes: Gauge,
+takt_kit::metrics! {
+    /// Counters and gauges of the live store; the names dashboards of Tempo know are kept.
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric("takt_live_spans_appended", "Spans decoded into the live store")]
+        spans: Family<TenantLabel, Counter>,
+        #[metric("takt_live_spans_copies", "Spans skipped as duplicates of spans received earlier")]
+        copies: Family<TenantLabel, Counter>,
+        #[metric("tempo_distributor_attributes_truncated", "Attributes truncated to max_attribute_bytes")]
+        attributes_truncated: Family<TenantLabel, Counter>,
+        #[metric("takt_live_spans_reversed", "Spans that end before they start; their duration is treated as zero")]
+        reversed: Family<TenantLabel, Counter>,
+        #[metric("takt_live_records_malformed", "Journal records that could not be decoded")]
+        malformed: Family<TenantLabel, Counter>,
+        #[metric(
+            "tempo_live_store_blocks_cut",
+            "Batches of in-memory spans (segments) that the live store has completed, ready to be written as blocks"
+        )]
+        blocks_cut: Family<TenantLabel, Counter>,
+        tenants: TenantNames<Counters>,
+        #[metric("takt_live_spans", "Spans held in memory by the live store")]
+        live_spans: Gauge,
+        #[metric("tempo_live_store_live_traces", "Traces held in memory by the live store")]
+        live_traces: Gauge,
+        #[metric("tempo_live_store_live_trace_bytes", "Bytes of memory used by spans in the live store")]
+        live_bytes: Gauge,
+    }
 }
 
 /// The counters of one tenant.
@@ -45,51 +59,7 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "takt_live_spans_appended",
-            "Spans decoded into the live store",
-            metrics.spans.clone(),
-        );
-        registry.register(
-            "takt_live_spans_copies",
-            "Spans skipped as duplicates of spans received earlier",
-            metrics.copies.clone(),
-        );
-        registry.register(
-            "tempo_distributor_attributes_truncated",
-            "Attributes truncated to max_attribute_bytes",
-            metrics.attributes_truncated.clone(),
-        );
-        registry.register(
-            "takt_live_spans_reversed",
-            "Spans that end before they start; their duration is treated as zero",
-            metrics.reversed.clone(),
-        );
-        registry.register(
-            "takt_live_records_malformed",
-            "Journal records that could not be decoded",
-            metrics.malformed.clone(),
-        );
-        registry.register(
-            "tempo_live_store_blocks_cut",
-            "Batches of in-memory spans (segments) that the live store has completed, ready to be written as blocks",
-            metrics.blocks_cut.clone(),
-        );
-        registry.register(
-            "takt_live_spans",
-            "Spans held in memory by the live store",
-            metrics.live_spans.clone(),
-        );
-        registry.register(
-            "tempo_live_store_live_traces",
-            "Traces held in memory by the live store",
-            metrics.live_traces.clone(),
-        );
-        registry.register(
-            "tempo_live_store_live_trace_bytes",
-            "Bytes of memory used by spans in the live store",
-            metrics.live_bytes.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 

@@ -56,34 +56,28 @@ enum Place {
     Log(Arc<dyn takt_journal::Log>, tokio::sync::Mutex<()>),
 }
 
-/// What the meters of a process say of themselves, and of costs.
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    reports: Counter,
-    last_report: Gauge,
-    unkept: Counter,
-    costs: Arc<Mutex<Costs>>,
+takt_kit::metrics! {
+    /// What the meters of a process say of themselves, and of costs.
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric("takt_meter_reports", "Usage reports accepted by the control plane")]
+        reports: Counter,
+        #[metric("takt_meter_last_report_timestamp_seconds", "When the control plane last accepted a usage report")]
+        last_report: Gauge,
+        #[metric(
+            "takt_meter_unkept",
+            "Times that a tenant's usage data was discarded, because the control plane does not know the tenant and the limit on unknown tenants was reached"
+        )]
+        unkept: Counter,
+        costs: Arc<Mutex<Costs>>,
+    }
 }
 
 impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "takt_meter_reports",
-            "Usage reports accepted by the control plane",
-            metrics.reports.clone(),
-        );
-        registry.register(
-            "takt_meter_last_report_timestamp_seconds",
-            "When the control plane last accepted a usage report",
-            metrics.last_report.clone(),
-        );
-        registry.register(
-            "takt_meter_unkept",
-            "Times that a tenant's usage data was discarded, because the control plane does not know the tenant and the limit on unknown tenants was reached",
-            metrics.unkept.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 }
