@@ -32,8 +32,7 @@ use crate::types::TypeConfig;
 const ROUND_MAX: usize = 1024;
 /// How often a round is decided anew because something else came first.
 const STALE_MAX: usize = 3;
-pub(crate) const BACKOFF: Backoff =
-    Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
 /// A command on its way in.
 #[derive(Debug, Clone)]
@@ -402,20 +401,28 @@ fn permitted(
 
 /// Makes sure that this node still leads and has applied everything acknowledged before now.
 async fn confirm(raft: &Raft, node: NodeId) -> Result<(), Setback> {
-    match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
-        Ok(_) => Ok(()),
-        Err(RaftError::Fatal(fatal)) => Err(Setback::Fatal(fatal)),
-        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-            Err(forwarded(node, &forward))
+    let confirmed = raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+    confirmed
+        .map(drop)
+        .map_err(|error| read_setback(node, error))
+}
+
+/// Classifies the error of a linearizable read on `node`.
+pub(crate) fn read_setback(
+    node: NodeId,
+    error: RaftError<TypeConfig, LinearizableReadError<TypeConfig>>,
+) -> Setback {
+    match error {
+        RaftError::Fatal(fatal) => Setback::Fatal(fatal),
+        RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
+            forwarded(node, &forward)
         }
-        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-            Err(Setback::Later("quorum"))
-        }
+        RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Setback::Later("quorum"),
     }
 }
 
 /// A leader whose lease just began or lapsed names nobody, or itself: that passes.
-pub(crate) fn forwarded(node: NodeId, forward: &ForwardToLeader<TypeConfig>) -> Setback {
+fn forwarded(node: NodeId, forward: &ForwardToLeader<TypeConfig>) -> Setback {
     match forward.leader_id {
         Some(leader) if leader != node.0 => Setback::NotLeader(Some(NodeId(leader))),
         Some(_) | None => Setback::Later("lease"),
@@ -428,18 +435,26 @@ pub(crate) async fn confirm_within(
     node: NodeId,
     timeout: Duration,
 ) -> Result<(), ProposeError> {
-    let patient = async {
+    retry_within(timeout, || confirm(raft, node)).await
+}
+
+/// Repeats `attempt` until it succeeds or fails permanently, for at most `timeout`.
+pub(crate) async fn retry_within<T, F: Future<Output = Result<T, Setback>>>(
+    timeout: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, ProposeError> {
+    let retries = async {
         let mut backoff = BACKOFF;
         loop {
-            match confirm(raft, node).await {
-                Ok(()) => return Ok(()),
+            match attempt().await {
+                Ok(result) => return Ok(result),
                 Err(Setback::NotLeader(leader)) => return Err(ProposeError::NotLeader { leader }),
                 Err(Setback::Fatal(_)) => return Err(ProposeError::Stopped),
                 Err(Setback::Stale | Setback::Later(_)) => backoff.wait().await,
             }
         }
     };
-    tokio::time::timeout(timeout, patient)
+    tokio::time::timeout(timeout, retries)
         .await
         .unwrap_or(Err(ProposeError::Timeout))
 }

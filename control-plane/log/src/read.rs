@@ -7,14 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ReadPolicy;
-use openraft::errors::{LinearizableReadError, RaftError};
 use takt_domain::State;
 use takt_model::NodeId;
-use tokio::time::Instant;
 
 use crate::machine::{Published, Raft};
 use crate::members::Members;
-use crate::proposer::{BACKOFF, ProposeError, Setback, forwarded};
+use crate::proposer::{ProposeError, Setback, read_setback, retry_within};
 
 /// How long the leader may take to say how far the log is.
 const INDEX_WITHIN: Duration = Duration::from_secs(1);
@@ -58,13 +56,7 @@ impl Reader {
     async fn index_once(&self) -> Result<u64, Setback> {
         match self.raft.get_read_linearizer(self.policy.clone()).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
-            Err(RaftError::Fatal(fatal)) => Err(Setback::Fatal(fatal)),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-                Err(forwarded(self.members.node, &forward))
-            }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-                Err(Setback::Later("quorum"))
-            }
+            Err(error) => Err(read_setback(self.members.node, error)),
         }
     }
 
@@ -95,18 +87,6 @@ impl Reader {
         if self.members.identity.known().is_none() {
             return Err(ProposeError::NoCluster);
         }
-        let deadline = Instant::now() + self.timeout;
-        let mut backoff = BACKOFF;
-        loop {
-            match tokio::time::timeout_at(deadline, attempt()).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(Setback::NotLeader(leader))) => {
-                    return Err(ProposeError::NotLeader { leader });
-                }
-                Ok(Err(Setback::Fatal(_))) => return Err(ProposeError::Stopped),
-                Ok(Err(Setback::Stale | Setback::Later(_))) => backoff.wait().await,
-                Err(_elapsed) => return Err(ProposeError::Timeout),
-            }
-        }
+        retry_within(self.timeout, attempt).await
     }
 }
