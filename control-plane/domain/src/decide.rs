@@ -37,7 +37,7 @@ pub struct Facts {
 /// # Errors
 /// When a rule says no.
 pub fn decide(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, Rejection> {
-    match command {
+    let events = match command {
         Command::Tenant(command) => tenants::decide(state, command, facts),
         Command::Overrides(command) => overrides::decide(state, command, facts),
         Command::Ring(command) => ring::decide(state, command, facts),
@@ -49,7 +49,9 @@ pub fn decide(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Eve
         Command::Job(command) => jobs::decide(state, command, facts),
         Command::Node(command) => nodes::decide(state, command, facts),
         Command::Cluster(command) => cluster::decide(state, command, facts),
-    }
+    }?;
+    licences::check_features(state, facts.at, &events)?;
+    Ok(events)
 }
 
 impl From<tenants::Command> for Command {

@@ -5,6 +5,7 @@
 //! that they are seen, but nothing is decided by them. Whatever licences say, ingest and reads go on
 //! ([`permits()`]): nobody's data is held hostage.
 
+mod features;
 mod limits;
 mod standing;
 
@@ -17,6 +18,8 @@ use std::sync::Arc;
 use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
+pub use features::Feature;
+pub(crate) use features::check_features;
 pub use limits::{Action, Limit, SOFT_PERCENT, excesses, permits};
 use standing::now_after;
 pub use standing::{Merged, Overall, Standing, WARNINGS, merged, now, standing, troubles};
@@ -205,6 +208,16 @@ rejections! {
     Degraded => Conflict.because("LICENCE_DEGRADED"),
     #[error("your licences allow {limit} {what}, and you have {used}; add a licence")]
     LimitPassed { what: &'static str, limit: u64, used: u64 } => Conflict.because("LICENCE_LIMIT_PASSED"),
+    #[error(
+        "your licences do not include {0}, so you cannot add or enable them; existing ones keep \
+         working. Add a licence that includes this feature"
+    )]
+    FeatureMissing(Feature) => Conflict.because("LICENCE_LIMIT_PASSED"),
+    #[error(
+        "all licences have expired, so {0} cannot be added or enabled; existing ones keep \
+         working. Add a licence, or remove the expired ones to use the open edition"
+    )]
+    FeatureExpired(Feature) => Conflict.because("LICENCE_DEGRADED"),
 }
 
 impl Event {

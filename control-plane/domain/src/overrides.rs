@@ -44,6 +44,9 @@ impl Layer {
 /// What the layer of a tenant itself is called among the tenant's.
 pub const OF_TENANT_ITSELF: &str = "user-configurable";
 
+/// Name of the override that contains the alerting and recording rules.
+pub const RULES_FIELD: &str = "rules.groups";
+
 /// What is set in one layer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Values {

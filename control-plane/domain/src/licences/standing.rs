@@ -161,7 +161,7 @@ pub fn troubles(state: &State, clock: UnixNano) -> Vec<String> {
     let merged = merged(state, clock);
     let mut troubles = Vec::new();
     if merged.standing == Overall::Degraded {
-        troubles.push("without a valid licence, tenants and sampling policies cannot be added; everything else keeps working".to_owned());
+        troubles.push("without a valid licence, tenants, sampling policies, rules, OIDC issuers and access policies with selectors cannot be added; existing ones keep working".to_owned());
     }
     for (id, standing) in &merged.warnings {
         troubles.push(match standing {

@@ -538,7 +538,7 @@ fn hash(number: usize) -> TokenHash {
     TokenHash(bytes)
 }
 
-fn reader() -> PolicySpec {
+pub(crate) fn reader() -> PolicySpec {
     PolicySpec {
         scopes: [Scope::TracesRead].into(),
         realms: vec![Realm {
@@ -550,7 +550,7 @@ fn reader() -> PolicySpec {
     }
 }
 
-fn issuer() -> IssuerSpec {
+pub(crate) fn issuer() -> IssuerSpec {
     IssuerSpec {
         issuer: "https://accounts.example".into(),
         audiences: ["takt".into()].into(),

@@ -1,5 +1,7 @@
 //! Signed licences: what is believed, what it comes to, and that nothing stops for it.
 
+mod features;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,0 +1,110 @@
+//! Features that a licence can withhold.
+//!
+//! Only a command that adds or enables configuration needs the feature. Existing configuration keeps working, and can
+//! be edited or removed. `State::apply` never checks features, so licences do not affect the replay of a log.
+
+use std::fmt;
+
+use takt_model::{RuleGroups, UnixNano, named};
+use takt_stored::PolicyField;
+
+use super::{Overall, Rejection, merged};
+use crate::access::{self, PolicySpec};
+use crate::overrides::{self, RULES_FIELD};
+use crate::{Event, Layer, State, policies};
+
+named! {
+    /// A feature of Takt, with its name in the `features` list of a licence.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Feature {
+        Sampling => "sampling",
+        Rules => "rules",
+        Oidc => "oidc",
+        /// Label-based access control.
+        Lbac => "lbac",
+    }
+}
+
+/// Names the configuration that needs the feature, and the feature itself.
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let configuration = match self {
+            Self::Sampling => "sampling policies",
+            Self::Rules => "alerting and recording rules",
+            Self::Oidc => "OIDC issuers",
+            Self::Lbac => "access policies with `allow` or `deny` selectors",
+        };
+        write!(f, "{configuration} (feature `{}`)", self.name())
+    }
+}
+
+/// Checks that the licences grant every feature that `events` would add to `state`.
+///
+/// Licences that list no features do not restrict them, just as licences without limits do not restrict usage.
+pub(crate) fn check_features(
+    state: &State,
+    clock: UnixNano,
+    events: &[Event],
+) -> Result<(), Rejection> {
+    if state.licences.rows.is_empty() {
+        return Ok(());
+    }
+    for feature in events.iter().filter_map(|it| required_feature(state, it)) {
+        let merged = merged(state, clock);
+        if merged.standing == Overall::Degraded {
+            return Err(Rejection::FeatureExpired(feature));
+        }
+        if !merged.features.is_empty() && !merged.features.contains(feature.name()) {
+            return Err(Rejection::FeatureMissing(feature));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the feature whose configuration `event` adds or enables, if any.
+fn required_feature(state: &State, event: &Event) -> Option<Feature> {
+    use access::Event::{IssuerCreated, IssuerUpdated, PolicyCreated, PolicyUpdated};
+    match event {
+        Event::Policy(policies::Event::Created { .. }) => Some(Feature::Sampling),
+        Event::Policy(policies::Event::Changed { spec, fields, .. }) => {
+            let leaves_shadow_mode = fields.contains(&PolicyField::Shadow) && !spec.shadow;
+            leaves_shadow_mode.then_some(Feature::Sampling)
+        }
+        Event::Override(overrides::Event::Set { layer, name, value }) if name == RULES_FIELD => {
+            let before = effective_rules(state, layer).map_or(0, rule_count);
+            (rule_count(value) > before).then_some(Feature::Rules)
+        }
+        Event::Access(IssuerCreated { name, spec } | IssuerUpdated { name, spec }) => {
+            let before = state.access.issuers().get(name);
+            let was_active = before.is_some_and(|issuer| !issuer.spec.inactive);
+            (!spec.inactive && !was_active).then_some(Feature::Oidc)
+        }
+        Event::Access(PolicyCreated { name, spec } | PolicyUpdated { name, spec }) => {
+            let before = state.access.policies().get(name);
+            let had_selectors = before.is_some_and(|policy| has_active_selectors(&policy.spec));
+            (has_active_selectors(spec) && !had_selectors).then_some(Feature::Lbac)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the rules that `layer` sets or inherits.
+fn effective_rules<'a>(state: &'a State, layer: &Layer) -> Option<&'a str> {
+    let rules_of = |layer: &Layer| state.overrides.get(layer)?.fields.get(RULES_FIELD);
+    let Some(tenant) = layer.tenant() else {
+        return rules_of(layer);
+    };
+    let layers = Layer::over(tenant);
+    let candidates = layers.iter().filter(|other| *other <= layer);
+    candidates.rev().find_map(rules_of)
+}
+
+/// Counts the rules in an override value. A value that this version cannot parse has no effect, so it has no rules.
+fn rule_count(value: &str) -> usize {
+    let groups = value.parse::<RuleGroups>().unwrap_or_default();
+    groups.iter().map(|group| group.rules.len()).sum()
+}
+
+fn has_active_selectors(spec: &PolicySpec) -> bool {
+    !spec.inactive && spec.realms.iter().any(|realm| !realm.is_whole())
+}
