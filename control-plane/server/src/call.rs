@@ -27,7 +27,7 @@ use uuid::Uuid;
 use crate::auth::Caller;
 use crate::left_out::LeftOut;
 use crate::refusal::{gone_since, invalid, proposing, reading};
-use crate::request::{Actor, Sees, fresh, split_actor};
+use crate::request::{Actor, RULES_ONLY, Sees, fresh, split_actor};
 use crate::{Advisor, RetentionPreview};
 
 /// What all methods answer from. Cheap to clone.
@@ -140,6 +140,8 @@ pub(crate) struct Call {
     pub(crate) shared: Shared,
     /// Whose things a list shows.
     pub(crate) sees: Sees,
+    /// Whether the response must omit all overrides except the rules.
+    pub(crate) rules_only: bool,
     /// Who was let in by the guard of this node.
     pub(crate) caller: Option<Caller>,
     /// Names the command, and what the command makes.
@@ -165,7 +167,7 @@ pub(crate) struct Changed {
 
 impl Call {
     fn of<R: MethodRequest>(shared: &Shared, request: Request<R>) -> Result<(Self, R), Status> {
-        let (_, mut extensions, request) = request.into_parts();
+        let (metadata, mut extensions, request) = request.into_parts();
         // Calls within the process come past the guard; they are our own.
         let actor = extensions.remove::<Actor>();
         let actor = actor.map_or_else(|| "takt".to_owned(), |Actor(actor)| actor);
@@ -177,6 +179,7 @@ impl Call {
             fingerprint: fingerprint(&actor, &request),
             actor,
             sees: extensions.remove().unwrap_or_default(),
+            rules_only: metadata.contains_key(RULES_ONLY),
             caller: extensions.remove(),
             shared: shared.clone(),
         };

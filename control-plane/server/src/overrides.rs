@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use takt_domain::overrides::{Command, Values, Wish};
+use prost::Message as _;
+use takt_domain::overrides::{Command, RULES_FIELD, Values, Wish};
 use takt_domain::{Layer, Rejection, State};
 use takt_model::{KeepRules, Limits, OverridesPatch, Revision};
+use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
@@ -24,9 +26,11 @@ pub(crate) fn methods(methods: &mut Methods) {
         {
             return Err(rejected(&Rejection::TenantUnknown(tenant.clone())));
         }
-        let (effective, ignored) = effective(&state, &layer, &call.shared.base);
+        let (mut effective, mut ignored) = effective(&state, &layer, &call.shared.base);
+        effective.retain(|field| is_visible(&call, &field.name));
+        ignored.retain(|name, _| is_visible(&call, name));
         Ok(wire::GetOverridesResponse {
-            overrides: Some(to_wire(&layer, &values(&state, &layer))),
+            overrides: Some(visible_overrides(&call, &state, &layer)),
             effective,
             ignored,
         })
@@ -84,6 +88,23 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
+/// Returns whether a caller with access only to rules can be served: the request changes no other override. `frame` is
+/// an uncompressed gRPC frame.
+pub(crate) fn can_be_limited_to_rules(method: AdminMethod, frame: &[u8]) -> bool {
+    if method != AdminMethod::OverridesChangeOverrides {
+        return method == AdminMethod::OverridesGetOverrides;
+    }
+    let Some(Ok(request)) = frame.get(5..).map(wire::ChangeOverridesRequest::decode) else {
+        return false;
+    };
+    let mut names = request.set.keys().chain(&request.clear);
+    names.all(|name| name == RULES_FIELD)
+}
+
+fn is_visible(call: &Call, field: &str) -> bool {
+    !call.rules_only || field == RULES_FIELD
+}
+
 /// Queries and cells in overrides have to be some: a mistake would show when spans are written or blocks are due to go.
 fn check(call: &Call, values: &BTreeMap<String, String>) -> Result<(), Status> {
     for field in ["routing.mirror_cell", "routing.read_also"] {
@@ -120,7 +141,7 @@ async fn change(
     let Changed {
         mut outcome, state, ..
     } = call.change(command).await?;
-    let overrides = to_wire(&layer, &values(&state, &layer));
+    let overrides = visible_overrides(call, &state, &layer);
     let preview = call.shared.retention.as_ref().filter(|_| call.dry_run);
     if let Some((outcome, preview)) = outcome.as_mut().zip(preview) {
         let change = RetentionChange {
@@ -141,8 +162,12 @@ fn values(state: &State, layer: &Layer) -> Values {
         .unwrap_or_default()
 }
 
-fn to_wire(layer: &Layer, values: &Values) -> wire::Overrides {
+/// Returns the fields of a layer that the caller may see.
+fn visible_overrides(call: &Call, state: &State, layer: &Layer) -> wire::Overrides {
     use wire::scope::Scope;
+    let values = values(state, layer);
+    let mut fields = values.fields.to_map();
+    fields.retain(|name, _| is_visible(call, name));
     let scope = match layer {
         Layer::Defaults => Scope::Defaults(true),
         Layer::Tenant(tenant) => Scope::Tenant(tenant.to_string()),
@@ -150,7 +175,7 @@ fn to_wire(layer: &Layer, values: &Values) -> wire::Overrides {
     };
     wire::Overrides {
         scope: Some(wire::Scope { scope: Some(scope) }),
-        fields: values.fields.to_map(),
+        fields,
         version: values.version.0,
     }
 }

@@ -16,6 +16,10 @@ use crate::refusal::invalid;
 #[derive(Debug, Clone)]
 pub(crate) struct Actor(pub(crate) String);
 
+/// Request header that limits a response to the rules among the overrides. The guard sets it, and it is forwarded to
+/// the leader with the request. A client that sets it only sees less.
+pub(crate) const RULES_ONLY: &str = "takt-rules-only";
+
 /// Who and from where, of what stands in the log.
 pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
     match actor.rsplit_once('@') {

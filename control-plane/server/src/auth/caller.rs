@@ -56,6 +56,7 @@ named! {
         Node => "node",
         TenantAdmin => "tenant-admin",
         SamplingAdmin => "sampling-admin",
+        RulesWriter => "rules-writer",
         UsageReader => "usage-reader",
         BillingAdmin => "billing-admin",
     }
@@ -65,7 +66,7 @@ impl Role {
     /// Whether it is a part in tenants, and never in the installation, however many they are.
     fn is_in_tenants(self) -> bool {
         match self {
-            Self::TenantAdmin | Self::SamplingAdmin | Self::UsageReader => true,
+            Self::TenantAdmin | Self::SamplingAdmin | Self::RulesWriter | Self::UsageReader => true,
             Self::Admin | Self::BillingAdmin | Self::Operator | Self::Viewer | Self::Node => false,
         }
     }
@@ -79,11 +80,11 @@ impl Role {
             Scope::ControlNode => Some(Self::Node),
             Scope::TenantAdmin => Some(Self::TenantAdmin),
             Scope::SamplingAdmin => Some(Self::SamplingAdmin),
+            Scope::RulesWrite => Some(Self::RulesWriter),
             Scope::UsageRead => Some(Self::UsageReader),
             Scope::BillingAdmin => Some(Self::BillingAdmin),
             Scope::MetricsRead
             | Scope::RulesRead
-            | Scope::RulesWrite
             | Scope::TracesForward
             | Scope::TracesRead
             | Scope::TracesWrite => None,

@@ -11,7 +11,7 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
 use takt_domain::access::Access;
 use takt_http::{Peer, Unread, read_body};
@@ -32,7 +32,8 @@ use super::settings::Settings;
 use super::uses::Uses;
 use super::whose::{Requests, RuleError};
 use crate::forward::is_dry_run;
-use crate::request::{Actor, Sees};
+use crate::overrides::can_be_limited_to_rules;
+use crate::request::{Actor, RULES_ONLY, Sees};
 use lasting::Shown;
 
 /// The longest request there may be.
@@ -79,6 +80,8 @@ struct Call {
     /// Whether that is somebody we know.
     is_known: bool,
     tenant: Option<TenantId>,
+    /// Whether the caller may access only the rules among the tenant's overrides.
+    rules_only: bool,
 }
 
 impl Call {
@@ -88,6 +91,7 @@ impl Call {
             actor: "unknown".to_owned(),
             is_known: false,
             tenant: None,
+            rules_only: false,
         }
     }
 }
@@ -264,6 +268,10 @@ impl Guard {
             Some(frame)
         };
         let sees = self.authorise(&state.access, &caller, rule, frame.as_ref(), call)?;
+        if call.rules_only {
+            let value = HeaderValue::from_static("true");
+            request.headers_mut().insert(RULES_ONLY, value);
+        }
         request.extensions_mut().insert(sees);
         request.extensions_mut().insert(Actor(caller.to_string()));
         request.extensions_mut().insert(caller);
@@ -317,7 +325,14 @@ impl Guard {
         let named = || self.0.requests.named(call.method, frame?);
         let is_of_tenant = about.is_some();
         call.tenant = about.clone().or_else(named);
-        if rule.of != Whom::Allowed || self.may(access, caller, rule, about)? {
+        if rule.of != Whom::Allowed || self.may(access, caller, rule, about.clone())? {
+            return Ok(Sees::All);
+        }
+        if is_of_tenant
+            && frame.is_some_and(|frame| can_be_limited_to_rules(call.method, frame))
+            && self.may(access, caller, plain(rule.verb, Kind::Rules), about)?
+        {
+            call.rules_only = true;
             return Ok(Sees::All);
         }
         if rule.each {

@@ -59,6 +59,8 @@ named! {
         /// Any of them, followed as it changes.
         Resource => "resource",
         Ring => "ring",
+        /// Alerting and recording rules, which are one field of the overrides.
+        Rules => "rules",
         Sampling => "sampling",
         Status => "status",
         Tenant => "tenant",

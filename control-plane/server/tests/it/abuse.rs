@@ -9,6 +9,7 @@ mod ids;
 mod ledger;
 mod licences;
 mod node;
+mod rules;
 mod session;
 mod stock;
 mod streams;

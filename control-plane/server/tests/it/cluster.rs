@@ -29,6 +29,7 @@ use takt_views::Views;
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
 use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
+use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
 use takt_wire::takt::admin::v1::token_service_client::TokenServiceClient;
 use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
@@ -70,6 +71,31 @@ async fn the_log_knows_where_a_call_came_from_that_was_passed_on() {
     request.extensions_mut().insert(peer);
     follower.tenants().create_tenant(request).await.unwrap();
     assert_eq!(newest_actor(follower).await, "anonymous@192.0.2.7");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_omits_other_overrides_from_a_forwarded_rules_only_call() {
+    let nodes = cluster(3).await;
+    let follower = follower(&nodes).await;
+    follower.tenants().create_tenant(create("a")).await.unwrap();
+    let mut overrides = OverridesServiceClient::new(follower.routes.clone());
+    let set = |name: &str, value: &str| {
+        let scope = Some(wire::scope::Scope::UserConfigurable("a".into()));
+        tonic::Request::new(wire::ChangeOverridesRequest {
+            scope: Some(wire::Scope { scope }),
+            set: [(name.into(), value.into())].into(),
+            ..wire::ChangeOverridesRequest::default()
+        })
+    };
+    let other = set("metrics_generator.processors", "span-metrics");
+    overrides.change_overrides(other).await.unwrap();
+    // The guard adds this header for a caller that has only `rules:write`.
+    let mut rules = set("rules.groups", "[]");
+    let marker = "true".parse().unwrap();
+    rules.metadata_mut().insert("takt-rules-only", marker);
+    let changed = overrides.change_overrides(rules).await.unwrap();
+    let fields = changed.into_inner().overrides.unwrap().fields;
+    assert_eq!(fields.keys().collect::<Vec<_>>(), ["rules.groups"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

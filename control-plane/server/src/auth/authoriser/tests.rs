@@ -30,6 +30,9 @@ async fn roles_may_what_their_rules_say_within_their_domain() {
         "tenant-admin of +: write overrides of *: no",
         "tenant-admin of +: read resource of *: no",
         "sampling-admin of a: write sampling of a: yes",
+        "rules-writer of a: write rules of a: yes",
+        "rules-writer of a: write rules of b: no",
+        "rules-writer of a: read overrides of a: no",
         "usage-reader of a: read ledger of a: yes",
         "usage-reader of a: read ledger of *: no",
     ] {
