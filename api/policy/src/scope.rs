@@ -44,7 +44,9 @@ impl Scope {
                 "to run TraceQL metrics queries for the realms' tenants, without access to traces; `traces:read` includes this"
             }
             Self::RulesRead => "to read alerting and recording rules of the realms' tenants",
-            Self::RulesWrite => "nothing yet: writing rules requires `tenant:admin`",
+            Self::RulesWrite => {
+                "to read and change alerting and recording rules of the realms' tenants, but no other overrides"
+            }
             Self::SamplingAdmin => "to change the sampling policies of the realms' tenants",
             Self::TenantAdmin => {
                 "to administer the realms' tenants: change their sampling policies and user-configurable overrides, and view their limits and usage"

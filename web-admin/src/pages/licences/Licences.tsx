@@ -134,7 +134,7 @@ const Allowed = ({ status }: { status: GetLicenceStatusResponse }) => (
   <Facts
     of={[
       ["Editions", status.editions.filter(Boolean).join(", ") || "None"],
-      ["Features", status.features.join(", ") || "No extra features"],
+      ["Features", status.features.join(", ") || (status.state === LicenceState.DEGRADED ? "None" : "All")],
       ["Limits", limits(status.limits) || "Unlimited"],
       ["Support until", status.supportUntil ? asDay(status.supportUntil) : "None"],
     ]}
